@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import time
 from pathlib import Path
 
 import msgspec
@@ -84,6 +85,11 @@ def search_by_branching(
     def list_anomalies(exploration: Exploration) -> set[str]:
         return {finding.name for finding, _ in exploration.found}
 
+    started = time.process_time()
+
+    def count_cpu_seconds(exploration: Exploration) -> float:
+        return exploration.cpu_seconds + time.process_time() - started
+
     exploration = run_branching_search(
         spec,
         Budget(),
@@ -91,10 +97,10 @@ def search_by_branching(
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
         observe=lambda so_far: (
-            so_far.cpu_seconds >= asked.cpu_seconds or bool(list_anomalies(so_far) & expected)
+            count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(list_anomalies(so_far) & expected)
         ),
     )
-    return list_anomalies(exploration), exploration.cpu_seconds
+    return list_anomalies(exploration), count_cpu_seconds(exploration)
 
 
 def search_with_random_nemeses(

@@ -33,12 +33,11 @@ class Dense(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        # Not every backend can pause clients or delay one kind of message.
-        portable = msgspec.structs.replace(topology, message_kinds=())
+        # Not every backend can pause clients.
         actions = [
-            action for action in list_actions(portable, self.needs, 0) if action.name != "pause client"
+            action for action in list_actions(topology, self.needs, 0) if action.name != "pause client"
         ]
-        chosen, gap_ms = ActionSet(actions, {}, (), rng), rng.choice(MEAN_GAPS_MS)
+        chosen, gap_ms = ActionSet(actions, {}, rng), rng.choice(MEAN_GAPS_MS)
         faults: list[Fault] = []
         allowed = get_time_range_allowed_for_faults(time_limit_ms)
         at_ms = allowed.low

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 from ..harness.api.node import MessageDelays
 
@@ -16,6 +17,7 @@ class DelayedMessages:
         self.active = faults.get_link_delays(source, target)
         self.queues: dict[str, deque[tuple[float, Callable[[], None]]]] = {}
         self._draw_s = faults.sample_random_delay_seconds
+        self._report = partial(faults.on_delay, source, target)
 
     def queue_message_if_its_type_is_delayed(self, kind: str, deliver: Callable[[], None]) -> bool:
         """Delay a message if a fault delays its type, or if earlier messages of that type are still
@@ -25,12 +27,14 @@ class DelayedMessages:
         if delay is None and queue is None:
             return False
         loop = asyncio.get_running_loop()
-        due = loop.time() + (0.0 if delay is None else self._draw_s(delay))
+        now = loop.time()
+        due = now + (0.0 if delay is None else self._draw_s(delay))
         if queue is None:
             queue = self.queues[kind] = deque()
         else:
             due = max(due, queue[-1][0])
         queue.append((due, deliver))
+        self._report(kind, due - now)
         loop.call_at(due, self._deliver_next_queued_message, kind)
         return True
 

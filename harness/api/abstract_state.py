@@ -29,6 +29,15 @@ class NodeState(NamedTuple):
     """The object that the node's current process passed to `expose_state`, or None."""
 
 
+class DelayedMessage(NamedTuple):
+    """A message between simulated nodes that a fault has delayed."""
+
+    source: str
+    target: str
+    kind: str
+    due_ns: int
+
+
 class StateModel(Protocol):
     """Derives the features of one simulated run. It must not change the nodes or use the event loop."""
 

@@ -97,11 +97,15 @@ class MessageDelays:
     know which peer it is responding to.
     """
 
-    def __init__(self, uniform: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        uniform: Callable[[], float],
+        on_delay: Callable[[str, str, str, float], None] = lambda source, target, kind, delay_s: None,
+    ) -> None:
         """Create an empty table of message delays. The function `uniform` returns random numbers in [0,
-        1), which are used for jitter.
+        1), which are used for jitter. A sender calls `on_delay` for each message that it delays.
         """
-        self._uniform = uniform
+        self._uniform, self.on_delay = uniform, on_delay
         self._links: dict[tuple[str, str], dict[str, tuple[float, float]]] = {}
 
     def get_link_delays(self, source: str, target: str) -> Mapping[str, tuple[float, float]]:

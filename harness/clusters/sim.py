@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ..api.abstract_state import NodeState
+from ..api.abstract_state import DelayedMessage, NodeState
 from ..api.cluster import Backend, Cluster, CutMode, Evidence, LinkQuality, Scenario
 from ..api.data_files import CORRUPTION_KINDS, DataFiles
 from ..api.errors import UserError, find_user_line_in_stack
@@ -127,6 +127,7 @@ class SimCluster:
         self._delays: dict[str, MessageDelays] = {}
         self._data_files: dict[str, SimDataFiles] = {}
         self.steps: dict[str, int] = {}
+        self.delayed_messages: list[DelayedMessage] = []
         for node in topology.nodes:
             world.get_or_create_host(node.name)
         for client in topology.clients:
@@ -192,6 +193,9 @@ class SimCluster:
                 status: Any = "running" if process.state == RUNNING else "paused"
                 states[name] = NodeState(status, reference() if reference else None)
         return states
+
+    def list_used_links(self) -> list[tuple[str, str]]:
+        return self._world.network.list_used_links()
 
     def client_host(self, name: str) -> SimClientHost:
         if name not in self._clients:
@@ -401,8 +405,13 @@ class SimCluster:
     def _get_injected_message_delays_for_node(self, node: str) -> MessageDelays:
         if node not in self._delays:
             uniform = self._world.choices.uniform
-            self._delays[node] = MessageDelays(lambda: uniform(MESSAGE_DELAY))
+            self._delays[node] = MessageDelays(lambda: uniform(MESSAGE_DELAY), self._record_delayed_message)
         return self._delays[node]
+
+    def _record_delayed_message(self, source: str, target: str, kind: str, delay_s: float) -> None:
+        self.delayed_messages.append(
+            DelayedMessage(source, target, kind, self.now_ns() + round(delay_s * 1e9))
+        )
 
     def _start_node(self, node: str, delay_s: float) -> None:
         host = self._get_host(node)

@@ -28,20 +28,19 @@ class Action(NamedTuple):
     kind: str
     weight: float
     build: Callable[[random.Random], tuple[str, dict[str, Any]]]
+    roles: tuple[str, ...]
+    """The role of the target and, for a fault on certain links, the role at their other end."""
+    duration_ms: tuple[int, int] = DURATION_MS
+    steps: Sequence[str] = ()
+    """The protocol steps that can trigger the fault."""
 
 
 class ActionSet:
     """The actions of one branch, with random weights so that each branch favours different ones."""
 
-    def __init__(
-        self,
-        actions: Sequence[Action],
-        learned: Mapping[str, float],
-        steps: Sequence[str],
-        rng: random.Random,
-    ) -> None:
+    def __init__(self, actions: Sequence[Action], learned: Mapping[str, float], rng: random.Random) -> None:
         emphasis = {kind: rng.choice((0.1, 1.0, 1.0, 4.0)) for kind in FAULT_KINDS}
-        self._actions, self._steps, self._rng = actions, steps, rng
+        self._actions, self._rng = actions, rng
         self._weights = [each.weight * emphasis[each.kind] * learned.get(each.name, 1.0) for each in actions]
 
     def choose_fault(self, at_ms: int) -> tuple[str, Fault]:
@@ -50,13 +49,13 @@ class ActionSet:
         (action,) = rng.choices(self._actions, self._weights)
         selector, params = action.build(rng)
         if action.kind == "crash-at" or (action.kind in TAKES_STEP and rng.random() < STEP_PROBABILITY):
-            if self._steps:
-                params["step"] = rng.choice(self._steps)
+            if action.steps:
+                params["step"] = rng.choice(action.steps)
                 if action.kind not in ("slow", "crash-at"):
                     params["wait_ms"] = STEP_WAIT_MS
             elif action.kind == "crash-at":
                 action = action._replace(kind="kill")
-        duration_ms = draw_log_uniform(rng, *DURATION_MS)
+        duration_ms = draw_log_uniform(rng, *action.duration_ms)
         return action.name, Fault(
             at_ms=at_ms, kind=action.kind, selector=selector, duration_ms=duration_ms, params=params
         )
@@ -66,59 +65,68 @@ def draw_log_uniform(rng: random.Random, low: int, high: int) -> int:
     return 10 * round(math.exp(rng.uniform(math.log(low), math.log(high))) / 10)
 
 
-def list_actions(topology: Topology, kinds: Collection[str], seed: int) -> list[Action]:
-    """Return the actions that use the given fault kinds. `seed` selects the only node that may lose power,
-    because a cluster need not survive the loss of unflushed data on several nodes.
-    """
+def group_hosts_by_role(topology: Topology) -> dict[str, list[str]]:
+    """Return the initial nodes of each role, and the clients unless an application is under test."""
     hosts = {
         role: [node.name for node in topology.founders if node.role == role]
         for role in list_node_roles(topology)
     }
-    servers = {role: names for role, names in hosts.items() if role != PROGRAM}
     if PROGRAM not in hosts:
         hosts[CLIENT] = list(topology.clients)
-    hosts = {role: names for role, names in hosts.items() if names}
-    actions = [
-        *_list_link_actions(hosts, servers, topology.message_kinds),
-        *_list_process_actions(hosts, servers),
-    ]
+    return {role: names for role, names in hosts.items() if names}
+
+
+def list_actions(topology: Topology, kinds: Collection[str], seed: int) -> list[Action]:
+    """Return the actions that use the given fault kinds. `seed` selects the only node that may lose power,
+    because a cluster need not survive the loss of unflushed data on several nodes.
+    """
+    hosts = group_hosts_by_role(topology)
+    servers = {role: names for role, names in hosts.items() if role not in (PROGRAM, CLIENT)}
+    actions = [*_list_link_actions(hosts, servers), *_list_process_actions(hosts, servers)]
     for role, names in servers.items():
         victim = [names[seed % len(names)]]
         actions.append(
-            Action(f"power {role}", "power", 0.5 / len(servers), partial(_build_power_loss, victim))
+            Action(f"power {role}", "power", 0.5 / len(servers), partial(_build_power_loss, victim), (role,))
         )
     return [action for action in actions if action.kind in kinds]
 
 
 def _list_link_actions(
-    hosts: Mapping[str, Sequence[str]], servers: Mapping[str, Sequence[str]], message_kinds: Sequence[str]
+    hosts: Mapping[str, Sequence[str]], servers: Mapping[str, Sequence[str]]
 ) -> Iterator[Action]:
     for role, names in servers.items():
-        yield Action(f"isolate {role}", "partition", 1.0, partial(_build_cut, names, ()))
+        yield Action(f"isolate {role}", "partition", 1.0, partial(_build_cut, names, ()), (role,))
         for other, others in hosts.items():
             if len({*names, *others}) > 1:
-                yield Action(f"cut {role} from {other}", "partition", 1.0, partial(_build_cut, names, others))
                 yield Action(
-                    f"slow {role} and {other}", "slow", 0.5, partial(_build_slow_link, names, others)
+                    f"cut {role} from {other}",
+                    "partition",
+                    1.0,
+                    partial(_build_cut, names, others),
+                    (role, other),
                 )
-        for kind in message_kinds:
-            weight = 3.0 / len(message_kinds)
-            yield Action(
-                f"delay {kind} at {role}", "slow", weight, partial(_build_message_delay, names, kind)
-            )
+                yield Action(
+                    f"slow {role} and {other}",
+                    "slow",
+                    0.5,
+                    partial(_build_slow_link, names, others),
+                    (role, other),
+                )
 
 
 def _list_process_actions(
     hosts: Mapping[str, Sequence[str]], servers: Mapping[str, Sequence[str]]
 ) -> Iterator[Action]:
     for role, names in hosts.items():
-        yield Action(f"kill {role}", "kill", 1.5 if role != CLIENT else 0.5, partial(_pick_host, names))
-        yield Action(f"pause {role}", "pause", 0.7, partial(_pick_host, names))
+        yield Action(
+            f"kill {role}", "kill", 1.5 if role != CLIENT else 0.5, partial(_pick_host, names), (role,)
+        )
+        yield Action(f"pause {role}", "pause", 0.7, partial(_pick_host, names), (role,))
         if role != CLIENT:
-            yield Action(f"stop {role}", "stop", 0.3, partial(_pick_host, names))
-            yield Action(f"crash {role} at a step", "crash-at", 0.7, partial(_pick_all_hosts, names))
+            yield Action(f"stop {role}", "stop", 0.3, partial(_pick_host, names), (role,))
+            yield Action(f"crash {role} at a step", "crash-at", 0.7, partial(_pick_all_hosts, names), (role,))
     for role, names in servers.items():
-        yield Action(f"slow the disk of {role}", "slow-disk", 0.2, partial(_build_slow_disk, names))
+        yield Action(f"slow the disk of {role}", "slow-disk", 0.2, partial(_build_slow_disk, names), (role,))
 
 
 def _pick_host(names: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:
@@ -152,10 +160,6 @@ def _build_slow_link(
     node, to = _pick_link_ends(names, others, rng)
     latency_ms = draw_log_uniform(rng, *LATENCY_MS)
     return node, {"latency_ms": latency_ms, "to": to, "direction": rng.choice(("in", "out"))}
-
-
-def _build_message_delay(names: Sequence[str], kind: str, rng: random.Random) -> tuple[str, dict[str, Any]]:
-    return rng.choice(names), {"latency_ms": draw_log_uniform(rng, 1_000, LATENCY_MS[1]), "kinds": [kind]}
 
 
 def _build_slow_disk(names: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:

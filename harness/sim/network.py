@@ -98,6 +98,10 @@ class Network:
 
     # faults
 
+    def list_used_links(self) -> list[tuple[str, str]]:
+        """Return the source and target of every link that a host or a fault has used."""
+        return list(self._links)
+
     def cut(self, source: str, target: str, how: CutMode) -> int:
         """Cut a link and return the number of open connections affected."""
         link = self.get_link(source, target)

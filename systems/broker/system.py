@@ -48,9 +48,10 @@ class BrokerSystem(KafkaSystem):
 
     explored_settings: Mapping[str, Sequence[Value]] = {
         "broker.heartbeat.interval.ms": (500, 200),
-        "broker.session.timeout.ms": (3_000, 1_500),
-        "replica.lag.time.max.ms": (2_000, 1_000, 6_000),
+        "broker.session.timeout.ms": (3_000, 1_500, 1_500),
+        "replica.lag.time.max.ms": (2_000, 1_000, 1_000, 6_000),
         "request.timeout.ms": (3_000, 1_500),
+        "retry.backoff.ms": (100, 300, 300),
     }
 
     def create_state_model(self, topology: Topology) -> StateModel:

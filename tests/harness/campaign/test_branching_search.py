@@ -1,9 +1,11 @@
 """Tests of the branching search of `chaos explore`."""
 
+import copy
 import json
 import random
 import subprocess
 import sys
+from itertools import product
 from pathlib import Path
 
 import msgspec
@@ -12,20 +14,22 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.explore.branching.action_selection import select_actions
 from chaos_harness.harness.campaign.explore.branching.archive import Archive
 from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpTracer
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Discovery, Job
 from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
 from chaos_harness.harness.campaign.explore.branching.start import find_reason_against_branching
+from chaos_harness.harness.campaign.explore.branching.survey import Flow, Survey, survey_test
 from chaos_harness.harness.campaign.explore.branching.variants import choose_fault_kinds, choose_variant
 from chaos_harness.harness.campaign.explore.branching.workers import open_job_executor, run_job_in_worker
-from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet, list_actions
+from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet
 from chaos_harness.harness.faults.injector import validate_fault_schedule
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.plan import resolve_plan
 
 PRODUCE = Spec(workload="produce", nemesis="any")
-TICKED = Spec(workload="produce", rate=10.0, settings={"fault.tick.ms": 10, "produce.partitions": 1})
+TICKED = Spec(workload="produce", rate=10.0, settings={"fault.tick.ms": 20, "produce.partitions": 1})
 
 
 def run_chaos(folder, *arguments):
@@ -41,7 +45,7 @@ def test_later_faults_and_the_time_limit_do_not_change_the_earlier_part_of_a_tic
         spec = msgspec.structs.replace(TICKED, schedule=Schedule(faults), time_limit_ms=time_limit_ms)
         outcome = execute_spec(spec, root=None)
         assert outcome.result.faults["bitten"] == len(faults)
-        return [op for op in outcome.history.ops if op.time < outcome.result.phases.main_ns + 1_490_000_000]
+        return [op for op in outcome.history.ops if op.time < outcome.result.phases.main_ns + 1_480_000_000]
 
     assert list_early_operations((first,), 1_500) == list_early_operations((first, later), 2_000) != []
 
@@ -49,13 +53,28 @@ def test_later_faults_and_the_time_limit_do_not_change_the_earlier_part_of_a_tic
 @pytest.mark.parametrize("spec", [PRODUCE, Spec(system="quorum", workload="register", nodes=5)])
 def test_every_action_is_a_valid_fault_and_only_one_node_per_role_loses_power(spec):
     plan = resolve_plan(spec)
-    actions = list_actions(plan.topology, FAULT_KINDS, seed=1)
-    chosen = ActionSet(actions, {}, plan.topology.steps, random.Random(0))
+    roles = {node.role for node in plan.topology.nodes}
+    survey = Survey(
+        flows={Flow("fetch", source, target): 1.0 for source in roles for target in roles},
+        steps={role: list(plan.topology.steps) for role in roles},
+        contacts=frozenset(product([*roles, "client"], repeat=2)),
+    )
+    chosen = ActionSet(select_actions(plan.topology, FAULT_KINDS, 1, survey), {}, random.Random(0))
     faults = tuple(chosen.choose_fault(at_ms)[1] for at_ms in range(1_500))
     validate_fault_schedule(Schedule(faults), plan.topology, plan.system.view(plan.topology))
     assert {fault.kind for fault in faults} == set(FAULT_KINDS)
-    roles = {node.role for node in plan.topology.nodes}
     assert len({fault.selector for fault in faults if fault.kind == "power"}) == len(roles)
+
+
+def test_the_survey_restricts_actions_to_the_links_messages_and_steps_in_use():
+    survey, topology = survey_test(TICKED), resolve_plan(TICKED).topology
+    actions = {action.name: action for action in select_actions(topology, FAULT_KINDS, 0, survey)}
+    assert {"cut broker from client", "delay fetch from broker to broker"} <= actions.keys()
+    assert not {"cut controller from client", "delay fetch from controller to broker"} & actions.keys()
+    assert "raft.entries.persisted" in actions["crash controller at a step"].steps
+    assert "raft.entries.persisted" not in actions["crash broker at a step"].steps
+    assert actions["kill controller"].weight < actions["kill broker"].weight
+    assert {action.kind for action in select_actions(topology, ["kill"], 0, survey)} == {"kill"}
 
 
 def test_the_nemesis_limits_the_kinds_of_fault():
@@ -63,9 +82,14 @@ def test_the_nemesis_limits_the_kinds_of_fault():
 
 
 def test_variants_differ_but_keep_what_the_user_set():
-    spec = msgspec.structs.replace(PRODUCE, rate=7.0, settings={"request.timeout.ms": 2_222})
+    spec = msgspec.structs.replace(
+        PRODUCE, rate=7.0, settings={"request.timeout.ms": 2_222, "sim.latency.max.ms": 1.5}
+    )
     plans = [resolve_plan(choose_variant(spec, number)) for number in range(8)]
     assert {(plan.spec.rate, plan.spec.config["request.timeout.ms"]) for plan in plans} == {(7.0, 2_222)}
+    assert {
+        (plan.spec.config["sim.latency.min.ms"], plan.spec.config["sim.latency.max.ms"]) for plan in plans
+    } == {(0.2, 1.5)}
     assert len({plan.spec.config["replica.lag.time.max.ms"] for plan in plans}) > 1
 
 
@@ -92,11 +116,38 @@ def test_the_archive_prefers_rare_states_and_cuts_off_later_faults():
     assert archive.add_branch(PRODUCE, Branch(faults=faults, end_ms=5_000, discoveries=(common, rare))) == [
         "roles"
     ]
+    again = Branch(faults=(), end_ms=5_000, seen=((1, 1_500),), discoveries=(common,))
     for _ in range(10_000):
-        assert (
-            archive.add_branch(PRODUCE, Branch(faults=(), end_ms=0, seen=(1,), discoveries=(common,))) == []
-        )
-    assert archive.choose_checkpoint(random.Random(0)) == Checkpoint(PRODUCE, 3_000, faults[:2])
+        assert archive.add_branch(PRODUCE, again) == []
+    checkpoints = [copy.deepcopy(archive).choose_checkpoint(random.Random(seed)) for seed in range(30)]
+    assert all(checkpoint.faults == faults[:2] for checkpoint in checkpoints)
+    times = {checkpoint.time_ms for checkpoint in checkpoints}
+    assert 1_000 <= min(times) < max(times) == 3_000
+
+
+@pytest.mark.parametrize(
+    ("time_ms", "is_tried", "anomalies", "is_adopted"),
+    [
+        (8_000, False, (), True),
+        (12_000, False, (), False),
+        (12_000, True, (), True),
+        (40_000, True, (), False),
+        (8_000, False, ("lost-write",), False),
+    ],
+)
+def test_a_state_is_continued_from_a_cheaper_run_or_from_a_similar_one_after_a_try(
+    time_ms, is_tried, anomalies, is_adopted
+):
+    first, second = ((Fault(at_ms=1_000, kind="kill", selector=name),) for name in ("b1", "b2"))
+    archive, rng = Archive(), random.Random(0)
+    found = Discovery(1, "roles", False, 10_000)
+    archive.add_branch(PRODUCE, Branch(faults=first, end_ms=15_000, discoveries=(found,)))
+    if is_tried:
+        archive.choose_checkpoint(rng)
+    archive.add_branch(
+        PRODUCE, Branch(faults=second, end_ms=45_000, seen=((1, time_ms),), anomalies=anomalies)
+    )
+    assert archive.choose_checkpoint(rng).faults == (second if is_adopted else first)
 
 
 def test_the_journal_survives_a_torn_line_and_ignores_other_searches(tmp_path):
@@ -133,7 +184,7 @@ def test_only_jumps_in_the_users_packages_are_traced():
 @pytest.mark.timeout(400)
 def test_forked_branches_equal_replayed_ones():
     start = Checkpoint(TICKED, 2_000, (Fault(at_ms=1_000, kind="kill", selector="b1", duration_ms=4_000),))
-    job = Job(seed="0", checkpoint=start, fault_kinds=FAULT_KINDS, max_branches=3)
+    job = Job(seed="0", checkpoint=start, surveyed=TICKED, fault_kinds=FAULT_KINDS, max_branches=3)
     with open_job_executor("local", 1):
         forked, replayed = (
             json.loads(

@@ -4,42 +4,68 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from ....api.schedule import Fault
 from ....api.spec import Spec
-from .branch import HEALED_MS, LENGTHS_MS
-from .jobs import Branch, Checkpoint
+from ....faults.actions import draw_log_uniform
+from .branch import HEALED_MS, LENGTHS_MS, WARM_UP_MS
+from .coverage import AFTER_BROKEN_RULES, BROKEN_RULES
+from .jobs import TICK_MS, Branch, Checkpoint
 
 SUSPICIOUS = "suspicious"
-SUSPICIOUS_WEIGHT = 6.0
-"""The share of the suspicious features, relative to one family. It shrinks as they prove harmless."""
+SUSPICIOUS_SHARES = {SUSPICIOUS: 0.4, BROKEN_RULES: 0.35, AFTER_BROKEN_RULES: 0.3}
+"""The initial share that each of these families takes of the remaining jobs. It falls to a third as their states prove harmless."""
 SUSPICIOUS_HALF_LIFE = 60
 TIME_SCALE_MS = 15_000
-"""A checkpoint at this time is half as likely to be chosen as one at the start, because it costs more."""
+"""Replaying a checkpoint at this time costs as much as the rest of a job."""
+RATE_SCALE = 15.0
+"""At this rate, the operations cost about as much CPU time as the idle cluster."""
+REPLACEMENT_COST_RATIO = 1.4
+REWIND_PROBABILITY = 0.3
+REWIND_MS = (100, 2_000)
 ACTION_PRIOR = 8
 
 
-@dataclass(slots=True)
-class Entry:
-    """The checkpoint at which a feature was first seen."""
+class Arrival(NamedTuple):
+    """A run that shows a feature at `time_ms`."""
 
     spec: Spec
     faults: tuple[Fault, ...]
     """All faults of the branch, including later ones."""
     time_ms: int
+
+    @property
+    def cost(self) -> float:
+        """The relative CPU time of a job that starts here."""
+        return (1 + self.time_ms / TIME_SCALE_MS) * (1 + self.spec.rate / RATE_SCALE)
+
+    def build_checkpoint(self, rewind_ms: int = 0) -> Checkpoint:
+        """Return a checkpoint `rewind_ms` before the feature appears, with all faults that led to it."""
+        faults = tuple(fault for fault in self.faults if fault.at_ms < self.time_ms)
+        return Checkpoint(self.spec, max(WARM_UP_MS, self.time_ms - rewind_ms), faults)
+
+
+@dataclass(slots=True)
+class Entry:
+    """A feature, and the run from which the search continues it."""
+
+    arrival: Arrival
     branches_seen_in: int = 0
     times_chosen: int = 0
+    was_arrival_tried: bool = False
 
     @property
     def weight(self) -> float:
-        rarity = 1 / ((1 + self.branches_seen_in) * (1 + self.times_chosen) ** 2)
-        return rarity / (1 + self.time_ms / TIME_SCALE_MS) ** 2
+        return 1 / ((1 + self.branches_seen_in) * (1 + self.times_chosen) ** 2 * self.arrival.cost**2)
 
-    def build_checkpoint(self) -> Checkpoint:
-        faults = tuple(fault for fault in self.faults if fault.at_ms < self.time_ms)
-        return Checkpoint(self.spec, self.time_ms, faults)
+    def add_arrival(self, arrival: Arrival) -> None:
+        """Adopt another run if it is cheaper, or not much more expensive than one that has been tried. Runs
+        with the same feature differ in other ways, so one of them may be a dead end.
+        """
+        if arrival.cost < self.arrival.cost * (REPLACEMENT_COST_RATIO if self.was_arrival_tried else 1):
+            self.arrival, self.was_arrival_tried = arrival, False
 
 
 class Archive:
@@ -48,7 +74,7 @@ class Archive:
     def __init__(self) -> None:
         self._entries: dict[int, Entry] = {}
         self._families: dict[str, list[Entry]] = {}
-        self._suspicious_choices = 0
+        self._family_choices: Counter[str] = Counter()
         self._action_uses: Counter[str] = Counter()
         self._action_credit: dict[str, float] = {}
 
@@ -61,16 +87,19 @@ class Archive:
 
     def add_branch(self, spec: Spec, branch: Branch) -> list[str]:
         """Record a finished branch, and return the families in which it found new features."""
+        # A branch with an anomaly would only show the same anomaly again.
+        latest_ms = -1 if branch.anomalies else spec.time_limit_ms - min(LENGTHS_MS) - HEALED_MS
         new = [found for found in branch.discoveries if found.feature not in self._entries]
         for found in new:
-            entry = self._entries[found.feature] = Entry(spec, branch.faults, found.time_ms)
-            has_room = found.time_ms + min(LENGTHS_MS) + HEALED_MS <= spec.time_limit_ms
-            # A branch with an anomaly would only show the same anomaly again.
-            if has_room and not branch.anomalies:
-                self._families.setdefault(SUSPICIOUS if found.suspicious else found.family, []).append(entry)
-        for feature in branch.seen:
-            if feature in self._entries:
-                self._entries[feature].branches_seen_in += 1
+            entry = self._entries[found.feature] = Entry(Arrival(spec, branch.faults, found.time_ms))
+            if found.time_ms <= latest_ms:
+                is_suspicious = found.suspicious and found.family != BROKEN_RULES
+                self._families.setdefault(SUSPICIOUS if is_suspicious else found.family, []).append(entry)
+        for feature, time_ms in branch.seen:
+            if (known := self._entries.get(feature)) is not None:
+                known.branches_seen_in += 1
+                if time_ms <= latest_ms:
+                    known.add_arrival(Arrival(spec, branch.faults, time_ms))
         for action in branch.actions:
             self._action_uses[action] += 1
             self._action_credit[action] = self._action_credit.get(action, 0.0) + len(new) ** 0.5 / len(
@@ -82,14 +111,23 @@ class Archive:
         """Return the checkpoint to continue from next, or None if there is none yet."""
         if not self._families:
             return None
-        suspicious = 1 + SUSPICIOUS_WEIGHT * 0.5 ** (self._suspicious_choices / SUSPICIOUS_HALF_LIFE)
-        names = list(self._families)
-        (family,) = rng.choices(names, [suspicious if name == SUSPICIOUS else 1.0 for name in names])
-        self._suspicious_choices += family == SUSPICIOUS
-        entries: Sequence[Entry] = self._families[family]
+        family = self._choose_family(rng)
+        self._family_choices[family] += 1
+        entries = self._families[family]
         (entry,) = rng.choices(entries, [each.weight for each in entries])
         entry.times_chosen += 1
-        return entry.build_checkpoint()
+        entry.was_arrival_tried = True
+        rewind_ms = draw_log_uniform(rng, *REWIND_MS) if rng.random() < REWIND_PROBABILITY else 0
+        return entry.arrival.build_checkpoint(rewind_ms // TICK_MS * TICK_MS)
+
+    def _choose_family(self, rng: random.Random) -> str:
+        """Return a suspicious family with its share, or else prefer families with many rare features."""
+        for name, share in SUSPICIOUS_SHARES.items():
+            freshness = 0.5 ** (self._family_choices[name] / SUSPICIOUS_HALF_LIFE)
+            if name in self._families and rng.random() < share * (1 + 2 * freshness) / 3:
+                return name
+        weights = [sum(entry.weight for entry in entries) ** 0.5 for entries in self._families.values()]
+        return rng.choices(list(self._families), weights)[0]
 
     def compute_action_weights(self) -> dict[str, float]:
         """Return how often each action was followed by new features, relative to the average action."""

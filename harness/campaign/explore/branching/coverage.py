@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import hashlib
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
 from ....api.abstract_state import Feature
 from ....api.events import RuleBroken, get_event_kind
+from ....api.node import NodeEvent
 from ....run.event_pairs import EventPairFinder
 from ....run.plan import Plan
 from .code_coverage import JumpTracer
 
-SAMPLE_MS = 100
+SAMPLE_MS = 200
 """The longest interval between two samples of the state. A node event causes a sample at the next tick."""
+SUSPICION_MS = 3_000
+MAX_OVERTAKING_EVENTS = 3
+BROKEN_RULES, AFTER_BROKEN_RULES = "broken rules", "states after a broken rule"
 
 
 class FeatureObserver:
-    """Collects features tick by tick. After a node has reported a broken rule, all features count as new and
-    suspicious, so that the search looks for a way to make the violation visible to clients.
+    """Collects features tick by tick. Shortly after a node has reported a broken rule, all features count as
+    new, so that the search looks for a way to make the violation visible to clients.
     """
 
     def __init__(self, plan: Plan, cluster: Any, tracer: JumpTracer) -> None:
@@ -28,7 +33,12 @@ class FeatureObserver:
         self._pairs = EventPairFinder(plan.system)
         self._events_read = 0
         self._sampled_ms = -SAMPLE_MS
-        self._has_new_events = False
+        self._messages_read = 0
+        self._in_flight: dict[tuple[str, str, str], tuple[int, Counter[tuple[str, str]]]] = {}
+        """For the oldest delayed message of each link and kind: its due time, and the events since it was sent."""
+        self._suspicious_until_ms = -1
+        self.event_nodes: list[str] = []
+        """The nodes at which the last call of `collect_features` saw an event that is not `minor`."""
         self.is_rule_broken = False
         has_user_code = bool(plan.system.list_user_packages(plan.spec.config))
         self.checks_invariants = (
@@ -38,30 +48,49 @@ class FeatureObserver:
 
     def collect_features(self, now_ms: int) -> list[Feature]:
         """Return the features since the previous call. Some may have been returned before."""
-        features = [*self._read_new_events(), *(Feature("code", jump) for jump in self._tracer.take_jumps())]
-        if self._model is not None and (self._has_new_events or now_ms - self._sampled_ms >= SAMPLE_MS):
+        self._track_delayed_messages()
+        features = [
+            *self._read_new_events(now_ms),
+            *(Feature("code", jump) for jump in self._tracer.take_jumps()),
+        ]
+        if self._model is not None and (self.event_nodes or now_ms - self._sampled_ms >= SAMPLE_MS):
             self._sampled_ms = now_ms
             features += self._model.describe(self._cluster.get_node_states())
-        if self.is_rule_broken:
-            return [Feature(each.family, ("after a broken rule", each.value), True) for each in features]
+        if now_ms <= self._suspicious_until_ms:
+            return [
+                each if each.suspicious else Feature(AFTER_BROKEN_RULES, (each.family, each.value))
+                for each in features
+            ]
         return features
 
-    @property
-    def has_new_events(self) -> bool:
-        """True if the last call of `collect_features` saw an event that is not `minor`."""
-        return self._has_new_events
+    def _track_delayed_messages(self) -> None:
+        now_ns = self._cluster.now_ns()
+        for key in [key for key, (due_ns, _) in self._in_flight.items() if due_ns < now_ns]:
+            del self._in_flight[key]
+        for message in self._cluster.delayed_messages[self._messages_read :]:
+            self._messages_read += 1
+            self._in_flight.setdefault(message[:3], (message.due_ns, Counter()))
 
-    def _read_new_events(self) -> Iterator[Feature]:
+    def _describe_overtaken_messages(self, event: NodeEvent) -> Iterator[Feature]:
+        """Yield a feature for each delayed message whose sender or receiver has moved on since it was sent."""
+        for (source, target, kind), (_, counts) in self._in_flight.items():
+            if event.node in (source, target):
+                change = ("sender" if event.node == source else "receiver", event.kind)
+                counts[change] += 1
+                yield Feature("late messages", (kind, change, min(counts[change], MAX_OVERTAKING_EVENTS)))
+
+    def _read_new_events(self, now_ms: int) -> Iterator[Feature]:
         events = self._cluster.events[self._events_read :]
         self._events_read += len(events)
-        self._has_new_events = False
+        self.event_nodes = []
         for event in events:
             if event.kind == get_event_kind(RuleBroken):
-                self.is_rule_broken = True
-                yield Feature("broken rules", tuple(event.fields["brings"]))
-            for pair in self._pairs.find_pairs_ending_with(event):
-                self._has_new_events = True
-                yield Feature("event pairs", pair)
+                self.is_rule_broken, self._suspicious_until_ms = True, now_ms + SUSPICION_MS
+                yield Feature(BROKEN_RULES, tuple(event.fields["brings"]), suspicious=True)
+            if pairs := self._pairs.find_pairs_ending_with(event):
+                self.event_nodes.append(event.node)
+                yield from (Feature("event pairs", pair) for pair in pairs)
+                yield from self._describe_overtaken_messages(event)
             if self._model is not None:
                 yield from self._model.observe(event)
 

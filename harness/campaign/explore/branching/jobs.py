@@ -7,11 +7,11 @@ import msgspec
 from ....api.schedule import Fault
 from ....api.spec import Spec
 
-TICK_MS = 10
+TICK_MS = 20
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """The state of a simulation at `time_ms`, given by the faults that started before then."""
+    """The state of a simulation at `time_ms`. Faults that are due later start in every branch."""
 
     spec: Spec
     """The seed and settings. Its time limit bounds the length of all branches."""
@@ -24,6 +24,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 
     seed: str
     checkpoint: Checkpoint
+    surveyed: Spec
+    """The test whose survey determines the actions. It is the same for all jobs of a search."""
     fault_kinds: tuple[str, ...]
     action_weights: dict[str, float] = {}
     """How often each action has led to new states, relative to the average."""
@@ -49,7 +51,8 @@ class Branch(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """All faults of the run, including those of the checkpoint."""
     end_ms: int
     actions: tuple[str, ...] = ()
-    seen: tuple[int, ...] = ()
+    seen: tuple[tuple[int, int], ...] = ()
+    """The id and first time of each feature that the branch reached, and did not inherit from its checkpoint."""
     discoveries: tuple[Discovery, ...] = ()
     verdict: str = ""
     """The verdict, if the branch was healed, read back and checked."""

@@ -18,16 +18,16 @@ from ...journal import hash_run_spec_and_chaos_version
 from ...runs import RunLine
 from ..search import Exploration, KeptRun, Step
 from .archive import Archive
-from .branch import HEALED_MS, LENGTHS_MS
+from .branch import HEALED_MS, LENGTHS_MS, WARM_UP_MS
 from .jobs import Branch, Checkpoint, Job, JobResult
 from .journal import JobRecord, SearchJournal
 from .simulation import build_run_spec
 from .variants import choose_fault_kinds, choose_variant
 from .workers import run_job_in_worker
 
-NEW_SIMULATION_PROBABILITY = 0.12
+NEW_SIMULATION_PROBABILITY = 0.25
 """The share of jobs that start a simulation with a new seed and new settings."""
-WARM_UP_MS = 1_000
+FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
 POLL_S = 0.5
 
@@ -95,12 +95,12 @@ class BranchingSearch:
             return None
         seed = f"{self._spec.seed}:job:{self._next_job}"
         rng = random.Random(seed)
-        checkpoint = (
-            None if rng.random() < NEW_SIMULATION_PROBABILITY else self._archive.choose_checkpoint(rng)
-        )
+        is_new = self._next_job < FIRST_SIMULATIONS or rng.random() < NEW_SIMULATION_PROBABILITY
+        checkpoint = None if is_new else self._archive.choose_checkpoint(rng)
         return Job(
             seed=seed,
             checkpoint=checkpoint or Checkpoint(self._get_variant(self._next_job), WARM_UP_MS),
+            surveyed=self._get_variant(0),
             fault_kinds=self._fault_kinds,
             action_weights=self._archive.compute_action_weights(),
             known=self._archive.known_features,

@@ -15,18 +15,19 @@ import msgspec
 from ....api.errors import UserError
 from ....api.schedule import Schedule
 from ....api.spec import Spec
-from ....faults.actions import list_actions
 from ....faults.ticks import TickedInjector
 from ....run.execute import execute_and_check_planned_run
 from ....run.plan import resolve_plan
 from ....sim.forking import CAN_FORK, fork_simulation
+from .action_selection import select_actions
 from .branch import BranchDriver
 from .code_coverage import JumpTracer
 from .coverage import FeatureObserver
 from .jobs import Branch, Checkpoint, Job, JobResult
+from .survey import Survey, survey_test
 
-MIN_JOB_MS = 30_000
-BRANCH_TO_REPLAY_RATIO = 3
+MIN_JOB_MS = 20_000
+BRANCH_TO_REPLAY_RATIO = 2
 """A job's branches together simulate at least this many times as long as the replay of its checkpoint."""
 
 
@@ -39,7 +40,8 @@ def run_job(job: Job) -> JobResult:
     """Run the branches of a job, and measure the CPU time of this process and its children."""
     started = sum(os.times()[:4])
     try:
-        result = _ForkingJob(job).run() if job.can_fork and CAN_FORK else _ReplayingJob(job).run()
+        survey = survey_test(job.surveyed)
+        result = (_ForkingJob if job.can_fork and CAN_FORK else _ReplayingJob)(job, survey).run()
     except UserError as error:
         result = JobResult(error=str(error))
     return msgspec.structs.replace(result, cpu_seconds=round(sum(os.times()[:4]) - started, 2))
@@ -48,8 +50,8 @@ def run_job(job: Job) -> JobResult:
 class _JobRunner:
     """Simulates a job's checkpoint and then one branch. Subclasses decide how to get to the next branch."""
 
-    def __init__(self, job: Job) -> None:
-        self._job = job
+    def __init__(self, job: Job, survey: Survey) -> None:
+        self._job, self._survey = job, survey
         self._known = set(job.known)
         self._branches: list[Branch] = []
 
@@ -64,12 +66,12 @@ class _JobRunner:
 
     def _add_branch(self, branch: Branch) -> None:
         self._branches.append(branch)
-        self._known.update(branch.seen)
+        self._known.update(found.feature for found in branch.discoveries)
 
     def _simulate(self, choose_branch: Callable[[], int], on_abandoned: Callable[[Branch], None]) -> Branch:
         """Replay the checkpoint, then run and check the branch whose number `choose_branch` returns."""
         job, plan = self._job, resolve_plan(build_run_spec(self._job.checkpoint))
-        actions = list_actions(plan.topology, job.fault_kinds, plan.spec.seed)
+        actions = select_actions(plan.topology, job.fault_kinds, plan.spec.seed, self._survey)
         tracer = JumpTracer(plan.system.list_user_packages(plan.spec.config))
         observer: FeatureObserver | None = None
         driver: BranchDriver | None = None
@@ -82,8 +84,7 @@ class _JobRunner:
                 observer.collect_features(injector.now_ms)
                 return
             if driver is None:
-                steps = sorted(injector.site.cluster.steps)
-                driver = BranchDriver(job, choose_branch(), actions, self._known, steps)
+                driver = BranchDriver(job, choose_branch(), actions, self._known)
             driver.advance(injector, observer)
             if injector.now_ms >= injector.end_ms:
                 branch = driver.summarize(injector)
@@ -120,7 +121,6 @@ class _ForkingJob(_JobRunner):
     _pipe = -1
 
     def run(self) -> JobResult:
-        resolve_plan(self._job.checkpoint.spec)  # imports the plugins once for all jobs
         return self._fork_and_wait() or self._simulate_and_exit()
 
     def _simulate_and_exit(self) -> NoReturn:

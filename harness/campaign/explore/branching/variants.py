@@ -18,8 +18,13 @@ from ....run.nemesis_selection import parse_nemesis_names
 from ....run.plan import Plan, resolve_plan
 from .jobs import TICK_MS
 
-RATE_FACTORS = (0.25, 0.5, 1.0)
+RATE_FACTORS = (0.125, 0.125, 0.25, 0.25, 0.25, 0.5, 1.0)
 """Multiples of the workload's default rate. A lower rate simulates more time per CPU second."""
+LATENCY_SETTINGS = ("sim.latency.min.ms", "sim.latency.max.ms")
+LATENCIES_MS = ((2, 8), (5, 20), (10, 30), (10, 30))
+"""A slower network widens the windows of races. It also saves most of the CPU time during a fault, when some
+clients ask for metadata again as soon as they get a response.
+"""
 
 
 def list_requested_kinds(nemesis: str) -> frozenset[str]:
@@ -54,6 +59,9 @@ def choose_variant(spec: Spec, number: int) -> Spec:
     fixed = merge_profile_with_user_settings(
         spec.profile, spec.settings, spec.system, plan.system, plan.workload
     )
+    if fixed.keys().isdisjoint(LATENCY_SETTINGS):
+        latencies = dict(zip(LATENCY_SETTINGS, rng.choice(LATENCIES_MS), strict=True))
+        fresh = msgspec.structs.replace(fresh, settings={**fresh.settings, **latencies})
     for name, values in {**plan.system.explored_settings, **plan.workload.explored_settings}.items():
         value = rng.choice(values)
         if name not in fixed and plan.spec.config.get(name, value) != value:

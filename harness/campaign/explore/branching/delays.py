@@ -1,0 +1,91 @@
+"""The search's actions that let later messages overtake earlier ones."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from ....api.topology import PROGRAM, Topology
+from ....faults.actions import CLIENT, Action, draw_log_uniform, group_hosts_by_role
+from .survey import Flow
+
+FLOW_WEIGHT = 6.0
+"""The total weight of the delays of single kinds of message. Killing a node of one role has 1.5."""
+UNSEEN_WEIGHT = 1.0
+"""The total weight of the kinds that the survey did not see, but that faults may cause."""
+BRIEF_WEIGHT = 2.0
+SHORT_LATENCY_MS, LONG_LATENCY_MS = (30, 1_000), (1_500, 9_000)
+BRIEF_DURATION_MS = (200, 1_500)
+FREQUENT_DURATION_MS, RARE_DURATION_MS = (1_000, 12_000), (5_000, 20_000)
+RARE_PER_SECOND = 2.0
+
+
+class _End(NamedTuple):
+    """The nodes at one end of the delayed links."""
+
+    names: Sequence[str]
+    single_probability: float
+
+    def choose_selector(self, rng: random.Random, *, other_than: str = "") -> str:
+        """Return a selector for one or all of the nodes."""
+        names = [name for name in self.names if name != other_than] or self.names
+        return rng.choice(names) if rng.random() < self.single_probability else "+".join(names)
+
+
+def list_delay_actions(
+    topology: Topology, flows: Mapping[Flow, float], exposed: Collection[str]
+) -> Iterator[Action]:
+    """Yield an action for each flow of messages, and for brief delays of all traffic from and to clients.
+    `exposed` holds the roles that clients talk to.
+    """
+    hosts = group_hosts_by_role(topology)
+    ends = {role: _End(names, 0.55 if role in exposed else 0.2) for role, names in hosts.items()}
+    for flow, per_second in flows.items():
+        yield Action(
+            f"delay {flow.kind} from {flow.source_role} to {flow.target_role}",
+            "slow",
+            FLOW_WEIGHT / len(flows),
+            partial(_build_flow_delay, flow.kind, ends[flow.source_role], ends[flow.target_role]),
+            (flow.source_role, flow.target_role),
+            RARE_DURATION_MS if per_second < RARE_PER_SECOND else FREQUENT_DURATION_MS,
+        )
+    nodes = _End([node.name for node in topology.founders], 0.2)
+    unseen = sorted({*topology.message_kinds} - {flow.kind for flow in flows})
+    for kind in unseen:
+        build = partial(_build_flow_delay, kind, nodes, nodes)
+        yield Action(f"delay {kind}", "slow", UNSEEN_WEIGHT / len(unseen), build, (), RARE_DURATION_MS)
+    clients = hosts.get(PROGRAM) or hosts.get(CLIENT, [])
+    for role in hosts:
+        if clients and role not in (PROGRAM, CLIENT):
+            build = partial(_build_client_delay, ends[role], clients)
+            yield Action(
+                f"briefly delay clients at {role}",
+                "slow",
+                BRIEF_WEIGHT,
+                build,
+                (role, CLIENT),
+                BRIEF_DURATION_MS,
+            )
+
+
+def _build_flow_delay(
+    kind: str, sources: _End, targets: _End, rng: random.Random
+) -> tuple[str, dict[str, Any]]:
+    latency_ms = draw_log_uniform(rng, *(SHORT_LATENCY_MS if rng.random() < 0.25 else LONG_LATENCY_MS))
+    source = sources.choose_selector(rng)
+    target = targets.choose_selector(rng, other_than=source)
+    return source, {"latency_ms": latency_ms, "kinds": [kind], "direction": "out", "to": target}
+
+
+def _build_client_delay(
+    servers: _End, clients: Sequence[str], rng: random.Random
+) -> tuple[str, dict[str, Any]]:
+    """Return a delay that outlasts its fault, so that a client's retry can overtake its first attempt."""
+    params = {
+        "latency_ms": draw_log_uniform(rng, *LONG_LATENCY_MS),
+        "to": "+".join(clients),
+        "direction": rng.choice(("in", "in", "in", "out")),
+    }
+    return servers.choose_selector(rng), params
