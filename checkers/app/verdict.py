@@ -4,6 +4,7 @@ why the run is inconclusive.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from typing import Any
 
@@ -39,6 +40,7 @@ from .explain.diagnosis import Diagnosis
 from .explain.early_responses import diagnose_lost_request
 from .explain.external_duplicates import diagnose_duplicate_output_outside_kafka
 from .explain.external_totals import ExternalTotalsAnalyzer
+from .explain.failed_writes import IGNORED_HTTP_ERROR
 from .explain.idempotence import count_redelivered_inputs
 from .explain.losses import find_lost_writes
 from .explain.setup_notes import describe_state_outside_run, warn_about_state_in_anomalies
@@ -298,7 +300,7 @@ def _build_anomalies_from_findings(
     for name in dict.fromkeys(finding.name for finding in found):
         alike = [finding for finding in found if finding.name == name]
         examples[name] = _choose_finding_with_most_common_root_cause(
-            [(finding, find_root_cause_of_finding(finding)) for finding in alike[:MOST_EXPLAINED]]
+            [(finding, find_root_cause_of_finding(finding)) for finding in _sample_findings(alike)]
         )
     first = [finding for finding, _ in examples.values()]
     examples = {
@@ -333,6 +335,11 @@ def _build_anomalies_from_findings(
     return tuple(_attach_root_cause_to_anomaly(anomaly, examples[anomaly.name][1]) for anomaly in told)
 
 
+def _sample_findings(findings: list[Finding]) -> list[Finding]:
+    """Return at most `MOST_EXPLAINED` findings from the whole run, because one fault can cause hundreds."""
+    return findings[:: math.ceil(len(findings) / MOST_EXPLAINED)]
+
+
 def _choose_finding_with_most_common_root_cause(
     explained: list[tuple[Finding, Diagnosis | None]],
 ) -> tuple[Finding, Diagnosis | None]:
@@ -342,6 +349,9 @@ def _choose_finding_with_most_common_root_cause(
     causes = Counter(why.cause for _, why in explained if why is not None and why.cause)
     if not causes:
         return next((pair for pair in explained if pair[1] is not None), explained[0])
+    if IGNORED_HTTP_ERROR in causes:
+        # A call that never reached the sink leaves no event, so ignoring its error looks like an early commit.
+        causes[IGNORED_HTTP_ERROR] += causes.pop("committed-first", 0)
     [(most, _)] = causes.most_common(1)
     return next(pair for pair in explained if pair[1] is not None and pair[1].cause == most)
 

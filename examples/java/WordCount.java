@@ -1,6 +1,8 @@
 // A Kafka Streams word count. It is exact with exactly_once_v2, and can count twice with at_least_once.
 //
 //     java -cp 'kafka-streams-4.4.0.jar:kafka-clients-4.4.0.jar:rocksdbjni-10.1.3.jar:…' WordCount.java exactly_once_v2
+//
+// Pass that command to `chaos app`, with --input lines --output words --record '$key $id' --count '$.count'.
 
 import java.util.List;
 import java.util.Properties;
@@ -15,7 +17,7 @@ class WordCount {
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, "word-count");
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
         settings.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, args[0]);
-        settings.put(StreamsConfig.STATE_DIR_CONFIG, "state-" + System.getenv("INSTANCE"));
+        settings.put(StreamsConfig.STATE_DIR_CONFIG, System.getenv("STATE_DIR"));
         settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.String().getClass());
         settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.String().getClass());
         settings.put("auto.offset.reset", "earliest");

@@ -98,6 +98,10 @@ class Test(msgspec.Struct, frozen=True):
     random: random.Random
     is_backlogged: Callable[[], bool] | None = None
     """Returns True while an application under test is too far behind to be sent further inputs."""
+    get_stall_start_ns: Callable[[], int | None] | None = None
+    """Returns since when an application under test has made no progress without a fault being active, if that
+    stall has stopped the faults.
+    """
 
 
 class RealDefaults(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,8 +15,8 @@ import msgspec
 
 from ..api.node import NodeEvent
 
-HARNESS = re.compile(r"(client-\d+|health-probe)?")
-"""Matches the client ids that the harness itself uses."""
+HARNESS = re.compile(r"client-\d+|health-probe")
+"""Matches the client ids that the harness itself uses. An application may have none, like kafka-go's writer."""
 
 
 class ClientIdentified(msgspec.Struct, frozen=True):
@@ -149,9 +149,7 @@ class ClientActivity:
             if event.kind not in KINDS:
                 continue
             deed = msgspec.convert(event.fields, KINDS[event.kind])
-            # Some producers, such as kafka-go's, have no client id. The harness's producers always have one.
-            is_anonymous_write = not deed.client and isinstance(deed, Wrote | SentWithoutAcks)
-            if is_anonymous_write or HARNESS.fullmatch(deed.client) is None:
+            if HARNESS.fullmatch(deed.client) is None:
                 self.deeds.append((event.time, deed))
 
     def iter_events_of_type(self, kind: type[T]) -> Iterator[tuple[int, T]]:

@@ -11,6 +11,8 @@ from .comparison import DeliveryGuarantee
 from .contract.model import INCREMENTS, RUNNING
 
 workload = Scope("workload")
+ADAPTIVE_WAIT = "app.adaptive.wait"
+"""The setting that is false in replays of release 0.2, which waited only for silence."""
 CHECK_SETTINGS: tuple[Setting, ...] = (
     workload(
         "app.match",

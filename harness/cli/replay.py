@@ -10,6 +10,7 @@ import click
 import msgspec
 
 from ..api.errors import UserError
+from ..app.settings import ADAPTIVE_WAIT
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import summarize_run
@@ -21,6 +22,9 @@ from ..run.stored_code import format_notices_about_executing_user_code
 from . import options
 from .output import format_summary_json, print_run_summary
 from .single_run import execute_run_with_progress_line
+
+FORMER_BEHAVIOUR = {ADAPTIVE_WAIT: False}
+"""For each setting whose default changed the behaviour when it was added, the value that earlier runs need."""
 
 
 @click.command("replay")
@@ -48,8 +52,10 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     plan = resolve_plan(spec)
     changed = {key: value for key, value in spec.config.items() if plan.spec.config.get(key) != value}
     if changed.keys() <= plan.spec.config.keys():
-        # Pin the settings whose defaults have changed. Settings that were added since default to the old
+        # Pin the settings whose defaults have changed. Most settings that were added since default to the old
         # behaviour.
+        added = plan.spec.config.keys() - spec.config.keys()
+        changed |= {key: value for key, value in FORMER_BEHAVIOUR.items() if key in added}
         spec = msgspec.structs.replace(spec, settings={**spec.settings, **changed})
         plan = resolve_plan(spec)
     else:

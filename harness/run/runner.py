@@ -235,6 +235,7 @@ class Runner:
             time_limit_ms=spec.time_limit_ms,
             random=random.Random(f"{spec.seed}:workload"),
             is_backlogged=lambda: self._scenarios is not None and self._scenarios.is_app_backlogged(),
+            get_stall_start_ns=lambda: self._scenarios.get_stall_start_ns() if self._scenarios else None,
         )
         await self._set_up_workload(test)
         await cluster.flush_disks()

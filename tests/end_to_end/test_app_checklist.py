@@ -106,6 +106,16 @@ def test_a_stall_stops_the_checklist_before_a_restart_hides_it() -> None:
 
 
 @pytest.mark.long
+def test_a_stall_that_stopped_the_checklist_is_not_waited_out_again(tmp_path: Path) -> None:
+    settings = {**ONE_REPLICA, "app.patience.ms": 30_000, "app.partitions": 1}
+    result = simulate("simulated_services:stalls", **SMALL | {"settings": settings}, out=tmp_path)
+    assert "stalled-partition" in [anomaly.name for anomaly in result.anomalies]
+    ops = map(json.loads, (tmp_path / "latest" / "history.jsonl").read_text().splitlines())
+    [waited_ms] = [op["waited_ms"] for op in ops if "waited_ms" in op]
+    assert 10_000 <= waited_ms < 15_000
+
+
+@pytest.mark.long
 def test_restarts_of_brokers_alone_test_the_application() -> None:
     result = simulate(
         "at_least_once:main", **SMALL, nemesis="rolling-restart", time_limit="15s", **AT_LEAST_ONCE
@@ -130,6 +140,20 @@ def test_a_short_run_lists_what_it_skipped_and_replays(tmp_path: Path) -> None:
     ]
     assert "<td>pause-past-session</td><td>skipped</td>" in (tmp_path / "latest" / "report.html").read_text()
     replayed = run_chaos("replay", tmp_path / "latest", "--out", tmp_path / "again")
+    assert "the same run: identical history and event trace" in replayed.stdout, replayed.stdout
+
+
+@pytest.mark.long
+def test_a_crash_loop_that_was_stored_before_the_adaptive_wait_replays(tmp_path: Path) -> None:
+    settings = {**ONE_REPLICA, "app.patience.ms": 8_000, "app.adaptive.wait": False}
+    options = SMALL | {"settings": settings, "nemesis": "none", "time_limit": "5s", "instances": 1}
+    simulate("simulated_services:crash_loop", **options, out=tmp_path)
+    path = tmp_path / "latest" / "spec.json"
+    spec = json.loads(path.read_text())
+    del spec["settings"]["app.adaptive.wait"], spec["config"]["app.adaptive.wait"]
+    path.write_text(json.dumps(spec))
+    replayed = run_chaos("replay", tmp_path / "latest", "--out", tmp_path / "again")
+    assert "crash-loop" in replayed.stdout
     assert "the same run: identical history and event trace" in replayed.stdout, replayed.stdout
 
 

@@ -32,6 +32,7 @@ from ...harness.app.committed_offsets import compute_min_committed_offsets
 from ...harness.app.comparison import DeliveryGuarantee
 from ...harness.app.http_input import is_http_input
 from ...harness.app.matching import OutputRecord, build_extractor_of_distinct_input_ids
+from ...harness.app.settings import ADAPTIVE_WAIT
 from ..kafka.operations.committed_offsets import CommittedOffsets
 from ..kafka.operations.records import await_read_or_return_failure_result
 from .consumer_groups import list_consumer_groups
@@ -57,6 +58,7 @@ class PendingOutputs:
         self.ends: dict[str, int] = {}
         """The offset after the last acknowledged input, per partition."""
         self.any = False
+        self.last_output_ns = 0
         self.sent_at: dict[str, int] = {}
         """Input id -> when it was acknowledged, in nanoseconds."""
         self.rejected_at: list[int] = []
@@ -123,22 +125,26 @@ class OutputMonitor:
             self._awaited.batched |= len(ids) > 1
             for id in ids:
                 self._awaited.out.setdefault(id, self._test.cluster.now_ns())
-        self._awaited.any = self._awaited.any or bool(found)
+        if found:
+            self._awaited.any, self._awaited.last_output_ns = True, self._test.cluster.now_ns()
         return found, fields
 
     async def settle(self, op: Invocation) -> Completion:
         done = await await_read_or_return_failure_result(
             self._wait_until_output_stops_changing(float(op.extra["limit_ms"]) / 1000)
         )
-        if done.value in ("silent", "repeating"):
+        if done.value in ("silent", "repeating") and self._test.config.get(ADAPTIVE_WAIT, True):
             self._raise_if_blocked_by_missing_topic()
         return done
 
     async def _wait_until_output_stops_changing(self, limit_s: float) -> Completion:
         config, began = self._test.config, self._get_current_time_in_seconds()
         before = dict(self._awaited.out)
-        moved, progress = began, ProgressTracker(began, len(before))
         patience_s = config["app.patience.ms"] / 1000
+        is_adaptive = config.get(ADAPTIVE_WAIT, True)
+        idle_since = self._find_start_of_wait(began)
+        moved = max(idle_since, min(began, self._awaited.last_output_ns / 1e9))
+        progress = ProgressTracker(idle_since, len(before))
         while (now := self._get_current_time_in_seconds()) - began < limit_s:
             await asyncio.sleep(POLL_INTERVAL_S)
             rows, _ = await self._read_new_outputs()
@@ -147,7 +153,7 @@ class OutputMonitor:
             silent_s, why = now - moved, ""
             progress.record_answered_inputs(now, len(self._awaited.out))
             # Totals name no inputs, so their repetition cannot be recognized.
-            repeating_s = now - progress.answered_s if self._awaited.out else 0
+            repeating_s = now - progress.answered_s if self._awaited.out and is_adaptive else 0
             is_suspect = silent_s > COMPLETE_S or repeating_s > patience_s / 2
             committed = await self._fetch_committed_offsets() if is_suspect else None
             if committed is None:
@@ -156,7 +162,7 @@ class OutputMonitor:
             is_stalled = (
                 self._awaited.out.keys() >= self._awaited.sent or now - progress.committed_s > patience_s
             )
-            if silent_s > patience_s and is_stalled:
+            if silent_s > patience_s and (is_stalled or not is_adaptive):
                 why = "silent"
             elif repeating_s > patience_s and is_stalled and silent_s < patience_s / 2:
                 why = "repeating"
@@ -169,14 +175,25 @@ class OutputMonitor:
                 # Settle only after all inputs are committed: the next consumer would reprocess the rest.
                 if self._awaited.out.keys() >= self._awaited.sent:
                     why = "complete"
-                elif silent_s * 1000 > config["app.quiet.ms"] and not self._may_be_buffering_outputs():
-                    why = "drained"
+                elif silent_s * 1000 > config["app.quiet.ms"]:
+                    why = "" if is_adaptive and self._may_be_buffering_outputs() else "drained"
             if why:
                 seen = [[id, at] for id, at in self._awaited.out.items() if id not in before]
                 self._awaited.is_repeating = why == "repeating"
-                extra = await self._find_attempted_inputs() if why in ("silent", "repeating") else {}
+                has_stalled = is_adaptive and why in ("silent", "repeating")
+                extra = await self._find_attempted_inputs() if has_stalled else {}
                 return ok(why, waited_ms=round((now - began) * 1000), seen=seen, committed=committed, **extra)
         return ok("moving", waited_ms=round(limit_s * 1000))
+
+    def _find_start_of_wait(self, now_s: float) -> float:
+        """Return the time from which `app.patience.ms` counts. A stall that has stopped the checklist is not
+        waited out a second time, but the application still gets `app.quiet.ms` after its last input.
+        """
+        test = self._test
+        if test.get_stall_start_ns is None or (start_ns := test.get_stall_start_ns()) is None:
+            return now_s
+        credit_s = max(0.0, float(test.config["app.patience.ms"] - test.config["app.quiet.ms"]) / 1000)
+        return max(start_ns / 1e9, now_s - credit_s)
 
     def _may_be_buffering_outputs(self) -> bool:
         """Return True if missing outputs deserve the longer wait of `app.patience.ms`. The last inputs of a

@@ -26,7 +26,7 @@ from ...harness.app.client_activity import ClientActivity
 from ...harness.app.contract.validation import validate_contract
 from ...harness.app.http_input import is_http_input, parse_http_input
 from ...harness.app.matching import build_extractor_of_distinct_input_ids, build_sum_or_count_extractor
-from ...harness.app.settings import CHECK_SETTINGS, ENCODING_SETTINGS
+from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
 from ...harness.app.setup_topics import list_setup_topics
 from ..kafka.operations.final_read import ReadBack, Reader
 from ..kafka.operations.log_client import Handler, LogClient
@@ -85,6 +85,11 @@ class AppWorkload(Workload):
             120_000,
             "How long the application may make no progress after the last fault before it counts as stalled. Must exceed session and transaction timeouts",
             minimum=1,
+        ),
+        workload(
+            ADAPTIVE_WAIT,
+            True,
+            "Whether the final wait for outputs adapts to the application: longer while it commits or buffers, shorter if it only repeats itself",
         ),
     )
     checkers = ("program", "log")

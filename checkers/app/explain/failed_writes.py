@@ -20,7 +20,7 @@ from .client_settings import (
 from .context import DiagnosisContext
 from .diagnosis import Diagnosis, make_anomaly_timeline_entry
 
-SEQUENCE_REUSED = "sequence-reused"
+SEQUENCE_REUSED, IGNORED_HTTP_ERROR = "sequence-reused", "ignored-http-error"
 SEND_DELAY_NS = 3_000_000_000
 """How long after an offset commit a producer that does not wait for responses may send the output."""
 STALE_CONNECTION_NS = 15_000_000_000
@@ -61,7 +61,7 @@ def _diagnose_ignored_http_error(
     failure = SinkFailure(call.how)
     failed = "timed out" if failure is SinkFailure.TIMEOUT_BEFORE else f"failed with status {failure}"
     return Diagnosis(
-        "ignored-http-error",
+        IGNORED_HTTP_ERROR,
         f"{request} {failed} at {format_seconds(time)}, and the application committed the input's offset "
         f"at {format_seconds(committed)} without a successful retry",
         "retry a failed request until it succeeds, or exit without committing its offset; commit an offset only "

@@ -129,6 +129,7 @@ def load_schema(given: Any, directory: Path, location: str) -> Schema:
         raise UserError(
             f"{location}: expected the path of an .avsc file, an Avro schema or a Protobuf message class, got {given!r}"
         )
+    where = given if isinstance(given, (str, Path)) else "the schema"
     try:
         if isinstance(given, (str, Path)):
             with (directory / given).open("rb") as file:
@@ -142,7 +143,9 @@ def load_schema(given: Any, directory: Path, location: str) -> Schema:
     except OSError as error:
         raise UserError(f"{location}: cannot read {error.filename}: {error.strerror}") from None
     except Exception as error:
-        raise UserError(f"{location}: not a valid Avro schema: {type(error).__name__}: {error}") from None
+        raise UserError(
+            f"{location}: not a valid Avro schema: {type(error).__name__}: {error}: correct {where}"
+        ) from None
 
 
 def add_schema_id(schema_id: int, data: bytes) -> bytes:

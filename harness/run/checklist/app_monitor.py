@@ -1,7 +1,7 @@
 """Tracks the progress of the application under test during a run, to decide when it is working again.
 
-An input counts as processed once its output has been read, or its offset has been committed. The monitor only
-paces the faults. No verdict depends on it.
+An input counts as processed once its output has been read, or its offset has been committed. The monitor
+paces the faults, and tells the workload how long a stall has already lasted.
 """
 
 from __future__ import annotations
@@ -70,6 +70,9 @@ class AppMonitor:
         self._sending: dict[object, tuple[_Partition, int]] = {}
         self._committed: dict[tuple[str, str], int] = {}
         self.last_output_ns = self.last_exit_ns = -1
+        self.last_progress_ns = -1
+        """When an input last got its first output, or a committed offset last reached a new maximum."""
+        self._highest: dict[tuple[str, str], int] = {}
         self.coordinator = ""
         """The broker that handled the latest offset commit."""
         self.session_timeout_ms: int | None = None
@@ -95,7 +98,7 @@ class AppMonitor:
                 if id in self._inputs:
                     partition, sent_ns = self._inputs[id]
                     partition.record_processed_input(sent_ns, now_ns)
-            self._answers_read = len(answered)
+            self._answers_read, self.last_progress_ns = len(answered), now_ns
 
     def _read_operation(self, op: Op) -> None:
         if op.f == "follow" and op.type == "ok" and op.value:
@@ -136,6 +139,8 @@ class AppMonitor:
             if offset > self._committed.get((group, name), 0):
                 advanced.append((group, name.rpartition("/")[0]))
             self._committed[group, name] = offset
+            if offset > self._highest.get((group, name), 0):
+                self._highest[group, name], self.last_progress_ns = offset, self._now_ns
             partition = self._partitions.get(name)
             while partition and partition.uncommitted and partition.uncommitted[0][0] < offset:
                 partition.record_processed_input(partition.uncommitted.popleft()[1], self._now_ns)

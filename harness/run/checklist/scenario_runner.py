@@ -75,6 +75,7 @@ class ScenarioRunner:
         self._warm_up = Execution(name=WARM_UP, shortfall=INTERRUPTED)
         self._executions = [Execution(name=steps[0].pacing.name) for steps in self._scenarios]
         self._is_awaiting_trigger = False
+        self._stalled_since_ns: int | None = None
         self.status = WARM_UP
         """The runner's current activity, for the progress line."""
 
@@ -86,6 +87,15 @@ class ScenarioRunner:
         """Return True if the workload should hold back its inputs. A trigger may need new inputs to occur."""
         self._monitor.update(self._now_ns())
         return self._monitor.is_backlogged() and not self._is_awaiting_trigger
+
+    def get_stall_start_ns(self) -> int | None:
+        """Return the time of the application's last progress or of the end of the last fault, whichever is
+        later. Return None unless a stall has stopped the checklist and the brokers report offset commits.
+        """
+        if self._stalled_since_ns is None or not self._config.get("client.reports"):
+            return None
+        self._monitor.update(self._now_ns())
+        return max(self._stalled_since_ns, self._monitor.last_progress_ns)
 
     async def run(self) -> None:
         """Run the warm-up and all scenarios that fit. Stop early if the application does not recover, because
@@ -144,6 +154,7 @@ class ScenarioRunner:
             )
             if self._now_ns() < latest_ns and not monitor.is_working_since(began_ns + WARM_UP_NS):
                 self._warm_up.shortfall, self._warm_up.stalled = self._describe_stall(), True
+                self._stalled_since_ns = began_ns + WARM_UP_NS
                 return
             await self._wait_until(
                 lambda: (
@@ -354,6 +365,7 @@ class ScenarioRunner:
         monitor = self._monitor
         await self._wait_until(lambda: self._is_working_or_stalled(since_ns))
         if not monitor.is_working_since(since_ns):
+            self._stalled_since_ns = since_ns
             return False
         backlog_end_ns = self._now_ns() - INPUT_CYCLE_NS
         await self._wait_until(

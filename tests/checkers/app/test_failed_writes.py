@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from chaos_harness.harness.api.node import NodeEvent
+from chaos_harness.harness.app.client_activity import FAILED_CALL
 from chaos_harness.systems.broker.log.batch import build_batch, parse_batch_header
 from chaos_harness.systems.broker.log.records import encode_record
 from chaos_harness.systems.broker.observation.reused_sequences import SequenceTracker
@@ -46,6 +47,17 @@ def test_acks_0_is_blamed_only_near_a_fault() -> None:
     seen = [sent, *events("0 reads 0, 2.1 commits 2, 9.1 commits 3")]
     assert find_cause(seen, hit=3) == "no-acks"
     assert find_cause(seen, hit=50) == "left-out"
+
+
+def test_an_ignored_http_error_is_named_even_after_many_losses_without_a_recorded_call() -> None:
+    call = {"method": "POST", "path": "/bills", "how": "503"}
+    failed = [
+        NodeEvent(2 * S, "recorder", FAILED_CALL, call | {"body": f"chaos-{n}"}) for n in range(130, 150)
+    ]
+    seen = [*events("0 reads 0, 1 writes 0"), *failed, *events("2.9 commits 149, 13 reads 149, 14 writes 1")]
+    inputs = " ".join(map(str, range(1, 151)))
+    [lost] = run(inputs, "1 150", events=seen, hit=3).anomalies
+    assert (lost.affected, lost.cause) == (148, "ignored-http-error")
 
 
 def test_manual_commits_get_no_advice_about_auto_commit() -> None:

@@ -175,3 +175,14 @@ def test_progress_is_shown_with_and_without_a_terminal() -> None:
         progress.observe(RunProgress(now_ns=second * S, scenario=scenario))
     assert log.getvalue() == "   1.0 s  warm-up\n   3.0 s  1/2 leader-loss\n"
     assert "1/2 leader-loss" in format_progress_line(RunProgress(scenario="1/2 leader-loss"), 0)
+
+
+def test_only_a_first_output_or_a_new_highest_offset_is_progress() -> None:
+    run = Run()
+    run.advance(3, answer="01")
+    run.advance(2)
+    assert run.monitor.last_progress_ns == 3 * S
+    for offset in (2, 1, 2):
+        run.report("client-committed", group="billing", offsets={"in/0": offset})
+        run.advance(1)
+    assert run.monitor.last_progress_ns == 5 * S

@@ -51,3 +51,7 @@ def test_a_program_is_in_the_middle_when_it_has_made_half_of_what_it_made_last_t
     second = [(2 + i / 100, "client-wrote", "rdkafka", 1) for i in range(5)]
     assert steps(*first, *second)[7:] == [(2.03, "program.output.written"), (2.04, "program.output.written")]
     assert steps(*first, (2.0, "client-wrote", "rdkafka", 8))[7:] == [(2.0, "program.output.written")]
+
+
+def test_a_producer_without_a_client_id_belongs_to_the_application() -> None:
+    assert steps((1.0, "client-wrote", "", 2)) == [(1.0, "program.output.written")]
