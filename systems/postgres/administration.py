@@ -11,7 +11,8 @@ from typing import Any
 import asyncpg
 
 from ...harness.api.cluster import Cluster, Evidence
-from .connection import connect
+from . import PROMOTED
+from .connection import PROMOTE, connect
 
 HOST = "harness"
 """The client host name that the harness uses for its own requests."""
@@ -47,36 +48,25 @@ async def _has_standby_caught_up(standby: Any, written: str) -> bool:
 
 
 async def promote_standby(cluster: Cluster, node: str) -> Evidence:
-    """Promote a standby to primary. Do nothing while another primary is alive, because that would cause an
-    undetected split brain.
+    """Promote a standby to primary, and fence the old primary so that it can only return as a standby. Do
+    nothing while the other server is running, even if it does not respond, because that could cause a split brain.
     """
-    for other in cluster.topology.nodes:
-        if other.name != node and await _is_primary(cluster, other.name):
-            return Evidence(False, f"{other.name} is the primary and is still running")
     try:
         connection = await _connect_to_node(cluster, node)
         try:
             if not await connection.fetchval("SELECT pg_is_in_recovery()"):
                 return Evidence(False, f"{node} is already the primary")
-            promoted = await connection.fetchval("SELECT pg_promote(true, 10)")
+            for other in cluster.members:
+                if other != node and cluster.running(other):
+                    return Evidence(False, f"{other} is the primary and is still running")
+            for member in cluster.members:
+                cluster.configure(member, {PROMOTED: node})
+            promoted = await connection.fetchval(PROMOTE)
         finally:
             connection.terminate()
     except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError) as error:
         return Evidence(False, f"{node} was not promoted: {type(error).__name__}: {error}")
     return Evidence(bool(promoted), f"{node} {'is' if promoted else 'did not become'} the primary")
-
-
-async def _is_primary(cluster: Cluster, node: str) -> bool:
-    try:
-        connection = await _connect_to_node(cluster, node)
-    except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
-        return False
-    try:
-        return not await connection.fetchval("SELECT pg_is_in_recovery()")
-    except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
-        return False
-    finally:
-        connection.terminate()
 
 
 async def _connect_to_node(cluster: Cluster, node: str) -> Any:

@@ -9,6 +9,7 @@ import asyncpg
 
 USER, DATABASE = "chaos", "postgres"
 CONNECT_S = 2.0
+PROMOTE = "SELECT pg_promote(true, 10)"
 ServerRole = Literal["any", "primary", "standby"]
 
 

@@ -1,14 +1,16 @@
 """Runs one PostgreSQL server: chooses its role, prepares its data directory and reports its state.
 
-The role is decided at startup. The server follows the current primary, or keeps its previous role if there is
-none. A former primary that finds a new one may hold unreplicated commits, so its data is replaced by a copy
-of the new primary's (`pg_rewind` would do this in place).
+The role is decided at startup. A server keeps its previous role unless the other server was promoted. A former
+primary may hold unreplicated commits, so it waits for the new primary and replaces its data with a copy
+(`pg_rewind` would do this in place).
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import signal
+import subprocess
 import sys
 import time
 from collections.abc import Sequence
@@ -19,14 +21,15 @@ import asyncpg
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import detect_version
 from ...harness.nodes.process_tree import read_process_state
-from . import unprivileged
-from .connection import USER, connect
+from . import PROMOTED, unprivileged
+from .connection import PROMOTE, USER, connect
 from .events import State
 from .installation import find_postgres_executable
 
 PRIMARY_WAITS_S = 60.0
-"""How long a standby without data waits for a primary to copy."""
+"""How long a server that must become a standby tries to copy the primary."""
 POLL_S = 0.2
+PROMOTION_S = 12.0
 REPLICATION_TIMEOUT = "3s"
 """Time after which an unresponsive replication stream is closed and restarted."""
 TRUST_ALL_RULES = "host all all all trust\nhost replication all all trust\n"
@@ -107,40 +110,38 @@ class PostgresServer:
         """Initialize or copy the data directory as needed. Return the name of the primary to follow, or
         None if this server is the primary.
         """
-        primary = self._find_primary()
-        empty = not (self._data / "PG_VERSION").exists()
-        if primary is not None:
-            if empty or not self._is_standby():
-                self._copy_from_primary(primary)
-            return primary
-        first = self._file.topology.nodes[0].name
-        if empty and self._file.name == first:
-            self._run_initdb()
-        elif empty:
-            deadline = time.monotonic() + PRIMARY_WAITS_S
-            while (primary := self._find_primary()) is None:
-                if time.monotonic() > deadline:
-                    sys.exit(
-                        f"this standby cannot copy its initial data, because no primary server was found within {PRIMARY_WAITS_S:g} s"
-                    )
-                time.sleep(POLL_S)
-            self._copy_from_primary(primary)
-            return primary
-        return self._others[0] if self._is_standby() else None
+        promoted = self._file.config.get(PROMOTED)
+        primary = str(promoted or self._file.topology.nodes[0].name)
+        if primary == self._file.name:
+            if not (self._data / "PG_VERSION").exists():
+                self._run_initdb()
+            # An interrupted promotion leaves a standby. The other server completes that promotion.
+            return self._others[0] if self._is_standby() else None
+        deadline = time.monotonic() + PRIMARY_WAITS_S
+        while not self._is_standby():
+            if time.monotonic() > deadline:
+                sys.exit(f"this standby could not copy the primary {primary} within {PRIMARY_WAITS_S:g} s")
+            if asyncio.run(self._ensure_is_primary(primary)):
+                # A fault can interrupt the copy. pg_basebackup has written the reason to the log.
+                with contextlib.suppress(subprocess.CalledProcessError):
+                    self._copy_from_primary(primary)
+                    break
+            time.sleep(POLL_S)
+        return primary
 
     def _is_standby(self) -> bool:
         return (self._data / "standby.signal").exists()
 
-    def _find_primary(self) -> str | None:
-        return next((name for name in self._others if asyncio.run(self._is_primary(name))), None)
-
-    async def _is_primary(self, name: str) -> bool:
+    async def _ensure_is_primary(self, name: str) -> bool:
+        """Return True if the server responds as a primary. If its promotion was interrupted, complete it."""
         try:
             connection = await connect([self._file.peers[name]])
         except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
             return False
         try:
-            return not await connection.fetchval("SELECT pg_is_in_recovery()")
+            async with asyncio.timeout(PROMOTION_S):
+                is_standby = await connection.fetchval("SELECT pg_is_in_recovery()")
+                return not is_standby or bool(await connection.fetchval(PROMOTE))
         except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
             return False
         finally:
@@ -180,8 +181,12 @@ class PostgresServer:
                 "-D",
                 str(self._data),
             )
-            + ("-X", "stream", "-c", "fast", "-R", "--no-sync", "-w")
+            + ("-X", "stream", "-c", "fast", "-w")
+            # A copy made during the test must survive a power failure.
+            + (() if self._file.incarnation else ("--no-sync",))
         )
+        # This file is created last, so that an incomplete copy is never taken for a standby.
+        unprivileged.run_as_unprivileged_user(("touch", str(self._data / "standby.signal")))
 
     def _build_conninfo(self, primary: str) -> str:
         host, port = self._file.peers[primary]

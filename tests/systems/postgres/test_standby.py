@@ -78,6 +78,23 @@ def test_a_failover_loses_nothing_that_waited_for_the_standby(open_folder: Path)
 
 
 @pytest.mark.real
+@pytest.mark.campaign
+def test_the_old_primary_returns_as_a_standby_although_the_new_one_is_down(open_folder: Path) -> None:
+    faults = [
+        {"at_ms": 500, "kind": "kill", "selector": "pg1", "duration_ms": 3_000},
+        {"at_ms": 1_000, "kind": "promote", "selector": "pg2", "duration_ms": 2_000},
+        {"at_ms": 3_200, "kind": "kill", "selector": "pg2", "duration_ms": 2_000},
+    ]
+    words = ("--workload", "append", *STANDBY, *WAITS, *scheduled(open_folder, faults), "--time-limit", "6")
+    code, output, _ = run(open_folder, *words)
+    assert code == 0, output
+    events = next(open_folder.rglob("history.jsonl")).with_name("events.jsonl")
+    states = [event for event in map(json.loads, events.read_text().splitlines()) if event["kind"] == "state"]
+    roles = {state["node"]: state["fields"]["role"] for state in states}
+    assert roles == {"pg1": "standby", "pg2": "primary"}
+
+
+@pytest.mark.real
 def test_nobody_is_promoted_while_the_primary_lives(open_folder: Path) -> None:
     """Two primaries would both take writes."""
     faults = [{"at_ms": 1_000, "kind": "promote", "selector": "pg2", "duration_ms": 1_000}]
