@@ -102,6 +102,17 @@ class Partition(FaultKind):
             return earlier
         return Evidence(None, f"the link from {place[0]} to {place[1]} was already cut", felt=False)
 
+    async def undo_at(self, fault: ActiveFault, place: Place, /) -> Evidence:
+        """Heal one network link, or hand it over to another partition that still cuts it. In the second case,
+        an idle link does not put the end of this partition in doubt.
+        """
+        evidence = await super().undo_at(fault, place)
+        if evidence.verified is None and fault.site.get_faults_affecting_node_or_link(
+            self.claim or self.name, place
+        ):
+            return Evidence(True, f"another partition still cuts the link from {place[0]} to {place[1]}")
+        return evidence
+
 
 def get_links_cut_by_partition(
     targets: Sequence[str], topology: Topology, params: Mapping[str, Any], rng: random.Random

@@ -23,3 +23,16 @@ def test_the_second_partition_does_not_borrow_evidence(
     scene.play(fault("partition", "n1", 0, 40), fault("partition", selector, 10, 40))
     begun = [op.value["verified"] for op in scene.ops if (op.type, op.f) == ("ok", "partition")]
     assert begun == [cut, second]
+
+
+def test_a_partition_ends_although_another_one_keeps_an_idle_link_cut(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def cut_idle_link(source: str, target: str, *, how: str) -> Evidence:
+        return Evidence(None, felt=False)
+
+    scene = Scene()
+    monkeypatch.setattr(scene.cluster, "cut", cut_idle_link)
+    scene.play(fault("partition", "n1", 0, 60, how="hold"), fault("partition", "n1", 10, 20, how="drop"))
+    ended = [op.value["verified"] for op in scene.ops if (op.type, op.f) == ("ok", "heal-partition")]
+    assert ended == [True, True]
