@@ -10,11 +10,11 @@ from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any
 
-import aiohttp
 import msgspec
 
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.node import Address
+from .http_connection import HttpConnection
 
 DEFINITE_ERRORS = ("etcdserver: too many requests", "etcdserver: rpc not supported for learner")
 """Errors that guarantee the request had no effect. `no leader`, `request timed out` and `leader changed`
@@ -31,13 +31,12 @@ class ErrorResponse(ConnectionError):
 
 
 class Gateway:
-    """An HTTP connection to one etcd member. It is opened by the first request."""
+    """A client of one etcd member. The first request opens a connection, which later requests reuse."""
 
     def __init__(self, address: Address, timeout_s: float) -> None:
-        self._url = f"http://{address.host}:{address.port}"
+        self._address = address
         self._timeout_s = timeout_s
-        self._session: aiohttp.ClientSession | None = None
-        self._owner: asyncio.Task[None] | None = None
+        self._idle: HttpConnection | None = None
 
     async def call(self, method: str, **request: Any) -> Any:
         """Call an API method. Raise `DefiniteFailure` if the request had no effect, or `ConnectionError`
@@ -45,82 +44,82 @@ class Gateway:
         """
         with self._translate_errors():
             async with asyncio.timeout(self._timeout_s):
-                response = await self._post(method, msgspec.json.encode(request))
-                return msgspec.json.decode(await response.read())
+                connection = await self._take_connection()
+                try:
+                    await _post(connection, method, msgspec.json.encode(request))
+                    return msgspec.json.decode(await connection.read_body())
+                finally:
+                    self._keep_or_close(connection)
 
     async def stream(self, method: str, *requests: Any) -> AsyncGenerator[Any, None]:
         """Send the requests to a streaming API method and yield its responses. Only the start has a timeout."""
-        with self._translate_errors():
+        with self._translate_errors(), contextlib.ExitStack() as cleanup:
             async with asyncio.timeout(self._timeout_s):
-                response = await self._post(method, msgspec.json.Encoder().encode_lines(requests))
-            async with response:
-                rest = b""
-                async for chunk in response.content.iter_any():
-                    *lines, rest = (rest + chunk).split(b"\n")
-                    for line in lines:
-                        message = msgspec.json.decode(line)
-                        if "result" not in message:
-                            raise ConnectionError(line.decode(errors="replace"))
-                        yield message["result"]
+                connection = cleanup.enter_context(contextlib.closing(await self._take_connection()))
+                await _post(connection, method, msgspec.json.Encoder().encode_lines(requests))
+            rest = b""
+            while chunk := await connection.read_chunk():
+                *lines, rest = (rest + chunk).split(b"\n")
+                for line in lines:
+                    message = msgspec.json.decode(line)
+                    if "result" not in message:
+                        raise ConnectionError(line.decode(errors="replace"))
+                    yield message["result"]
 
     async def read_wall_clock(self) -> float:
         """Return the member's time in Unix seconds, from the HTTP `Date` header. Raise `ConnectionError`
         on failure.
         """
-        try:
-            session = await self._open_session()
-            async with asyncio.timeout(self._timeout_s), session.get(f"{self._url}/version") as response:
-                return parsedate_to_datetime(response.headers["Date"]).timestamp()
-        except (aiohttp.ClientError, TimeoutError) as error:
-            raise ConnectionError(_format_error(error)) from None
+        with self._translate_errors():
+            async with asyncio.timeout(self._timeout_s):
+                with contextlib.closing(await HttpConnection.open(self._address)) as connection:
+                    await connection.send_request("GET", "/version")
+                    return parsedate_to_datetime(connection.get_header("Date")).timestamp()
 
     async def close(self) -> None:
-        owner, self._owner, self._session = self._owner, None, None
-        if owner is not None:
-            owner.cancel()
-            await asyncio.wait([owner])
+        idle, self._idle = self._idle, None
+        if idle is not None:
+            idle.close()
 
-    async def _post(self, method: str, body: bytes) -> aiohttp.ClientResponse:
-        session = await self._open_session()
-        response = await session.post(f"{self._url}/v3/{method}", data=body, allow_redirects=False)
-        if response.status == HTTPStatus.OK:
-            return response
-        text = (await response.read()).decode(errors="replace").strip()
-        if any(words in text for words in DEFINITE_ERRORS):
-            raise DefiniteFailure(text)
-        raise ErrorResponse(response.status, text)
+    async def _take_connection(self) -> HttpConnection:
+        idle, self._idle = self._idle, None
+        if idle is not None:
+            if idle.is_reusable:
+                return idle
+            idle.close()
+        try:
+            return await HttpConnection.open(self._address)
+        except OSError as error:
+            raise DefiniteFailure(_format_error(error)) from None
 
-    async def _open_session(self) -> aiohttp.ClientSession:
-        if self._session is None:
-            opened: asyncio.Future[aiohttp.ClientSession] = asyncio.get_running_loop().create_future()
-            self._owner = asyncio.create_task(_hold_session(opened))
-            self._session = await opened
-        return self._session
+    def _keep_or_close(self, connection: HttpConnection) -> None:
+        """Keep a connection for the next request, unless a late response could still arrive on it."""
+        if self._idle is None and connection.is_reusable:
+            self._idle = connection
+        else:
+            connection.close()
 
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
         try:
             yield
-        except aiohttp.ClientConnectorError as error:
-            raise DefiniteFailure(_format_error(error)) from None
-        except (aiohttp.ClientError, msgspec.DecodeError) as error:
-            raise ConnectionError(_format_error(error)) from None
         except TimeoutError:
             raise ConnectionError(f"no response within {self._timeout_s:g} s") from None
+        except ConnectionError:
+            raise
+        except (OSError, msgspec.DecodeError) as error:
+            raise ConnectionError(_format_error(error)) from None
 
 
-async def _hold_session(opened: asyncio.Future[aiohttp.ClientSession]) -> None:
-    """Keep a session open until this task is cancelled. A killed client is never closed, but its tasks are
-    cancelled.
-    """
-    async with aiohttp.ClientSession(
-        timeout=aiohttp.ClientTimeout(),
-        cookie_jar=aiohttp.DummyCookieJar(),
-        skip_auto_headers=("Accept", "Accept-Encoding", "Content-Type", "User-Agent"),
-    ) as session:
-        if not opened.cancelled():
-            opened.set_result(session)
-            await asyncio.get_running_loop().create_future()
+async def _post(connection: HttpConnection, method: str, body: bytes) -> None:
+    """Send a request and wait for the start of its response. Raise the error that the response reports."""
+    status = await connection.send_request("POST", f"/v3/{method}", body)
+    if status == HTTPStatus.OK:
+        return
+    text = (await connection.read_body()).decode(errors="replace").strip()
+    if any(words in text for words in DEFINITE_ERRORS):
+        raise DefiniteFailure(text)
+    raise ErrorResponse(status, text)
 
 
 def encode_base64(text: str) -> str:

@@ -57,7 +57,7 @@ SETTINGS: tuple[Setting, ...] = (
 class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     """Adapter for etcd, registered as `etcd` in the `chaos.systems` entry point group."""
 
-    name, client_module, module = "etcd", "aiohttp", "chaos_harness.systems.etcd"
+    name, client_module, module = "etcd", "httptools", "chaos_harness.systems.etcd"
     clients = "chaos_harness.systems.etcd.client"
     description = "etcd: one Raft group, linearizable by default (cannot be simulated)"
     capabilities = frozenset(

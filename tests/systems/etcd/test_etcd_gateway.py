@@ -44,6 +44,8 @@ async def serve(response: bytes) -> AsyncIterator[Gateway]:
         (format_response(429, b'{"error":"etcdserver: too many requests"}'), DefiniteFailure),
         (format_response(503, b'{"error":"etcdserver: request timed out"}'), ConnectionError),
         (format_response(200, b'{"header":'), ConnectionError),
+        (format_response(200, b"{}")[:-1], ConnectionError),
+        (b"not HTTP\r\n\r\n", ConnectionError),
         (b"", ConnectionError),
     ],
 )
@@ -75,6 +77,41 @@ def test_a_refused_connection_fails_and_a_timeout_is_unknown(listens: bool, erro
         asyncio.run(call(Address(*port.getsockname())))
 
 
+def test_a_connection_is_reused_only_after_a_complete_response() -> None:
+    """The late response to an abandoned request must not answer the next one, and nothing is sent twice."""
+    requests: list[tuple[int, bytes]] = []
+    writers: list[asyncio.StreamWriter] = []
+
+    async def call_three_times() -> list[Any]:
+        has_stalled = asyncio.Event()
+
+        async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            writers.append(writer)
+            with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError):
+                while True:
+                    body = (await reader.readuntil(b"}")).rpartition(b"\n")[2]
+                    requests.append((writers.index(writer), body))
+                    if body == b'{"n":2}':
+                        has_stalled.set()
+                    else:
+                        writer.write(format_response(200, body))
+
+        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+            gateway = Gateway(Address(*server.sockets[0].getsockname()), 60)
+            first = await gateway.call("kv/put", n=1)
+            abandoned = asyncio.ensure_future(gateway.call("kv/put", n=2))
+            await has_stalled.wait()
+            abandoned.cancel()
+            await asyncio.wait([abandoned])
+            third = await gateway.call("kv/put", n=3)
+            await gateway.close()
+            await asyncio.gather(*(writer.wait_closed() for writer in writers))
+            return [first, third]
+
+    assert asyncio.run(call_three_times()) == [{"n": 1}, {"n": 3}]
+    assert requests == [(0, b'{"n":1}'), (0, b'{"n":2}'), (1, b'{"n":3}')]
+
+
 def test_a_stream_joins_split_messages_and_ends_at_an_error() -> None:
     chunks = [b'{"result":1}\n{"res', b'ult":2}\n', b'{"error":"no leader"}\n', b""]
     received: list[Any] = []
@@ -92,7 +129,7 @@ def test_a_stream_joins_split_messages_and_ends_at_an_error() -> None:
     assert received == [1, 2]
 
 
-def test_a_killed_client_leaves_no_open_session() -> None:
+def test_a_killed_client_leaves_no_open_connection() -> None:
     complaints: list[Any] = []
 
     async def kill_client() -> None:
