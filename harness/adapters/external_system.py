@@ -19,11 +19,12 @@ class ExternalSystem(System):
     """Base class for a system whose nodes run an external program.
 
     `name` is the name of the entry point, and of the package extra that installs the client library
-    `client_module`. `module` is the Python module that runs one node.
+    `client_module` and any `other_client_modules`. `module` is the Python module that runs one node.
     """
 
     name: ClassVar[str]
     client_module: ClassVar[str]
+    other_client_modules: ClassVar[tuple[str, ...]] = ()
     module: ClassVar[str]
     programs: Mapping[str, str] = {}
 
@@ -31,11 +32,13 @@ class ExternalSystem(System):
         """Raise `UserError` if the Python package that this system's clients need is not installed. Call
         this method before starting the cluster.
         """
-        if find_spec(self.client_module) is None:
-            raise UserError(
-                f"system '{self.name}' needs the Python package '{self.client_module}': "
-                f"run `pip install '.[{self.extra or self.name}]'` in the chaos checkout"
-            )
+        for module in (self.client_module, *self.other_client_modules):
+            # `find_spec` raises an error if the parent package of a module is missing.
+            if find_spec(module.partition(".")[0]) is None or find_spec(module) is None:
+                raise UserError(
+                    f"system '{self.name}' needs the Python package '{module}': "
+                    f"run `pip install '.[{self.extra or self.name}]'` in the chaos checkout"
+                )
 
     def program(self) -> NodeProgram:
         raise UserError(

@@ -1,4 +1,4 @@
-"""etcd as a system under test: one Raft group, accessed through the JSON gateway on its client port.
+"""etcd as a system under test: one Raft group, accessed through gRPC and the JSON gateway on its client port.
 
 `system` is the harness adapter, `node` runs one member, `client` implements the workloads' operations, and
 `administration` has the operator's tasks.

@@ -11,12 +11,14 @@ import asyncio
 import contextlib
 import json
 import math
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
 from ...harness.api.cluster import Cluster
+from ...harness.api.node import Address
 from .gateway import Gateway, decode_base64, encode_base64, get_prefix_range_end
+from .kv_service import COMPARE_VALUE, COMPARE_VERSION, KvService
 
 MAX_ATTEMPTS = 20
 LOCK_WAIT_S = 0.2
@@ -35,14 +37,21 @@ class EtcdClient:
         self._config = config
         self._gateway: Gateway | None = None
 
+    def _get_address(self) -> Address:
+        return self._addresses[self._at % len(self._addresses)]
+
     def _create_gateway(self) -> Gateway:
-        return Gateway(self._addresses[self._at % len(self._addresses)], self._timeout_s)
+        return Gateway(self._get_address(), self._timeout_s)
 
     async def call(self, method: str, **request: Any) -> Any:
         if self._gateway is None:
             self._gateway = self._create_gateway()
+        return await self._move_on_after_failure(self._gateway.call(method, **request))
+
+    async def _move_on_after_failure(self, call: Awaitable[Any]) -> Any:
+        """Return the result of a call. If the call fails, the next one goes to the next member."""
         try:
-            return await self._gateway.call(method, **request)
+            return await call
         except (DefiniteFailure, OSError):
             await self.close()
             self._at += 1
@@ -72,25 +81,38 @@ class EtcdClient:
 
 
 class EtcdKeyValue(EtcdClient):
+    """A client for registers. It uses native gRPC, because its workloads need the highest rates."""
+
+    _service: KvService | None = None
+
     async def get(self, key: str) -> Read:
-        held = await self.read_key_range(key)
-        if not held:
-            return Read(None)
-        return Read(json.loads(decode_base64(held[0]["value"])), int(held[0]["mod_revision"]))
+        held = (await self._call_service("Range", key=key.encode(), serializable=self._serializable)).kvs
+        return Read(json.loads(held[0].value), held[0].mod_revision) if held else Read(None)
 
     async def put(self, key: str, value: Any) -> Any:
-        answer = await self.call("kv/put", key=encode_base64(key), value=encode_base64(json.dumps(value)))
-        return int(answer["header"]["revision"])
+        response = await self._call_service("Put", key=key.encode(), value=json.dumps(value).encode())
+        return response.header.revision
 
     async def delete(self, key: str) -> None:
-        await self.call("kv/deleterange", key=encode_base64(key))
+        await self._call_service("DeleteRange", key=key.encode())
 
     async def compare_and_set(self, key: str, old: Any, new: Any) -> bool:
-        absent = {"key": encode_base64(key), "target": "VERSION", "version": "0"}
-        same = {"key": encode_base64(key), "target": "VALUE", "value": encode_base64(json.dumps(old))}
-        put = {"request_put": {"key": encode_base64(key), "value": encode_base64(json.dumps(new))}}
-        answer = await self.call("kv/txn", compare=[absent if old is None else same], success=[put])
-        return bool(answer.get("succeeded"))
+        absent = {"key": key.encode(), "target": COMPARE_VERSION, "version": 0}
+        same = {"key": key.encode(), "target": COMPARE_VALUE, "value": json.dumps(old).encode()}
+        put = {"request_put": {"key": key.encode(), "value": json.dumps(new).encode()}}
+        response = await self._call_service("Txn", compare=[absent if old is None else same], success=[put])
+        return bool(response.succeeded)
+
+    async def close(self) -> None:
+        service, self._service = self._service, None
+        if service is not None:
+            await service.close()
+        await super().close()
+
+    async def _call_service(self, method: str, **request: Any) -> Any:
+        if self._service is None:
+            self._service = KvService(self._get_address(), self._timeout_s)
+        return await self._move_on_after_failure(self._service.call(method, **request))
 
 
 class EtcdCounters(EtcdClient):

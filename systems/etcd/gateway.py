@@ -42,7 +42,7 @@ class Gateway:
         """Call an API method. Raise `DefiniteFailure` if the request had no effect, or `ConnectionError`
         if the outcome is unknown.
         """
-        with self._translate_errors():
+        with translate_errors(self._timeout_s):
             async with asyncio.timeout(self._timeout_s):
                 connection = await self._take_connection()
                 try:
@@ -53,7 +53,7 @@ class Gateway:
 
     async def stream(self, method: str, *requests: Any) -> AsyncGenerator[Any, None]:
         """Send the requests to a streaming API method and yield its responses. Only the start has a timeout."""
-        with self._translate_errors(), contextlib.ExitStack() as cleanup:
+        with translate_errors(self._timeout_s), contextlib.ExitStack() as cleanup:
             async with asyncio.timeout(self._timeout_s):
                 connection = cleanup.enter_context(contextlib.closing(await self._take_connection()))
                 await _post(connection, method, msgspec.json.Encoder().encode_lines(requests))
@@ -70,7 +70,7 @@ class Gateway:
         """Return the member's time in Unix seconds, from the HTTP `Date` header. Raise `ConnectionError`
         on failure.
         """
-        with self._translate_errors():
+        with translate_errors(self._timeout_s):
             async with asyncio.timeout(self._timeout_s):
                 with contextlib.closing(await HttpConnection.open(self._address)) as connection:
                     await connection.send_request("GET", "/version")
@@ -99,16 +99,18 @@ class Gateway:
         else:
             connection.close()
 
-    @contextlib.contextmanager
-    def _translate_errors(self) -> Iterator[None]:
-        try:
-            yield
-        except TimeoutError:
-            raise ConnectionError(f"no response within {self._timeout_s:g} s") from None
-        except ConnectionError:
-            raise
-        except (OSError, msgspec.DecodeError) as error:
-            raise ConnectionError(_format_error(error)) from None
+
+@contextlib.contextmanager
+def translate_errors(timeout_s: float, decode_error: type[Exception] = msgspec.DecodeError) -> Iterator[None]:
+    """Raise `ConnectionError` for a timeout, a network error or a response that cannot be decoded."""
+    try:
+        yield
+    except TimeoutError:
+        raise ConnectionError(f"no response within {timeout_s:g} s") from None
+    except ConnectionError:
+        raise
+    except (OSError, decode_error) as error:
+        raise ConnectionError(_format_error(error)) from None
 
 
 async def _post(connection: HttpConnection, method: str, body: bytes) -> None:

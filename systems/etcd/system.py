@@ -58,6 +58,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     """Adapter for etcd, registered as `etcd` in the `chaos.systems` entry point group."""
 
     name, client_module, module = "etcd", "httptools", "chaos_harness.systems.etcd"
+    other_client_modules = ("hpack", "google.protobuf")
     clients = "chaos_harness.systems.etcd.client"
     description = "etcd: one Raft group, linearizable by default (cannot be simulated)"
     capabilities = frozenset(
