@@ -19,8 +19,8 @@ from ...api.cluster import Evidence
 from ...api.data_files import DataFiles
 from ...api.fault_kind import FaultKind, Parameter
 
-UNDAMAGED, OLD = "undamaged", "old"
-"""The purposes of the copies of a node's files: a repair, and `restore-old-file`."""
+UNDAMAGED, DAMAGED, OLD = "undamaged", "damaged", "old"
+"""The copies of a node's files: just before and just after the damage for a repair, and for `restore-old-file`."""
 SHUTDOWN_TIMEOUT_MS = 10_000
 SETTLE_S = 1.5
 """How long a node is watched after it starts to listen. Some servers open their port before they read their
@@ -52,11 +52,13 @@ AGE = Parameter(
 
 class Damage(msgspec.Struct):
     """The effect of one fault on one node. `file` is the entry of `Evidence.files`, or None if nothing was
-    damaged. `starting` holds the tasks that watch the node start.
+    damaged. `starting` holds the tasks that watch the node start. `has_served` is true if the node kept
+    running after its start, and so may have acknowledged writes.
     """
 
     file: Mapping[str, Any] | None = None
     starting: Sequence[asyncio.Future[Evidence]] = ()
+    has_served: bool = False
 
 
 class Corruption(FaultKind):
@@ -73,8 +75,17 @@ class Corruption(FaultKind):
         raise NotImplementedError(f"{type(self).__name__}.damage is not implemented")
 
     async def repair(self, fault: ActiveFault, files: DataFiles, file: Mapping[str, Any]) -> None:
-        """Undo the damage on a node that has exited. The default restores the copy that `damage` saved."""
-        await files.restore_all(_name_copy(UNDAMAGED, fault))
+        """Undo the damage on a node that has exited, from the copies that `damage` saved.
+
+        A node that has served keeps everything that it wrote. An unnoticed rollback is a worse fault than the
+        one under test, and a correct system could lose acknowledged writes through it.
+        """
+        if not fault.memory[file["node"]].has_served:
+            await files.restore_all(_name_copy(UNDAMAGED, fault))
+        elif file["file"] in await files.measure(recent=False) and file[
+            "file"
+        ] not in await files.list_changed(_name_copy(DAMAGED, fault)):
+            await files.restore_file(_name_copy(UNDAMAGED, fault), file["file"])
 
     async def begin(self, fault: ActiveFault) -> Evidence:
         fault.memory = {}  # maps each restarted node to its `Damage`
@@ -96,7 +107,9 @@ class Corruption(FaultKind):
             return evidence
         finally:
             await fault.restart(node)
-            damage.starting = [asyncio.ensure_future(_watch_start(each)) for each in fault.starting]
+            damage.starting = [
+                asyncio.ensure_future(_watch_start(fault, node, each)) for each in fault.starting
+            ]
             fault.starting.clear()
 
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
@@ -111,6 +124,7 @@ class Corruption(FaultKind):
             await asyncio.wait(damage.starting, timeout=START_WAIT_S)
         if _has_exited(fault, node):
             return await self._repair_and_restart(fault, node)
+        damage.has_served = damage.has_served or all(start.done() for start in damage.starting)
         # Only the latest copy is kept, or a long run would fill the disk with copies.
         if earlier := fault.site.lingering.pop((self.name, node), None):
             await self._release(earlier, node)
@@ -136,9 +150,10 @@ class Corruption(FaultKind):
             await self._release(fault, node)
 
     async def _release(self, fault: ActiveFault, node: str) -> None:
-        """Stop excusing exits of the node, and delete the copy that a repair would have needed."""
+        """Stop excusing exits of the node, and delete the copies that a repair would have needed."""
         fault.site.get_faults_affecting_node_or_link("excused", node).pop(fault.position, None)
-        await fault.cluster.get_data_files(node).discard_copy(_name_copy(UNDAMAGED, fault))
+        for purpose in (UNDAMAGED, DAMAGED):
+            await fault.cluster.get_data_files(node).discard_copy(_name_copy(purpose, fault))
 
 
 class BitFlip(Corruption):
@@ -179,6 +194,7 @@ class Truncate(Corruption):
         file, size = chosen
         await files.save_copy(_name_copy(UNDAMAGED, fault))
         before = await files.truncate(file, size)
+        await files.save_copy(_name_copy(DAMAGED, fault))
         return Evidence(
             True,
             f"truncated {file} on {node} from {before:,} to {size:,} bytes",
@@ -208,6 +224,7 @@ class RestoreOldFile(Corruption):
         file = fault.rng.choice(changed)
         await files.save_copy(_name_copy(UNDAMAGED, fault))
         before, after = await files.restore_file(copy, file)
+        await files.save_copy(_name_copy(DAMAGED, fault))
         return Evidence(
             True,
             f"replaced {file} on {node} ({before:,} bytes) with an earlier copy ({after:,} bytes)",
@@ -257,7 +274,8 @@ def _has_exited(fault: ActiveFault, node: str) -> bool:
     )
 
 
-async def _watch_start(listening: Awaitable[Evidence]) -> Evidence:
+async def _watch_start(fault: ActiveFault, node: str, listening: Awaitable[Evidence]) -> Evidence:
     evidence = await listening
     await asyncio.sleep(SETTLE_S)
+    fault.memory[node].has_served = bool(evidence.verified) and fault.cluster.running(node)
     return evidence

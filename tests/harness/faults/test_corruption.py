@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+import pytest
 from recording_cluster import RecordingCluster
 from scene import TOPOLOGY, Scene, fault
 
@@ -120,3 +121,19 @@ def test_a_node_that_exits_later_is_repaired_at_the_end_and_keeps_what_it_wrote(
     assert "the damage stays" in end["detail"]
     assert "exited after the damage" in repair["detail"]
     assert cluster.read_all() == FILES | {"wal/1": FILES["wal/1"] + b"acknowledged"}
+
+
+@pytest.mark.parametrize("written", ["meta", "wal/1"])
+def test_the_repair_of_a_truncated_file_keeps_what_the_node_wrote_since(written: str) -> None:
+    """The truncated file is restored only if the node has not written to it."""
+    expected = dict(FILES)
+
+    async def write_then_exit(scene: Any) -> None:
+        await asyncio.sleep(5)
+        scene.cluster.disk.append(written, b"acknowledged")
+        expected[written] = scene.cluster.disk.read(written)
+        await scene.cluster.kill("n1")
+        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
+
+    cluster, _ = play(fault("truncate", "n1", files="wal/*"), meanwhile=write_then_exit)
+    assert cluster.read_all() == expected
