@@ -60,22 +60,25 @@ async def connect(address: tuple[str, int], isolation: str = "repeatable-read") 
     statement cannot take effect after the server has rolled its transaction back.
     """
     level = isolation.replace("-", " ").upper()
+    return await _open_connection(
+        address,
+        db=DATABASE,
+        autocommit=False,
+        init_command=f"SET SESSION TRANSACTION ISOLATION LEVEL {level}",
+    )
+
+
+async def _open_connection(address: tuple[str, int], **options: Any) -> MySqlConnection:
     async with asyncio.timeout(CONNECT_S):
-        connection = await aiomysql.connect(
-            host=address[0],
-            port=address[1],
-            user=USER,
-            db=DATABASE,
-            autocommit=False,
-            init_command=f"SET SESSION TRANSACTION ISOLATION LEVEL {level}",
-        )
+        connection = await aiomysql.connect(host=address[0], port=address[1], user=USER, **options)
     return MySqlConnection(connection)
 
 
 async def read_galera_status(address: tuple[str, int]) -> dict[str, str] | None:
     """Return the server's `wsrep_` status variables, or None if the server does not respond."""
     try:
-        with closing(await connect(address)) as connection:
+        # No session setup: a node without a quorum rejects the COMMIT that aiomysql sends after it.
+        with closing(await _open_connection(address, autocommit=None)) as connection:
             async with asyncio.timeout(CONNECT_S):
                 rows = await connection.fetch("SHOW GLOBAL STATUS LIKE 'wsrep%'")
     except (*ERRORS, OSError):

@@ -14,6 +14,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.systems.mysql import BOOTSTRAP, galera
 from chaos_harness.systems.mysql.client import MYSQL
+from chaos_harness.systems.mysql.connection import MySqlConnection, read_galera_status
 
 
 def make_status(
@@ -90,3 +91,17 @@ def test_serializable_needs_a_single_node() -> None:
     with pytest.raises(UserError, match="pass --nodes 1"):
         resolve_plan(Spec(system="mariadb", **options))
     assert len(resolve_plan(Spec(system="mariadb", nodes=1, **options)).topology.nodes) == 1
+
+
+def test_the_status_is_read_without_statements_that_need_a_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fetch(self: Any, statement: str) -> list[tuple[str, str]]:
+        return [("wsrep_cluster_status", "non-Primary")]
+
+    async def connect_without_quorum(**options: Any) -> Any:
+        if options.get("init_command"):
+            raise pymysql.OperationalError(1047, "WSREP has not yet prepared node for application use")
+        return SimpleNamespace(close=lambda: None)
+
+    monkeypatch.setattr("aiomysql.connect", connect_without_quorum)
+    monkeypatch.setattr(MySqlConnection, "fetch", fetch)
+    assert asyncio.run(read_galera_status(("127.0.0.1", 0))) == {"wsrep_cluster_status": "non-Primary"}
