@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, Wrote
+from ....harness.app.client_activity import ClientActivity, SentWithoutAcks, Wrote
 from ....harness.app.comparison import DOUBLED, Finding, Input
 from ....harness.app.endpoints import RECORDER
 from ..groups import diagnose_duplicate_from_new_consumer_group
@@ -34,7 +34,9 @@ def diagnose_duplicate_output_outside_kafka(finding: Finding, around: DiagnosisC
     )
     if finding.name != DOUBLED or input is None:
         return None
-    if any(wrote.partition in places for _, wrote in program.iter_events_of_type(Wrote)):
+    if any(
+        isinstance(deed, Wrote | SentWithoutAcks) and deed.partition in places for _, deed in program.deeds
+    ):
         return None
     reads = [
         (time, read)

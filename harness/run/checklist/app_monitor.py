@@ -158,6 +158,11 @@ class AppMonitor:
     def _list_lagging(self, since_ns: int) -> list[_Partition]:
         return [p for p in self._traceable if p.last_processed_ns < min(p.last_sent_ns, since_ns)]
 
+    def list_lagging_partitions(self, since_ns: int) -> list[str]:
+        """Return the names of the partitions that have not reached the inputs that were sent at `since_ns`."""
+        lagging = self._list_lagging(since_ns)
+        return sorted(name for name, partition in self._partitions.items() if partition in lagging)
+
     def is_working_since(self, since_ns: int) -> bool:
         """Return True if the application has shown, in every partition, that it works after `since_ns`.
 

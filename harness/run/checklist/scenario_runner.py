@@ -153,8 +153,8 @@ class ScenarioRunner:
                 lambda: self._now_ns() >= latest_ns or self._is_working_or_stalled(began_ns + WARM_UP_NS)
             )
             if self._now_ns() < latest_ns and not monitor.is_working_since(began_ns + WARM_UP_NS):
-                self._warm_up.shortfall, self._warm_up.stalled = self._describe_stall(), True
                 self._stalled_since_ns = began_ns + WARM_UP_NS
+                self._warm_up.shortfall, self._warm_up.stalled = self._describe_stall(), True
                 return
             await self._wait_until(
                 lambda: (
@@ -172,9 +172,10 @@ class ScenarioRunner:
         return max(int(self._config["app.patience.ms"]), self._session_timeout_ms + 2 * TAKEOVER_MS)
 
     def _describe_stall(self) -> str:
-        return (
-            f"the application made no progress for {self._stall_limit_ms / 1000:g} s (--set app.patience.ms)"
-        )
+        names = self._monitor.list_lagging_partitions(self._stalled_since_ns or 0)
+        where = f" in {names[0]}" if names else ""
+        where += f" and {len(names) - 1} more" if len(names) > 1 else ""
+        return f"the application made no progress{where} for {self._stall_limit_ms / 1000:g} s (--set app.patience.ms)"
 
     def _is_working_or_stalled(self, since_ns: int) -> bool:
         return (

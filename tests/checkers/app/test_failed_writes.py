@@ -49,6 +49,13 @@ def test_acks_0_is_blamed_only_near_a_fault() -> None:
     assert find_cause(seen, hit=50) == "left-out"
 
 
+def test_a_duplicate_in_a_topic_with_acks_0_gets_no_advice_about_external_sinks() -> None:
+    sent = NodeEvent(S, "b1", "client-sent-without-acks", {"partition": "invoices/0", "client": ""})
+    reads = events("0 reads 0, 5 reads 0, 9.1 commits 3")
+    assert run("1 2 3", "1 1 2 3", events=reads, hit=3).anomalies[0].cause == "no-key"
+    assert run("1 2 3", "1 1 2 3", events=[sent, *reads], hit=3).anomalies[0].cause is None
+
+
 def test_an_ignored_http_error_is_named_even_after_many_losses_without_a_recorded_call() -> None:
     call = {"method": "POST", "path": "/bills", "how": "503"}
     failed = [

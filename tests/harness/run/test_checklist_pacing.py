@@ -58,6 +58,7 @@ def test_every_partition_must_work_again() -> None:
     run.advance(20, answer="0")
     assert not run.monitor.is_working_since(5 * S)
     assert run.monitor.measure_stall_ns(5 * S) == 18 * S
+    assert run.monitor.list_lagging_partitions(5 * S) == ["in/1"]
     assert not run.monitor.has_taken_over_since(5 * S)
     run.advance(1, answer="01")
     assert run.monitor.is_working_since(5 * S)
