@@ -6,6 +6,7 @@ See docs/explanation/rules.md, replication 6.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 
 from kio.schema.errors import ErrorCode
 
@@ -237,6 +238,16 @@ class Producing(InSync):
     def _advance_watermark_and_wake_fetches(self) -> None:
         self._advance_high_watermark()
         self._partition.appended.wake_waiting_fetches()
+
+    async def fsync_inherited_records(self) -> None:
+        """Fsync the records from before this epoch if they hold back the high watermark.
+
+        Records that a restarted broker finds in its log may be only in the page cache. The next append fsyncs
+        them, but an idle partition would never commit them.
+        """
+        if max(self._partition.high_watermark, self._log.durable_end_offset) < self.epoch_start:
+            with contextlib.suppress(KafkaError):
+                await self._fsync_log_and_advance_high_watermark()
 
     async def _fsync_log_and_advance_high_watermark(self) -> None:
         """Fsync the log and advance the high watermark. With `log.flush.interval.messages=1`, only fsynced

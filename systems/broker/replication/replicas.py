@@ -183,12 +183,17 @@ class ReplicaManager:
     # ── housekeeping ─────────────────────────────────────────────────────────────────────────────────
 
     async def run_isr_shrink_loop(self) -> None:
-        """Check for lagging followers periodically, at half of `replica.lag.time.max.ms`."""
+        """Check what holds back each high watermark, such as a lagging follower, at half of
+        `replica.lag.time.max.ms`.
+        """
         while True:
             await asyncio.sleep(self._lag_time / 2)
             for partition in self._partitions.values():
                 if partition.leader is not None:
                     partition.leader.propose_removing_lagging_followers(self._lag_time)
+            for partition in list(self._partitions.values()):
+                if partition.leader is not None:
+                    await partition.leader.fsync_inherited_records()
 
     async def run_retention_loop(self) -> None:
         """Periodically enforce retention on all replicas, both leaders and followers, and expire idle
