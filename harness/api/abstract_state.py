@@ -19,6 +19,10 @@ class Feature(NamedTuple):
     value: Hashable
     suspicious: bool = False
     """True if the state breaks an internal invariant. This steers the search, but never affects a verdict."""
+    risk: int = 0
+    """The number of legal but dangerous conditions that hold together, such as a stale leader and a diverged
+    log. The search spends a fixed share of its time on states with a risk, and prefers higher ones.
+    """
 
 
 class NodeState(NamedTuple):

@@ -194,6 +194,9 @@ class SimCluster:
                 states[name] = NodeState(status, reference() if reference else None)
         return states
 
+    def count_callbacks(self) -> int:
+        return self._world.loop.callbacks
+
     def list_used_links(self) -> list[tuple[str, str]]:
         return self._world.network.list_used_links()
 

@@ -41,6 +41,17 @@ class Replica(NamedTuple):
     def is_healthy(self) -> bool:
         return self in HEALTHY
 
+    def list_risks(self) -> Iterator[str]:
+        """Yield the replica's legal but dangerous conditions."""
+        if self.role != "none" and self.missed_epochs:
+            yield from (f"{self.role} missed {count} epochs" for count in range(1, self.missed_epochs + 1))
+        if self.log.startswith("diverged"):
+            yield f"{self.role} diverged"
+        if self.role == "follower" and self.membership == "out":
+            yield "follower outside the ISR"
+        if self.role == "leader" and not self.missed_epochs:
+            yield from self.leadership.split()
+
     @property
     def may_lose_records(self) -> bool:
         """True if the replica can lead although it lacks committed records."""
@@ -114,6 +125,8 @@ class BrokerStateModel:
             return
         topic = name.partition("/")[0] if name.startswith("__") else "data"
         is_suspicious = any(replica.may_lose_records for replica in replicas)
+        if risks := sorted({risk for replica in replicas for risk in replica.list_risks()}):
+            yield Feature("risks", (topic, *risks), risk=len(risks))
         for replica in replicas:
             yield Feature("replica", (topic, *replica), replica.may_lose_records)
         for first, second in combinations(replicas, 2):

@@ -5,6 +5,7 @@ import json
 import random
 import subprocess
 import sys
+from collections import Counter
 from itertools import product
 from pathlib import Path
 
@@ -123,6 +124,17 @@ def test_the_archive_prefers_rare_states_and_cuts_off_later_faults():
     assert all(checkpoint.faults == faults[:2] for checkpoint in checkpoints)
     times = {checkpoint.time_ms for checkpoint in checkpoints}
     assert 1_000 <= min(times) < max(times) == 3_000
+
+
+def test_states_with_more_risks_are_chosen_more_often():
+    archive = Archive()
+    for risk in (1, 4):
+        fault = Fault(at_ms=1_000, kind="kill", selector=f"b{risk}")
+        found = Discovery(risk, "risks", False, 3_000, risk)
+        archive.add_branch(PRODUCE, Branch(faults=(fault,), end_ms=5_000, discoveries=(found,)))
+    rng = random.Random(0)
+    chosen = Counter(archive.choose_checkpoint(rng).faults[0].selector for _ in range(100))
+    assert chosen["b4"] > 2 * chosen["b1"] > 0
 
 
 @pytest.mark.parametrize(

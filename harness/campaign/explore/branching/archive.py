@@ -14,7 +14,10 @@ from .branch import HEALED_MS, LENGTHS_MS, WARM_UP_MS
 from .coverage import AFTER_BROKEN_RULES, BROKEN_RULES
 from .jobs import TICK_MS, Branch, Checkpoint
 
-SUSPICIOUS = "suspicious"
+SUSPICIOUS, RISKY = "suspicious", "risky"
+RISKY_SHARE = 0.55
+RISK_FACTOR = 2.5
+"""How much more often a state is chosen for each dangerous condition that holds in it."""
 SUSPICIOUS_SHARES = {SUSPICIOUS: 0.4, BROKEN_RULES: 0.35, AFTER_BROKEN_RULES: 0.3}
 """The initial share that each of these families takes of the remaining jobs. It falls to a third as their states prove harmless."""
 SUSPICIOUS_HALF_LIFE = 60
@@ -52,13 +55,15 @@ class Entry:
     """A feature, and the run from which the search continues it."""
 
     arrival: Arrival
+    risk: int
     branches_seen_in: int = 0
     times_chosen: int = 0
     was_arrival_tried: bool = False
 
     @property
     def weight(self) -> float:
-        return 1 / ((1 + self.branches_seen_in) * (1 + self.times_chosen) ** 2 * self.arrival.cost**2)
+        familiarity = (1 + self.branches_seen_in) * (1 + self.times_chosen) ** 2
+        return RISK_FACTOR**self.risk / (familiarity * self.arrival.cost**2)
 
     def add_arrival(self, arrival: Arrival) -> None:
         """Adopt another run if it is cheaper, or not much more expensive than one that has been tried. Runs
@@ -91,10 +96,13 @@ class Archive:
         latest_ms = -1 if branch.anomalies else spec.time_limit_ms - min(LENGTHS_MS) - HEALED_MS
         new = [found for found in branch.discoveries if found.feature not in self._entries]
         for found in new:
-            entry = self._entries[found.feature] = Entry(Arrival(spec, branch.faults, found.time_ms))
+            entry = self._entries[found.feature] = Entry(
+                Arrival(spec, branch.faults, found.time_ms), found.risk
+            )
             if found.time_ms <= latest_ms:
                 is_suspicious = found.suspicious and found.family != BROKEN_RULES
-                self._families.setdefault(SUSPICIOUS if is_suspicious else found.family, []).append(entry)
+                family = SUSPICIOUS if is_suspicious else RISKY if found.risk else found.family
+                self._families.setdefault(family, []).append(entry)
         for feature, time_ms in branch.seen:
             if (known := self._entries.get(feature)) is not None:
                 known.branches_seen_in += 1
@@ -121,13 +129,17 @@ class Archive:
         return entry.arrival.build_checkpoint(rewind_ms // TICK_MS * TICK_MS)
 
     def _choose_family(self, rng: random.Random) -> str:
-        """Return a suspicious family with its share, or else prefer families with many rare features."""
+        """Return a suspicious or risky family with its share, or else prefer families with many rare features."""
         for name, share in SUSPICIOUS_SHARES.items():
             freshness = 0.5 ** (self._family_choices[name] / SUSPICIOUS_HALF_LIFE)
             if name in self._families and rng.random() < share * (1 + 2 * freshness) / 3:
                 return name
-        weights = [sum(entry.weight for entry in entries) ** 0.5 for entries in self._families.values()]
-        return rng.choices(list(self._families), weights)[0]
+        names = [name for name in self._families if name != RISKY]
+        if RISKY in self._families and (not names or rng.random() < RISKY_SHARE):
+            return RISKY
+        return rng.choices(
+            names, [sum(each.weight for each in self._families[name]) ** 0.5 for name in names]
+        )[0]
 
     def compute_action_weights(self) -> dict[str, float]:
         """Return how often each action was followed by new features, relative to the average action."""

@@ -64,6 +64,7 @@ class BranchDriver:
         )
         self._tick_probability = TICK_MS / rng.choice(FOCUS_GAPS_MS if is_focused else MEAN_GAPS_MS)
         self._event_probability = rng.choice((0.0, 0.1, 0.3))
+        self._delays_one_message = rng.random() < 0.5
         self._features: set[Feature] = set()
         self._seen: list[tuple[int, int]] = []
         self._discoveries: list[Discovery] = []
@@ -83,10 +84,14 @@ class BranchDriver:
                 self._record_feature(feature, now_ms)
         if now_ms == self._start_ms:
             self._redraw_ends_of_active_faults(injector)
-        if now_ms >= min(self._until_ms, self._limit_ms):
+        if now_ms >= min(self._until_ms, self._limit_ms) or (observer.is_busy and injector.injected_ms):
             self._needs_check |= observer.is_rule_broken or not observer.checks_invariants
             self._end_branch(injector)
             return
+        if self._delays_one_message and observer.delayed_kinds:
+            for position in injector.injected_ms:
+                if set(injector.faults[position].params.get("kinds", ())) & set(observer.delayed_kinds):
+                    _end_fault(injector, position)
         if self._failovers_left and any(feature.suspicious for feature in features):
             self._kill_nodes(injector)
             return
@@ -112,7 +117,9 @@ class BranchDriver:
             self._seen.append((identifier, now_ms))
         self._needs_check |= feature.suspicious
         if identifier not in self._known:
-            self._discoveries.append(Discovery(identifier, feature.family, feature.suspicious, now_ms))
+            self._discoveries.append(
+                Discovery(identifier, feature.family, feature.suspicious, now_ms, feature.risk)
+            )
             self._until_ms = max(self._until_ms, now_ms + EXTENSION_MS)
 
     def _redraw_ends_of_active_faults(self, injector: TickedInjector) -> None:

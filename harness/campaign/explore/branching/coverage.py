@@ -17,6 +17,9 @@ from .code_coverage import JumpTracer
 SAMPLE_MS = 200
 """The longest interval between two samples of the state. A node event causes a sample at the next tick."""
 SUSPICION_MS = 3_000
+BUSY_CALLBACKS = 10_000
+"""The callbacks per tick that indicate a busy loop."""
+MIN_DELAY_NS = 500_000_000
 MAX_OVERTAKING_EVENTS = 3
 BROKEN_RULES, AFTER_BROKEN_RULES = "broken rules", "states after a broken rule"
 
@@ -38,7 +41,12 @@ class FeatureObserver:
         """For the oldest delayed message of each link and kind: its due time, and the events since it was sent."""
         self._suspicious_until_ms = -1
         self.event_nodes: list[str] = []
-        """The nodes at which the last call of `collect_features` saw an event that is not `minor`."""
+        """The nodes at which the last call of `collect_features` saw a delay or an event that is not `minor`."""
+        self.delayed_kinds: list[str] = []
+        """The kinds of message whose delay began at the last call of `collect_features`."""
+        self._callbacks: int = cluster.count_callbacks()
+        self.is_busy = False
+        """True if a process is retrying without a pause, which makes simulated time very expensive."""
         self.is_rule_broken = False
         has_user_code = bool(plan.system.list_user_packages(plan.spec.config))
         self.checks_invariants = (
@@ -48,6 +56,9 @@ class FeatureObserver:
 
     def collect_features(self, now_ms: int) -> list[Feature]:
         """Return the features since the previous call. Some may have been returned before."""
+        self.event_nodes, self.delayed_kinds = [], []
+        callbacks = self._cluster.count_callbacks()
+        self.is_busy, self._callbacks = callbacks - self._callbacks > BUSY_CALLBACKS, callbacks
         self._track_delayed_messages()
         features = [
             *self._read_new_events(now_ms),
@@ -56,9 +67,17 @@ class FeatureObserver:
         if self._model is not None and (self.event_nodes or now_ms - self._sampled_ms >= SAMPLE_MS):
             self._sampled_ms = now_ms
             features += self._model.describe(self._cluster.get_node_states())
+            features += [
+                Feature(each.family, (kind, each.value), each.suspicious, each.risk + 1)
+                for each in features
+                if each.risk
+                for kind in dict.fromkeys(kind for _, _, kind in self._in_flight)
+            ]
         if now_ms <= self._suspicious_until_ms:
             return [
-                each if each.suspicious else Feature(AFTER_BROKEN_RULES, (each.family, each.value))
+                each
+                if each.suspicious or each.risk
+                else Feature(AFTER_BROKEN_RULES, (each.family, each.value))
                 for each in features
             ]
         return features
@@ -69,7 +88,10 @@ class FeatureObserver:
             del self._in_flight[key]
         for message in self._cluster.delayed_messages[self._messages_read :]:
             self._messages_read += 1
-            self._in_flight.setdefault(message[:3], (message.due_ns, Counter()))
+            if message[:3] not in self._in_flight and message.due_ns - now_ns >= MIN_DELAY_NS:
+                self._in_flight[message[:3]] = (message.due_ns, Counter())
+                self.event_nodes.append(message.source)
+                self.delayed_kinds.append(message.kind)
 
     def _describe_overtaken_messages(self, event: NodeEvent) -> Iterator[Feature]:
         """Yield a feature for each delayed message whose sender or receiver has moved on since it was sent."""
@@ -82,7 +104,6 @@ class FeatureObserver:
     def _read_new_events(self, now_ms: int) -> Iterator[Feature]:
         events = self._cluster.events[self._events_read :]
         self._events_read += len(events)
-        self.event_nodes = []
         for event in events:
             if event.kind == get_event_kind(RuleBroken):
                 self.is_rule_broken, self._suspicious_until_ms = True, now_ms + SUSPICION_MS

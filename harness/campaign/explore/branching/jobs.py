@@ -42,6 +42,7 @@ class Discovery(msgspec.Struct, frozen=True, array_like=True):
     family: str
     suspicious: bool
     time_ms: int
+    risk: int = 0
 
 
 class Branch(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

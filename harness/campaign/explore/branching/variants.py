@@ -20,10 +20,12 @@ from .jobs import TICK_MS
 
 RATE_FACTORS = (0.125, 0.125, 0.25, 0.25, 0.25, 0.5, 1.0)
 """Multiples of the workload's default rate. A lower rate simulates more time per CPU second."""
-LATENCY_SETTINGS = ("sim.latency.min.ms", "sim.latency.max.ms")
-LATENCIES_MS = ((2, 8), (5, 20), (10, 30), (10, 30))
-"""A slower network widens the windows of races. It also saves most of the CPU time during a fault, when some
-clients ask for metadata again as soon as they get a response.
+DURATION_RANGES_MS = {
+    ("sim.latency.min.ms", "sim.latency.max.ms"): ((2, 8), (5, 20), (10, 30), (10, 30)),
+    ("sim.fsync.min.ms", "sim.fsync.max.ms"): ((1, 5), (5, 20), (20, 80)),
+}
+"""A slower network or disk widens the windows of races. A slower network also saves most of the CPU time during
+a fault, when some clients ask for metadata again as soon as they get a response.
 """
 
 
@@ -59,9 +61,10 @@ def choose_variant(spec: Spec, number: int) -> Spec:
     fixed = merge_profile_with_user_settings(
         spec.profile, spec.settings, spec.system, plan.system, plan.workload
     )
-    if fixed.keys().isdisjoint(LATENCY_SETTINGS):
-        latencies = dict(zip(LATENCY_SETTINGS, rng.choice(LATENCIES_MS), strict=True))
-        fresh = msgspec.structs.replace(fresh, settings={**fresh.settings, **latencies})
+    for names, ranges in DURATION_RANGES_MS.items():
+        if fixed.keys().isdisjoint(names):
+            bounds = dict(zip(names, rng.choice(ranges), strict=True))
+            fresh = msgspec.structs.replace(fresh, settings={**fresh.settings, **bounds})
     for name, values in {**plan.system.explored_settings, **plan.workload.explored_settings}.items():
         value = rng.choice(values)
         if name not in fixed and plan.spec.config.get(name, value) != value:
