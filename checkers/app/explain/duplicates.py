@@ -131,7 +131,9 @@ def diagnose_duplicate_output(
             tuple(beats),
         )
     if first.producer_id == second.producer_id:
-        return None
+        if not any(first_ns < rebalanced <= time for rebalanced, _ in program.dealt):
+            return None
+        return _diagnose_duplicate_from_rebalance_rewind(input, again[:1], first, program, beats[::2])
     return _diagnose_unfenced_producers(input, first, second, program, beats, f"{told}: ")
 
 
