@@ -2,9 +2,10 @@
 
 An offset fetch must not return less than any commit acknowledged before the fetch began. The exception is a
 commit with an unknown outcome, which may arrive late over an abandoned connection and lower the offset. The
-group then continues from that offset, and earlier commits no longer count. Such a commit must have exactly
-the fetched offset and must have begun before the fetch ended. A turn that never reported its result may have
-committed any offset that it had read.
+first attempt of a commit that succeeded on a retry is such a commit too. The group then continues from that
+offset, and earlier commits no longer count. Such a commit must have exactly the fetched offset and must have
+begun before the fetch ended. A turn that never reported its result may have committed any offset that it had
+read.
 """
 
 from __future__ import annotations

@@ -146,7 +146,7 @@ def _parse_poll_cycle(operation: Operation) -> Turn:
         records=tuple((str(p), int(offset), to_hashable(v)) for p, offset, v in value),
         commits=tuple(
             Commit(str(p), int(offset), int(commit["generation"]), str(commit["outcome"]), operation)
-            for commit in extra.get("commits", ())
+            for commit in (*extra.get("unanswered_commits", ()), *extra.get("commits", ()))
             for p, offset in commit["offsets"]
         ),
         resumed=tuple(

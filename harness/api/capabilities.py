@@ -127,10 +127,13 @@ class GroupMember(Consumer, Protocol):
         """The generation and member id of the current assignment, or (-1, "") before the first assignment."""
         ...
 
-    async def commit_as(self, membership: tuple[int, str], offsets: Mapping[TopicPartition, int]) -> None:
+    async def commit_as(
+        self, membership: tuple[int, str], offsets: Mapping[TopicPartition, int]
+    ) -> bool | None:
         """Commit offsets using the generation and member id under which the records were read.
 
-        The group must reject a commit from an outdated generation.
+        The group must reject a commit from an outdated generation. Return True if the commit succeeded on a
+        retry after an attempt that got no response, because that attempt may still arrive later.
         """
         ...
 

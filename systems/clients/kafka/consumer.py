@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from aiokafka import ConsumerRebalanceListener
+from aiokafka.errors import KafkaConnectionError, RequestTimedOutError
 from aiokafka.structs import OffsetAndMetadata
 from aiokafka.structs import TopicPartition as LibraryPartition
 
@@ -150,15 +151,16 @@ class AiokafkaConsumer:
         async with translate_aiokafka_errors():
             await self._consumer.commit({LibraryPartition(*p): o for p, o in sorted(offsets.items())})
 
-    async def commit_as(self, membership: Member, offsets: Mapping[TopicPartition, int]) -> None:
+    async def commit_as(self, membership: Member, offsets: Mapping[TopicPartition, int]) -> bool:
         assert self._membership is not None, (
             "commit_as requires a consumer that was created as a group member"
         )
-        async with translate_aiokafka_errors():
+        async with translate_aiokafka_errors() as attempts:
             await self._membership.commit_as(
                 membership,
                 {LibraryPartition(*p): OffsetAndMetadata(o, "") for p, o in sorted(offsets.items())},
             )
+        return any(isinstance(error, RequestTimedOutError | KafkaConnectionError) for error in attempts)
 
     async def seek_to_committed(self) -> dict[TopicPartition, int]:
         """Seek every assigned partition to its committed offset. A partition without a committed offset is

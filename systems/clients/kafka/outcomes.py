@@ -69,16 +69,16 @@ def wrap_to_record_attempts_with_unknown_outcome(
 
 
 @asynccontextmanager
-async def translate_aiokafka_errors() -> AsyncIterator[None]:
+async def translate_aiokafka_errors() -> AsyncIterator[list[Exception]]:
     """Translate aiokafka errors into `DefiniteFailure`, `Fenced` or `ClientBroken`.
 
     Other errors propagate unchanged and mean that the outcome is unknown. So does a rejection that follows an
-    attempt with unknown outcome.
+    attempt with unknown outcome. Yields the list that collects the errors of such attempts.
     """
     unanswered: list[Exception] = []
     before = _open.set(unanswered)
     try:
-        yield
+        yield unanswered
     except (DefiniteFailure, Fenced, ClientBroken):
         raise
     except AssertionError as error:

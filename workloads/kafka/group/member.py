@@ -11,6 +11,7 @@ Fields:
 - `resumed`: for each partition assigned since the last turn, the committed offset (null if none) and the position
   at which the member started.
 - `commits`: each `outcome` is `ok`, `refused` (the commit had no effect) or `unknown`.
+- `unanswered_commits`: the attempts without a response that preceded an `ok` commit. They may still take effect.
 - `moves`: when partitions were assigned and revoked, in milliseconds:
   `[[812.4, "+", ["events/0"]], …]`.
 - `plan`: `work`; `crash` (the process dies at step `at`); `stall` (processing hangs for `stall_ms` and then
@@ -285,7 +286,7 @@ class Member:
         turn["commits"].append(told)
         try:
             async with asyncio.timeout(COMMIT_S):
-                await self._consumer.commit_as(membership, offsets)
+                was_retried = await self._consumer.commit_as(membership, offsets)
         except PROGRAMMING_ERRORS:
             raise
         except DefiniteFailure as error:
@@ -294,6 +295,8 @@ class Member:
         except Exception as error:
             told["error"] = describe_error(error)
             return "unknown"
+        if was_retried:
+            turn.setdefault("unanswered_commits", []).append(dict(told))
         told["outcome"] = "ok"
         return "ok"
 
