@@ -3,7 +3,8 @@
     python benchmarks/search.py --half held-out --cpu-seconds 600 --journals searches/
 
 Both methods get the workload, settings and cluster size of a bug's directed test, but not its schedule, rate or
-nemesis. Each stops at the first expected anomaly. With `--journals`, a later call with a larger budget
+nemesis. Each stops at the first anomaly; the outcome `other` means that the catalogue does not list it for the
+bug, so replay that run without the bug before you count it. With `--journals`, a later call with a larger budget
 continues where this one ended.
 """
 
@@ -57,8 +58,8 @@ def main() -> None:
         spec, expected = build_test(name, asked.seed, has_bug=not asked.control)
         for method in asked.methods:
             search = search_by_branching if method == "explore" else search_with_random_nemeses
-            anomalies, seconds = search(name, spec, expected, asked)
-            outcome = "found" if anomalies & expected else "missed"
+            anomalies, seconds = search(name, spec, asked)
+            outcome = "found" if anomalies & expected else "other" if anomalies else "missed"
             print(
                 f"{name:<42} {method:<8} {outcome:<7} {seconds:5.0f} s  {' '.join(sorted(anomalies))}",
                 flush=True,
@@ -79,12 +80,7 @@ def build_test(name: str, seed: int, *, has_bug: bool) -> tuple[Spec, set[str]]:
     raise SystemExit(f"no catalogue entry is named {name}")
 
 
-def search_by_branching(
-    name: str, spec: Spec, expected: set[str], asked: argparse.Namespace
-) -> tuple[set[str], float]:
-    def list_anomalies(exploration: Exploration) -> set[str]:
-        return {finding.name for finding, _ in exploration.found}
-
+def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[set[str], float]:
     started = time.process_time()
 
     def count_cpu_seconds(exploration: Exploration) -> float:
@@ -96,19 +92,15 @@ def search_by_branching(
         root=asked.journals,
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
-        observe=lambda so_far: (
-            count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(list_anomalies(so_far) & expected)
-        ),
+        observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(so_far.found),
     )
-    return list_anomalies(exploration), count_cpu_seconds(exploration)
+    return {finding.name for finding, _ in exploration.found}, count_cpu_seconds(exploration)
 
 
-def search_with_random_nemeses(
-    name: str, spec: Spec, expected: set[str], asked: argparse.Namespace
-) -> tuple[set[str], float]:
+def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[set[str], float]:
     anomalies: set[str] = set()
     started, seed = sum(os.times()[:2]), spec.seed
-    while sum(os.times()[:2]) - started < asked.cpu_seconds and not anomalies & expected:
+    while sum(os.times()[:2]) - started < asked.cpu_seconds and not anomalies:
         result = execute_spec(msgspec.structs.replace(spec, seed=seed), root=None).result
         anomalies.update(anomaly.name for anomaly in result.anomalies)
         seed += 1

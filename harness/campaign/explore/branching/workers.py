@@ -89,4 +89,6 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    # If the search was killed, nobody reads the result.
+    with contextlib.suppress(BrokenPipeError):
+        main()
