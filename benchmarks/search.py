@@ -3,15 +3,13 @@
     python benchmarks/search.py --half held-out --cpu-seconds 600 --journals searches/
 
 Both methods get the workload, settings and cluster size of a bug's directed test, but not its schedule, rate or
-nemesis. Each stops at the first anomaly; the outcome `other` means that the catalogue does not list it for the
-bug, so replay that run without the bug before you count it. With `--journals`, a later call with a larger budget
-continues where this one ended.
+nemesis. Each stops at the first run with an anomaly. That run is repeated without the bug, and counts only if the
+repetition has no anomaly. With `--journals`, a later call with a larger budget continues where this one ended.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import time
 from pathlib import Path
 
@@ -55,19 +53,36 @@ def main() -> None:
     if asked.journals:
         asked.journals.mkdir(parents=True, exist_ok=True)
     for name in asked.names or HALVES[asked.half]:
-        spec, expected = build_test(name, asked.seed, has_bug=not asked.control)
+        safe = build_test(name, asked.seed, has_bug=False)
+        spec = safe if asked.control else build_test(name, asked.seed, has_bug=True)
         for method in asked.methods:
             search = search_by_branching if method == "explore" else search_with_random_nemeses
-            anomalies, seconds = search(name, spec, asked)
-            outcome = "found" if anomalies & expected else "other" if anomalies else "missed"
-            print(
-                f"{name:<42} {method:<8} {outcome:<7} {seconds:5.0f} s  {' '.join(sorted(anomalies))}",
-                flush=True,
-            )
+            failing, seconds = search(name, spec, asked)
+            anomalies = list_anomalies(failing) if failing else ""
+            outcome = "found" if anomalies else "missed"
+            if failing and not asked.control and list_anomalies(remove_bug(failing, spec, safe)):
+                outcome = "unrelated"
+            print(f"{name:<42} {method:<8} {outcome:<9} {seconds:5.0f} s  {anomalies}", flush=True)
 
 
-def build_test(name: str, seed: int, *, has_bug: bool) -> tuple[Spec, set[str]]:
-    """Return the test of a catalogue entry without its faults, and the anomalies that reveal the bug."""
+def list_anomalies(spec: Spec) -> str:
+    anomalies = execute_spec(spec, root=None).result.anomalies
+    return " ".join(sorted({anomaly.name for anomaly in anomalies if not anomaly.allowed}))
+
+
+def remove_bug(run: Spec, unsafe: Spec, safe: Spec) -> Spec:
+    """Return `run` with the injected bugs and the settings of `safe` wherever `unsafe` differs from it."""
+    kept = {
+        name: value
+        for name, value in run.settings.items()
+        if name not in unsafe.settings or name in safe.settings
+    }
+    changed = {name: value for name, value in safe.settings.items() if unsafe.settings.get(name) != value}
+    return msgspec.structs.replace(run, bugs=safe.bugs, settings=kept | changed)
+
+
+def build_test(name: str, seed: int, *, has_bug: bool) -> Spec:
+    """Return the test of a catalogue entry without its faults."""
     for system in ("broker", "quorum"):
         for entry in registry.load("systems", system).catalogue:
             if entry.name == name:
@@ -76,12 +91,13 @@ def build_test(name: str, seed: int, *, has_bug: bool) -> tuple[Spec, set[str]]:
                 spec = msgspec.structs.replace(
                     directed, schedule=None, nemesis=ANY, rate=0.0, time_limit_ms=60_000
                 )
-                return mark_unset_settings_for_random_choice(spec), {*entry.expect, *entry.directed.expect}
+                return mark_unset_settings_for_random_choice(spec)
     raise SystemExit(f"no catalogue entry is named {name}")
 
 
-def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[set[str], float]:
+def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[Spec | None, float]:
     started = time.process_time()
+    stored: list[Spec] = []
 
     def count_cpu_seconds(exploration: Exploration) -> float:
         return exploration.cpu_seconds + time.process_time() - started
@@ -92,19 +108,19 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
         root=asked.journals,
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
+        on_stored=lambda run_spec, run: stored.append(run_spec) if run.anomalies else None,
         observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(so_far.found),
     )
-    return {finding.name for finding, _ in exploration.found}, count_cpu_seconds(exploration)
+    return stored[0] if stored else None, count_cpu_seconds(exploration)
 
 
-def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[set[str], float]:
-    anomalies: set[str] = set()
-    started, seed = sum(os.times()[:2]), spec.seed
-    while sum(os.times()[:2]) - started < asked.cpu_seconds and not anomalies:
-        result = execute_spec(msgspec.structs.replace(spec, seed=seed), root=None).result
-        anomalies.update(anomaly.name for anomaly in result.anomalies)
-        seed += 1
-    return anomalies, sum(os.times()[:2]) - started
+def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[Spec | None, float]:
+    started = time.process_time()
+    while (seconds := time.process_time() - started) < asked.cpu_seconds:
+        if list_anomalies(spec):
+            return spec, time.process_time() - started
+        spec = msgspec.structs.replace(spec, seed=spec.seed + 1)
+    return None, seconds
 
 
 if __name__ == "__main__":
