@@ -85,7 +85,12 @@ def of_this_process(engine: Any) -> list[str]:
 
 
 def test_killed_nodes_come_back_with_their_disks(tmp_path: Path, engine: Any) -> None:
-    outcome = run(tmp_path, nemesis="toy-kill")
+    # Two different nodes, because on a busy machine a second kill could hit a node that is still starting.
+    kills = (
+        Fault(at_ms=500, kind="kill", selector="n2", duration_ms=150),
+        Fault(at_ms=1_500, kind="kill", selector="n1", duration_ms=150),
+    )
+    outcome = run(tmp_path, schedule=Schedule(kills))
     assert outcome.result.verdict is Verdict.VALID, outcome.result.reason
     assert outcome.result.faults["bitten"] == 2
     assert outcome.result.situations["node-served"] == 5
