@@ -80,12 +80,11 @@ class Corruption(FaultKind):
         A node that has served keeps everything that it wrote. An unnoticed rollback is a worse fault than the
         one under test, and a correct system could lose acknowledged writes through it.
         """
+        name, undamaged, damaged = file["file"], _name_copy(UNDAMAGED, fault), _name_copy(DAMAGED, fault)
         if not fault.memory[file["node"]].has_served:
-            await files.restore_all(_name_copy(UNDAMAGED, fault))
-        elif file["file"] in await files.measure(recent=False) and file[
-            "file"
-        ] not in await files.list_changed(_name_copy(DAMAGED, fault)):
-            await files.restore_file(_name_copy(UNDAMAGED, fault), file["file"])
+            await files.restore_all(undamaged)
+        elif name in await files.measure(recent=False) and name not in await files.list_changed(damaged):
+            await files.restore_file(undamaged, name)
 
     async def begin(self, fault: ActiveFault) -> Evidence:
         fault.memory = {}  # maps each restarted node to its `Damage`
