@@ -85,8 +85,19 @@ class AlterPartition:
                 appended.append(self._log.append(changes))
                 state = change.state
         except KafkaError as error:
-            return _build_partition_response(data.partition_index, error.code, None)
+            # A leader that is told of newer state waits for it, but a change of controller can lose it.
+            pending, committed = (
+                _find_partition(each, topic_id, data.partition_index) for each in (image, self._log.image)
+            )
+            must_retry = error.code != ErrorCode.ineligible_replica and pending != committed
+            code = ErrorCode.request_timed_out if must_retry else error.code
+            return _build_partition_response(data.partition_index, code, None)
         return _build_partition_response(data.partition_index, ErrorCode.none, state)
+
+
+def _find_partition(image: MetadataImage, topic_id: Any, index: int) -> PartitionState | None:
+    topic = image.get_topic_by_id(topic_id.bytes)
+    return None if topic is None else image.get_partition(topic.name, index)
 
 
 def validate_isr_proposal(

@@ -77,3 +77,27 @@ def test_a_request_that_was_given_up_arrives_after_its_own_retry() -> None:
 
     sent, found = simulate(scenario)
     assert found == sent
+
+
+def test_an_isr_change_that_is_lost_with_its_controller_is_proposed_again() -> None:
+    """The leader's retry conflicts with its own first attempt, which the controller then fails to commit."""
+
+    async def scenario(running: Simulated) -> tuple[list[str], list[str]]:
+        leader, behind, _ = await replicas(running)
+        await cut(running, leader, behind)
+        sent = await produce(running)
+        await until(running, "isr-shrunk")
+        active = [event.node for event in running.cluster.events if event.kind == "controller-elected"][-1]
+        others = sorted({"c1", "c2", "c3"} - {active})
+        for other in others:
+            await running.cluster.cut(active, other, how="reject")
+        await heal(running, leader, behind)
+        await asyncio.sleep(30)
+        for other in others:
+            await heal(running, active, other)
+        async with asyncio.timeout(30):
+            return sent, await read_back(running)
+
+    settings = {"controller.quorum.fetch.timeout.ms": 8_000, "broker.session.timeout.ms": 60_000}
+    sent, found = simulate(scenario, **settings)
+    assert found == sent
