@@ -73,7 +73,7 @@ check-published-bugs: $(VENV)/installed
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.
 # PYTHONMALLOC=malloc exposes reads past the end of Python objects. Leak detection is off because CPython
 # does not free everything at exit.
-C_TESTS := tests/checkers/test_c_code.py tests/checkers/test_tables.py \
+C_TESTS := tests/checkers/test_c_code.py tests/checkers/test_tables.py tests/checkers/test_translated_histories.py \
 	tests/checkers/linearizable/test_by_values.py::test_values_of_a_stack_are_nested_in_c_as_in_python \
 	tests/checkers/linearizable/test_by_values.py::test_a_deep_stack_is_judged \
 	tests/checkers/linearizable/test_crashed_calls.py::test_c_and_python_answer_the_same \

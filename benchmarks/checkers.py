@@ -3,14 +3,16 @@
     python benchmarks/checkers.py                              each checker at 100,000 and 1,000,000 operations
     python benchmarks/checkers.py --checkers set --sizes 1000  a quick run
     python benchmarks/checkers.py --invalid                    with an anomaly in each history
+    python benchmarks/checkers.py --formats jsonl edn csv      in each file format
 
-The histories are JSON lines. Each measurement runs the whole command in its own process, and reports its CPU
-seconds, their ratio to those of `list-append` with as many transactions, and its peak memory.
+Each measurement runs the whole command in its own process, and reports its CPU
+seconds, their ratio to those of `list-append` with as many transactions in JSON lines, and its peak memory.
 """
 
 from __future__ import annotations
 
 import argparse
+import csv
 import json
 import os
 import subprocess
@@ -24,6 +26,7 @@ from typing import Any
 
 import register_histories
 import transaction_histories
+from reading import format_edn
 
 CLIENTS = 5
 ACCOUNTS = 8
@@ -123,6 +126,29 @@ def write(path: Path, asked: Iterator[Asked]) -> None:
                 )
 
 
+def convert_history(path: Path, format: str) -> Path:
+    """Return a file with the events of a JSON lines file in the given format."""
+    target = path.with_suffix(f".{format}")
+    if target != path:
+        with path.open() as lines, target.open("w") as out:
+            events = map(json.loads, lines)
+            if format == "edn":
+                out.writelines(f"{format_edn(event)}\n" for event in events)
+            else:
+                table = csv.DictWriter(
+                    out, ("index", "time", "process", "type", "f", "key", "value", "error")
+                )
+                table.writeheader()
+                table.writerows(
+                    {name: format_cell(value) for name, value in event.items()} for event in events
+                )
+    return target
+
+
+def format_cell(value: Any) -> Any:
+    return json.dumps(value) if isinstance(value, list | dict) else value
+
+
 def measure_check(path: Path, options: list[str]) -> tuple[str, float, int]:
     """Run `chaos check` and return the verdict, the CPU seconds and the peak memory in MB."""
     command = [sys.executable, "-c", "from chaos_harness.harness.cli import main; main()"]
@@ -146,23 +172,25 @@ def main() -> None:
     parser.add_argument("--checkers", nargs="+", choices=names, default=names)
     parser.add_argument("--sizes", nargs="+", type=int, default=[100_000, 1_000_000])
     parser.add_argument("--invalid", action="store_true", help="plant an anomaly, except in list-append")
+    parser.add_argument("--formats", nargs="+", choices=("jsonl", "edn", "csv"), default=["jsonl"])
     options = parser.parse_args()
-    print("| checker | operations | CPU s | ratio | MB | verdict |\n|---|---|---|---|---|---|")
+    print("| checker | format | operations | CPU s | ratio | MB | verdict |\n|---|---|---|---|---|---|---|")
     # A child's peak memory starts at that of its parent, so another process writes the histories.
     with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(1) as writer:
         path = Path(folder) / "history.jsonl"
         for name in ("list-append", "register"):  # Compile the C code before measuring.
-            measure_check(path, write_history(path, name, 5_000, invalid=False))
+            measure_check(path, write_history(path, name, 20_000, invalid=False))
+        measure_check(writer.submit(convert_history, path, "csv").result(), ["--model", "register"])
         for size in options.sizes:
             reference = None
             for name in ("list-append", *options.checkers):
                 selection = writer.submit(write_history, path, name, size, invalid=options.invalid).result()
-                verdict, seconds, peak = measure_check(path, selection)
-                reference = reference or seconds
-                print(
-                    f"| {name} | {size:,} | {seconds:.1f} | {seconds / reference:.2f} | {peak:,} | {verdict} |",
-                    flush=True,
-                )
+                for format in options.formats if reference else ["jsonl"]:
+                    converted = writer.submit(convert_history, path, format).result()
+                    verdict, seconds, peak = measure_check(converted, selection)
+                    reference = reference or seconds
+                    figures = f"{size:,} | {seconds:.1f} | {seconds / reference:.2f} | {peak:,}"
+                    print(f"| {name} | {format} | {figures} | {verdict} |", flush=True)
 
 
 if __name__ == "__main__":

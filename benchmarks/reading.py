@@ -73,11 +73,18 @@ def format_edn(value: Any) -> str:
         case None:
             return "nil"
         case str():
-            return f":{value}"
+            return f":{value}" if value[:1].isalpha() else json.dumps(value)
         case list():
             return f"[{' '.join(map(format_edn, value))}]"
         case dict():
-            return "{" + ", ".join(f":{name} {format_edn(part)}" for name, part in value.items()) + "}"
+            return (
+                "{"
+                + ", ".join(
+                    f"{name if name.isdigit() else ':' + name} {format_edn(part)}"
+                    for name, part in value.items()
+                )
+                + "}"
+            )
     return str(value)
 
 

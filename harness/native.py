@@ -62,7 +62,10 @@ def get_problem(source: Path) -> str | None:
 
 def find_sources() -> list[Path]:
     """Return all C files of the package."""
-    return sorted((Path(__file__).parents[1] / "checkers").rglob("*.c"))
+    root = Path(__file__).parents[1]
+    return sorted(
+        source for package in ("checkers", "harness/histories") for source in (root / package).rglob("*.c")
+    )
 
 
 def _load_or_compile_c_library(source: Path) -> ctypes.CDLL:

@@ -221,19 +221,21 @@ def _group_registers_linked_by_transactions(calls: Calls) -> Calls:
 
 def convert_columns_to_call_objects(calls: Calls, columns: Columns) -> list[Call]:
     """Convert the columns to the `Call` objects that a model accepts, omitting failed operations."""
-    kept = [n for n in range(len(calls)) if calls.outcome[n] != FAIL]
+    fields = (calls.f, calls.asked, calls.answered, calls.start, calls.end, calls.outcome, calls.row)
+    rows = zip(*(field.tolist() for field in (*fields, columns.process[calls.row])), strict=True)
     return [
         Call(
-            f=calls.fs[calls.f[n]],
-            asked=calls.values[calls.asked[n]],
-            answered=None if calls.outcome[n] == INFO else calls.values[calls.answered[n]],
-            start=int(calls.start[n]),
-            end=int(calls.end[n]),
-            certain=bool(calls.outcome[n] != INFO),
-            process=columns.processes[columns.process[calls.row[n]]],
-            row=int(calls.row[n]),
+            f=calls.fs[f],
+            asked=calls.values[asked],
+            answered=None if outcome == INFO else calls.values[answered],
+            start=start,
+            end=end,
+            certain=outcome != INFO,
+            process=columns.processes[process],
+            row=row,
         )
-        for n in kept
+        for f, asked, answered, start, end, outcome, row, process in rows
+        if outcome != FAIL
     ]
 
 

@@ -7,6 +7,7 @@ reader then decides from the whole file.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
@@ -39,8 +40,8 @@ _MEANINGFUL_NAMES: Final = frozenset(
 )
 
 
-def inspect_first_records(path: Path) -> MappingReport | None:
-    """Inspect the first records of a history file. If they are standard events, return a report of how
+def inspect_first_records(path: Path, formats: Collection[str] = ("json", "edn")) -> MappingReport | None:
+    """Inspect the first records of a history file. If they are standard events in one of the `formats`, return a report of how
     their fields were interpreted. Return None if the file needs the slower, general reader.
     """
     if not path.is_file():
@@ -50,6 +51,8 @@ def inspect_first_records(path: Path) -> MappingReport | None:
             start = file.read(SAMPLE_BYTES)
             if start.lstrip().startswith(b"{") and b"\n" not in start:
                 start += file.readline(MAX_LINE_BYTES)
+            elif "csv" in formats:
+                start += file.readline(SAMPLE_BYTES)  # Half of a quoted cell is a syntax error.
         source = HistorySource.from_bytes(path, start, HistoryMapping())
         source.records = source.records._replace(found=source.records.found[:SAMPLE_SIZE])
         reading = source.read(HistoryMapping())
@@ -64,7 +67,7 @@ def inspect_first_records(path: Path) -> MappingReport | None:
         not is_identity_mapping(mapping)
         or mapping.order
         or reading.alternatives
-        or mapping.format not in ("json", "edn")
+        or mapping.format not in formats
     ):
         return None
     may_lack_key = any(op.key is None and op.f != "txn" and not op.is_fault for op in reading.history)

@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ..api import registry
-from ..api.checker import CUSTOM_MODEL, CheckContext
+from ..api.checker import CUSTOM_MODEL, CheckContext, Checker
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import fault_kinds
 from ..api.history.history import History
 from ..api.history.limits import MAX_IN_MEMORY_FILE_BYTES, TooLarge
 from ..api.results import Verdict
 from ..histories import reading, sampling
+from ..histories.formats import translation
 from ..histories.importing import HistorySource, Reading
 from ..histories.mapping.alternatives import Alternative
 from ..histories.mapping.interleaving import TieBreak
@@ -193,28 +194,50 @@ def _open_history_source(
     )
     report = MappingReport() if is_run and is_native else sampling.inspect_first_records(path)
     if report is not None:
-        skippable = (
-            None
-            if is_run or report.applied.format == "edn"
-            else sampling.list_fields_fast_loader_may_ignore(report)
-        )
-        load = judge.read if is_native else judge.read_external_format
-        try:
-            history = load(path, msgspec.structs.replace(context, skippable_fields=skippable))
-        except TooLarge:
-            raise
-        except UserError:
-            # The general reader accepts more spellings. If the line is really invalid, it raises the same error.
-            if path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
-                raise
-            history = None
-        if history is not None and (
-            is_run or sampling.would_general_reader_produce_same_history(history, report)
-        ):
+        if (history := _load_with_fast_loader(path, judge, context, report, is_run=is_run)) is not None:
             return Reading(history, report)
     elif is_native and path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
         judge.read(path, context)  # reports a malformed line, which says more than the size limit
+    if not is_native and stated.format is None and (translated := _load_translation(path, judge, context)):
+        return translated
     return HistorySource.from_file(path, stated)
+
+
+def _load_with_fast_loader(
+    path: Path, judge: Checker, context: CheckContext, report: MappingReport, *, is_run: bool = False
+) -> History | None:
+    """Return the history if the checker's own loader reads it exactly as the general reader would."""
+    is_edn = report.applied.format == "edn"
+    skippable = None if is_run or is_edn else sampling.list_fields_fast_loader_may_ignore(report)
+    load = judge.read if reading.is_first_line_in_chaos_history_format(path) else judge.read_external_format
+    try:
+        history = load(path, msgspec.structs.replace(context, skippable_fields=skippable))
+    except TooLarge:
+        raise
+    except UserError:
+        # The general reader accepts more spellings. If the line is really invalid, it raises the same error.
+        if path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
+            raise
+        return None
+    if history is None or not (is_run or sampling.would_general_reader_produce_same_history(history, report)):
+        return None
+    return history
+
+
+def _load_translation(path: Path, judge: Checker, context: CheckContext) -> Reading | None:
+    """Load a large EDN or CSV file of standard events through the checker's loader for JSON lines."""
+    if type(judge).read is Checker.read or not translation.is_worth_translating(path):
+        return None
+    report = sampling.inspect_first_records(path, ("edn", "csv"))
+    translated = report and translation.translate_to_json_lines(path, str(report.applied.format))
+    json_report = translated and sampling.inspect_first_records(translated)
+    if not (report and translated and json_report):
+        return None
+    try:
+        history = _load_with_fast_loader(translated, judge, context, json_report)
+    except UserError:
+        return None  # Its message would name the temporary file.
+    return None if history is None or history.warnings else Reading(history, report)
 
 
 def is_initial_value_configured(context: CheckContext) -> bool:

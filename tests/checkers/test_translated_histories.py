@@ -1,0 +1,147 @@
+"""A large EDN or CSV file that is translated to JSON lines gives the same results and errors as the general reader."""
+
+import csv
+import gc
+import io
+import json
+import random
+import tempfile
+
+import msgspec
+import pytest
+from table_histories import generate_events
+
+from chaos_harness.harness import native
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.history.file_history import FileHistory
+from chaos_harness.harness.histories.formats import edn, table, translation
+from chaos_harness.harness.histories.mapping.model import HistoryMapping
+from chaos_harness.harness.run.check_history import check_history
+from tests.seeds import seeds
+
+pytestmark = pytest.mark.skipif(
+    native.library(translation.SOURCE) is None, reason="the C code is unavailable"
+)
+COLUMNS = ["index", "time", "process", "type", "f", "key", "value", "error"]
+FRAGMENTS = [
+    *'"{}[]():,; \\\t\r\n#-.0179Nxé\0',
+    *("nil", "null", "None", "TRUE", "true", "1.10", "#{2 1}", '""', "#_", ":node 1 ", "9" * 20),
+]
+
+
+def format_edn(value):
+    if isinstance(value, dict):
+        pairs = (
+            f"{name if name.isdigit() else format_edn(name)} {format_edn(part)}"
+            for name, part in value.items()
+        )
+        return "{" + ", ".join(pairs) + "}"
+    if isinstance(value, list):
+        return f"[{' '.join(map(format_edn, value))}]"
+    if isinstance(value, str) and value.replace("-", "").isalpha():
+        return f":{value}"
+    return "nil" if value is None else json.dumps(value)
+
+
+def encode_history(rng, events, format):
+    if format == "edn":
+        tag = rng.choice(["", "#jepsen.history.Op"])
+        return "".join(f"{tag}{format_edn(event)}\n" for event in events)
+    text = io.StringIO()
+    rows = csv.DictWriter(text, rng.sample(COLUMNS, len(COLUMNS)), lineterminator=rng.choice(["\n", "\r\n"]))
+    rows.writeheader()
+    for event in events:
+        rows.writerow({n: json.dumps(v) if isinstance(v, list | dict) else v for n, v in event.items()})
+    return text.getvalue()
+
+
+def damage(rng, text):
+    place = rng.randrange(len(text))
+    return text[:place] + rng.choice(FRAGMENTS) + text[place + rng.choice([0, 0, 1, 3]) :]
+
+
+def check_file(path, checker):
+    """Return the result or the error, and whether a fast loader read the file."""
+    try:
+        checked = check_history(path, (checker,), CheckContext(foreign=True), mapping=HistoryMapping())
+    except UserError as error:
+        return {"verdict": "rejected", "error": str(error)}, False
+    history, result, report = checked
+    result.problems = tuple(msgspec.structs.replace(problem, traceback="") for problem in result.problems)
+    found = {**msgspec.to_builtins(result), "report": report, "ops": history.ops}
+    return found, isinstance(history, FileHistory)
+
+
+@pytest.mark.parametrize("seed", seeds(2))
+@pytest.mark.parametrize("format", ["edn", "csv"])
+@pytest.mark.parametrize("checker", ["linearizable", "set-full", "counter", "total-queue", "bank"])
+def test_the_translation_does_not_change_a_result(checker, format, seed, tmp_path, monkeypatch):
+    rng, path, translated = random.Random(seed), tmp_path / f"history.{format}", set()
+    monkeypatch.setattr(translation, "CHUNK_BYTES", 300)
+    for number in range(40):
+        text = encode_history(rng, generate_events(rng, checker), format)
+        path.write_bytes((damage(rng, text) if number % 3 == 0 else text).encode())
+        expected, is_fast = check_file(path, checker)
+        assert not is_fast
+        with monkeypatch.context() as patch:
+            patch.setattr(translation, "MIN_FILE_BYTES", 0)
+            found, is_fast = check_file(path, checker)
+        assert found == expected, path.read_bytes()
+        translated |= {found["verdict"]} if is_fast else set()
+    assert translated >= {"valid", "invalid"}
+
+
+@pytest.mark.parametrize("seed", seeds(3))
+@pytest.mark.parametrize("format", ["edn", "csv"])
+def test_a_damaged_line_is_translated_exactly_or_not_at_all(format, seed, tmp_path):
+    rng, path, compared = random.Random(seed), tmp_path / "history", 0
+    events = [each for name in ("bank", "set", "counter") for each in generate_events(rng, name)]
+    events = [event for event in events if event["process"] != "nemesis"]
+    for _ in range(500):
+        *header, line = encode_history(rng, [rng.choice(events)], format).splitlines(keepends=True)
+        text = "".join([*header, damage(rng, line)])
+        path.write_bytes(text.encode())
+        if (translated := translation.translate_to_json_lines(path, format)) is None:
+            continue
+        try:
+            found = [*map(msgspec.json.decode, translated.read_bytes().splitlines())]
+        except msgspec.DecodeError:
+            continue  # Every loader rejects it.
+        text = text.replace("\r\n", "\n").replace("\r", "\n")
+        records = edn.read(text)[0] if format == "edn" else table.read(text)
+        assert list_values(found) == list_values(record for _, record in records), text
+        compared += 1
+    assert compared > 50
+
+
+def list_values(events):
+    return [{name: repr(value) for name, value in event.items() if value is not None} for event in events]
+
+
+@pytest.mark.parametrize(
+    ("format", "text"),
+    [
+        ("edn", "{:index 0, :process 0, :type :ok, :f :read, :value #{1 2}}\n"),
+        ("edn", "{:index 0, :process 0, :type :ok, :f :read, :value [1 2], :tuple? true}\n"),
+        ("csv", "process,type,f,value\n0,ok,read,1.10\n"),
+        ("csv", "process,type,f,value,status\n0,ok,read,1,timeout\n"),
+    ],
+)
+def test_what_json_cannot_express_is_left_to_the_general_reader(format, text, tmp_path):
+    (tmp_path / "history").write_text(text)
+    assert translation.translate_to_json_lines(tmp_path / "history", format) is None
+
+
+def test_the_temporary_file_lasts_as_long_as_the_history(tmp_path, monkeypatch):
+    monkeypatch.setattr(translation, "MIN_FILE_BYTES", 0)
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    path = tmp_path / "history.csv"
+    path.write_text("index,time,process,type,f,value\n0,0,0,invoke,generate,\n1,1,0,ok,generate,7\n")
+    checked = check_history(path, ("unique-ids",), CheckContext(foreign=True), mapping=HistoryMapping())
+    gc.collect()
+    assert len(list(tmp_path.glob("chaos-history-*"))) == 1
+    assert checked.history.ops[1].value == 7
+    del checked
+    gc.collect()
+    assert not list(tmp_path.glob("chaos-history-*"))
