@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
+from ..harness.api.message_hold import HeldMessage
 from ..harness.api.node import MessageDelays
 
 
@@ -15,14 +16,23 @@ class DelayedMessages:
 
     def __init__(self, faults: MessageDelays, source: str, target: str) -> None:
         self.active = faults.get_link_delays(source, target)
+        self.pending_holds = faults.get_link_holds(source, target)
+        self._ends = source, target
         self.queues: dict[str, deque[tuple[float, Callable[[], None]]]] = {}
         self._draw_s = faults.sample_random_delay_seconds
         self._report = partial(faults.on_delay, source, target)
 
-    def queue_message_if_its_type_is_delayed(self, kind: str, deliver: Callable[[], None]) -> bool:
-        """Delay a message if a fault delays its type, or if earlier messages of that type are still
-        queued. In that case, schedule the callback `deliver` and return True.
+    def queue_message_if_its_type_is_delayed(
+        self, kind: str, deliver: Callable[[], None], is_expected: Callable[[], bool] = lambda: True
+    ) -> bool:
+        """Delay a message if a fault holds or delays its type, or if earlier messages of that type are still
+        queued. In that case, schedule the callback `deliver` and return True. `is_expected` returns False once
+        a timeout has made the delivery pointless.
         """
+        for hold in self.pending_holds:
+            if kind in hold.kinds:
+                hold.catch(HeldMessage(*self._ends, kind), deliver, is_expected)
+                return True
         delay, queue = self.active.get(kind), self.queues.get(kind)
         if delay is None and queue is None:
             return False
@@ -40,11 +50,14 @@ class DelayedMessages:
 
     async def wait_until_message_may_be_delivered(self, kind: str) -> None:
         """Wait until a message of this type may be delivered."""
-        if not self.active and not self.queues:
+        if not (self.active or self.queues or self.pending_holds):
             return
         due = asyncio.Event()
-        if self.queue_message_if_its_type_is_delayed(kind, due.set):
-            await due.wait()
+        if self.queue_message_if_its_type_is_delayed(kind, due.set, lambda: not due.is_set()):
+            try:
+                await due.wait()
+            finally:
+                due.set()
 
     def _deliver_next_queued_message(self, kind: str) -> None:
         queue = self.queues[kind]

@@ -196,9 +196,11 @@ class _ClientConnection(_FrameProtocol):
         answers = self._answers
         if (
             answers is not None
-            and (answers.active or answers.queues)
+            and (answers.active or answers.queues or answers.pending_holds)
             and answers.queue_message_if_its_type_is_delayed(
-                get_message_kind(message), lambda: self._deliver_response(correlation, message)
+                get_message_kind(message),
+                lambda: self._deliver_response(correlation, message),
+                lambda: correlation in self.pending,
             )
         ):
             return
@@ -305,9 +307,11 @@ class Link:
         requests = self._requests
         if (
             requests is not None
-            and (requests.active or requests.queues)
+            and (requests.active or requests.queues or requests.pending_holds)
             and requests.queue_message_if_its_type_is_delayed(
-                get_message_kind(message), lambda: connection.send(kind, correlation, message)
+                get_message_kind(message),
+                lambda: connection.send(kind, correlation, message),
+                lambda: connection.is_open,
             )
         ):
             return

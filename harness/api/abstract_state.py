@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, Protocol
 
 from .node import NodeEnvironment, NodeEvent
@@ -47,6 +47,10 @@ class StateModel(Protocol):
 
     checks_invariants: bool
     """True if the model marks suspicious features. Most branches without any are then dropped unchecked."""
+    masking_nodes: Sequence[str]
+    """The nodes that hide the suspicious state of the last `describe` from clients, such as the replicas that
+    still have a record that another one has lost. The search tries killing them.
+    """
 
     def observe(self, event: NodeEvent) -> Iterable[Feature]:
         """Receive the next node event, and return the features that the event itself shows."""

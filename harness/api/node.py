@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
+from .message_hold import MessageHold
 from .topology import Topology
 
 
@@ -107,6 +108,7 @@ class MessageDelays:
         """
         self._uniform, self.on_delay = uniform, on_delay
         self._links: dict[tuple[str, str], dict[str, tuple[float, float]]] = {}
+        self._holds: dict[tuple[str, str], list[MessageHold]] = {}
 
     def get_link_delays(self, source: str, target: str) -> Mapping[str, tuple[float, float]]:
         """Return the link's delays as a mapping from message kind to (latency, jitter) in seconds.
@@ -114,6 +116,10 @@ class MessageDelays:
         The mapping is updated in place, so a sender can keep it and cheaply test whether it is empty.
         """
         return self._links.setdefault((source, target), {})
+
+    def get_link_holds(self, source: str, target: str) -> list[MessageHold]:
+        """Return the holds that wait for a message on the link. The list is updated in place."""
+        return self._holds.setdefault((source, target), [])
 
     def set(self, source: str, target: str, kind: str, *, latency_s: float, jitter_s: float) -> None:
         """Set the delay for one message kind on a link. Pass zeros to remove it."""

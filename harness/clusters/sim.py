@@ -14,6 +14,7 @@ from ..api.cluster import Backend, Cluster, CutMode, Evidence, LinkQuality, Scen
 from ..api.data_files import CORRUPTION_KINDS, DataFiles
 from ..api.errors import UserError, find_user_line_in_stack
 from ..api.events import ClientHost, get_event_kind
+from ..api.message_hold import MESSAGE_HOLD, MessageHold
 from ..api.node import Address, MessageDelays, NodeEvent
 from ..api.schedule import MESSAGE_KINDS
 from ..api.topology import PROGRAM, Topology
@@ -30,6 +31,7 @@ T = TypeVar("T")
 CAPABILITIES = frozenset(
     {
         *("kill", "stop", "pause", "partition", "slow", "flaky", "datagrams", MESSAGE_KINDS, "crash-at"),
+        MESSAGE_HOLD,
         *("power", "wipe", "disk-full", "slow-disk", "clock"),
         *CORRUPTION_KINDS,
         *("join", "leave", "replace"),
@@ -128,6 +130,7 @@ class SimCluster:
         self._data_files: dict[str, SimDataFiles] = {}
         self.steps: dict[str, int] = {}
         self.delayed_messages: list[DelayedMessage] = []
+        self.message_holds: dict[MessageHold, None] = {}
         for node in topology.nodes:
             world.get_or_create_host(node.name)
         for client in topology.clients:
@@ -359,6 +362,11 @@ class SimCluster:
             True,
             f"each {kind} message from {source} to {target} takes {latency_ms:g} to {latency_ms + jitter_ms:g} ms longer",
         )
+
+    def add_message_hold(self, source: str, target: str, hold: MessageHold) -> None:
+        self.message_holds[hold] = None
+        for end in (source, target):
+            hold.watch_link(self._get_injected_message_delays_for_node(end).get_link_holds(source, target))
 
     async def skew(self, node: str, *, offset_ms: float, rate: float = 1.0) -> Evidence:
         clock = self._get_host(node).clock

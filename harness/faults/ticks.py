@@ -11,6 +11,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import msgspec
+
 from ..api.schedule import Fault
 from ..api.settings import Scope
 from .injector import Injector
@@ -28,8 +30,8 @@ SETTING = Scope("harness")(
 class TickedInjector(Injector):
     """Starts and ends the faults of a schedule on ticks, until `end_ms`.
 
-    `on_tick` is called at the start of every tick. It may append to `faults`, shorten a fault that has not
-    ended, and change `end_ms`.
+    `on_tick` is called at the start of every tick. It may append to `faults`, call `end_fault`
+    and change `end_ms`.
     """
 
     def __init__(
@@ -65,6 +67,14 @@ class TickedInjector(Injector):
             self._closed = True
             for task in list(self._tasks):
                 task.cancel()
+
+    def end_fault(self, position: int, after_ms: int = 0) -> None:
+        """Change the duration of an active fault so that it ends `after_ms` from now."""
+        fault = self.faults[position]
+        # A `slow` fault waits for its step for a share of its duration, so the duration is part of its past.
+        if "step" not in fault.params or fault.kind != "slow":
+            duration_ms = self.now_ms + after_ms - self.injected_ms[position]
+            self.faults[position] = msgspec.structs.replace(fault, duration_ms=duration_ms)
 
     def _start_and_end_due_faults(self) -> None:
         for position, injected_ms in list(self.injected_ms.items()):

@@ -349,11 +349,14 @@ def _find_network_faults_that_blocked_no_traffic(
     """Return a problem for each kind of network fault that never blocked traffic, because its links were
     unused or bypassed.
 
-    Such a fault kind was not tested, even if other faults took effect.
+    Such a fault kind was not tested, even if other faults took effect. Faults with the parameter `optional`
+    are exempt.
     """
     began: dict[str, dict[int, Any]] = {}
     for op in history.injected_faults:
         if op.type == "ok" and op.f in fault_kinds() and get_fault_kind(op.f).aimed_at == "links":
+            if op.value.get("params", {}).get("optional"):
+                continue
             began.setdefault(op.f, {})[get_fault_index_in_schedule(op.value)] = op.value.get("verified")
     bitten = {window.fault for window in windows}
     return [

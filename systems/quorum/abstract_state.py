@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...harness.api.abstract_state import Feature, NodeState
 from ...harness.api.node import NodeEvent
@@ -13,6 +13,7 @@ class QuorumStateModel:
     """Derives features from the events that report what each replica stores and answers."""
 
     checks_invariants = False
+    masking_nodes: Sequence[str] = ()
 
     def __init__(self) -> None:
         self._copies: dict[str, dict[str, str]] = {}

@@ -4,7 +4,7 @@ stale their metadata is, how their logs relate, and which transactions are open.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -79,6 +79,7 @@ class BrokerStateModel:
         self._logs: dict[tuple[str, str], LogSummary] = {}
         self._transactions: dict[str, str] = {}
         self._metadata_committed = self._metadata_term = 0
+        self.masking_nodes: Sequence[str] = ()
 
     def observe(self, event: NodeEvent) -> Iterator[Feature]:
         fields = event.fields
@@ -97,6 +98,7 @@ class BrokerStateModel:
             yield Feature("transactions", (before, fields["state"]))
 
     def describe(self, nodes: Mapping[str, NodeState]) -> Iterator[Feature]:
+        self.masking_nodes = ()
         yield from self._describe_control_plane(nodes)
         partitions: dict[str, dict[str, Any]] = {name: {} for name in self._decided}
         for broker in self._brokers.values():
@@ -116,15 +118,22 @@ class BrokerStateModel:
     def _describe_partition(
         self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]
     ) -> Iterator[Feature]:
-        replicas = sorted(
-            self._describe_replica(name, broker, held.get(broker), nodes[broker].status)
+        by_broker = {
+            broker: self._describe_replica(name, broker, held.get(broker), nodes[broker].status)
             for broker in self._decided[name]["replicas"]
             if broker in nodes
-        )
+        }
+        replicas = sorted(by_broker.values())
         if all(replica.is_healthy for replica in replicas):
             return
         topic = name.partition("/")[0] if name.startswith("__") else "data"
         is_suspicious = any(replica.may_lose_records for replica in replicas)
+        if is_suspicious and not self.masking_nodes:
+            self.masking_nodes = [
+                broker
+                for broker, replica in by_broker.items()
+                if replica.membership != "out" and not replica.may_lose_records
+            ]
         if risks := sorted({risk for replica in replicas for risk in replica.list_risks()}):
             yield Feature("risks", (topic, *risks), risk=len(risks))
         for replica in replicas:

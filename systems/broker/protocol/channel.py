@@ -66,7 +66,14 @@ class _ClientConnection(asyncio.Protocol):
         if self.delayed is None:
             return False
         there, back = self.delayed
-        return bool(there.active or back.active or there.queues or back.queues)
+        return bool(
+            there.active
+            or back.active
+            or there.queues
+            or back.queues
+            or there.pending_holds
+            or back.pending_holds
+        )
 
     def send(
         self, payload: Any, client_id: str | None, deadline: float, row: _RequestChain | None = None

@@ -8,25 +8,29 @@ import sys
 from collections import Counter
 from itertools import product
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
+from chaos_harness.harness.api.abstract_state import Feature
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.explore.branching.action_selection import select_actions
 from chaos_harness.harness.campaign.explore.branching.archive import Archive
 from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpTracer
+from chaos_harness.harness.campaign.explore.branching.coverage import FeatureObserver
+from chaos_harness.harness.campaign.explore.branching.failovers import FailoverScheduler
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Discovery, Job
 from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
 from chaos_harness.harness.campaign.explore.branching.start import find_reason_against_branching
 from chaos_harness.harness.campaign.explore.branching.survey import Flow, Survey, survey_test
 from chaos_harness.harness.campaign.explore.branching.variants import choose_fault_kinds, choose_variant
 from chaos_harness.harness.campaign.explore.branching.workers import open_job_executor, run_job_in_worker
-from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet
+from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet, list_actions
 from chaos_harness.harness.faults.injector import validate_fault_schedule
-from chaos_harness.harness.run.execute import execute_spec
+from chaos_harness.harness.run.execute import execute_and_check_planned_run, execute_spec
 from chaos_harness.harness.run.plan import resolve_plan
 
 PRODUCE = Spec(workload="produce", nemesis="any")
@@ -63,7 +67,7 @@ def test_every_action_is_a_valid_fault_and_only_one_node_per_role_loses_power(sp
     chosen = ActionSet(select_actions(plan.topology, FAULT_KINDS, 1, survey), {}, random.Random(0))
     faults = tuple(chosen.choose_fault(at_ms)[1] for at_ms in range(1_500))
     validate_fault_schedule(Schedule(faults), plan.topology, plan.system.view(plan.topology))
-    assert {fault.kind for fault in faults} == set(FAULT_KINDS)
+    assert {fault.kind for fault in faults} == {*FAULT_KINDS, "hold-message"}
     assert len({fault.selector for fault in faults if fault.kind == "power"}) == len(roles)
 
 
@@ -160,6 +164,69 @@ def test_a_state_is_continued_from_a_cheaper_run_or_from_a_similar_one_after_a_t
         PRODUCE, Branch(faults=second, end_ms=45_000, seen=((1, time_ms),), anomalies=anomalies)
     )
     assert archive.choose_checkpoint(rng).faults == (second if is_adopted else first)
+
+
+def test_a_broken_rule_is_continued_from_shortly_before_it_with_its_node_as_the_target():
+    found = Discovery(1, "broken rules", True, 5_000)
+    archive, rng = Archive(), random.Random(0)
+    archive.add_branch(PRODUCE, Branch(faults=(), end_ms=9_000, discoveries=(found,), suspects={5_000: "b2"}))
+    checkpoints = [archive.choose_checkpoint(rng) for _ in range(100)]
+    assert {checkpoint.suspect for checkpoint in checkpoints} == {"b2"}
+    assert sum(4_700 <= checkpoint.time_ms < 5_000 for checkpoint in checkpoints) > 50
+
+
+def test_masking_nodes_are_killed_once_and_only_if_the_nemesis_allows_kills():
+    topology = resolve_plan(PRODUCE).topology
+
+    def list_kills(kinds, seed):
+        scheduler = FailoverScheduler(list_actions(topology, kinds, 0), random.Random(seed))
+        injector = SimpleNamespace(now_ms=3_000, faults=[], injected_ms={})
+        for _ in range(2):
+            scheduler.kill_masking_nodes(injector, ["b1", "b3"])
+        return tuple((fault.kind, fault.selector, fault.at_ms) for fault in injector.faults)
+
+    assert {list_kills(FAULT_KINDS, seed) for seed in range(30)} == {(), (("kill", "b1+b3", 3_000),)}
+    assert {list_kills(["partition"], seed) for seed in range(30)} == {()}
+
+
+def observe_run(spec, *faults):
+    """Return the features and the masking nodes that the search sees during a run."""
+    plan = resolve_plan(msgspec.structs.replace(spec, schedule=Schedule(faults), time_limit_ms=9_000))
+    observers, features, masks = [], set(), set()
+
+    def on_tick(injector):
+        if not observers:
+            observers.append(FeatureObserver(plan, injector.site.cluster, JumpTracer(set())))
+        features.update(observers[0].collect_features(injector.now_ms))
+        masks.add(frozenset(observers[0].masking_nodes))
+
+    execute_and_check_planned_run(plan, asked=plan.spec, root=None, on_tick=on_tick)
+    return features, masks - {frozenset()}
+
+
+@pytest.mark.parametrize(
+    ("bugs", "masks"),
+    [((), set()), (("alter-partition-ignores-partition-epoch",), {frozenset({"b1", "b3"})})],
+)
+def test_the_replicas_that_mask_a_lagging_member_of_the_isr_are_named(bugs, masks):
+    spec = msgspec.structs.replace(
+        TICKED, bugs=bugs, settings={**TICKED.settings, "replica.lag.time.max.ms": 500}
+    )
+    cut = {"kind": "partition", "selector": "b2", "params": {"how": "reject", "to": "b1"}}
+    features, found = observe_run(
+        spec,
+        Fault(at_ms=500, duration_ms=2_000, **cut),
+        Fault(
+            at_ms=2_400,
+            kind="hold-message",
+            selector="b1",
+            duration_ms=6_000,
+            params={"kinds": ["alter-partition"]},
+        ),
+        Fault(at_ms=6_000, duration_ms=3_000, **cut),
+    )
+    assert Feature("held messages", ("alter-partition", 2, ("data", "follower outside the ISR"))) in features
+    assert found == masks
 
 
 def test_the_journal_survives_a_torn_line_and_ignores_other_searches(tmp_path):

@@ -10,17 +10,18 @@ from typing import NamedTuple
 from ....api.schedule import Fault
 from ....api.spec import Spec
 from ....faults.actions import draw_log_uniform
-from .branch import HEALED_MS, LENGTHS_MS, WARM_UP_MS
-from .coverage import AFTER_BROKEN_RULES, BROKEN_RULES
-from .jobs import TICK_MS, Branch, Checkpoint
+from .branch import HEALED_MS, LENGTHS_MS
+from .coverage import AFTER_BROKEN_RULES, BROKEN_RULES, HELD_MESSAGES
+from .jobs import TICK_MS, WARM_UP_MS, Branch, Checkpoint, Discovery
 
 SUSPICIOUS, RISKY = "suspicious", "risky"
-RISKY_SHARE = 0.55
+SHARES = {HELD_MESSAGES: 0.3, RISKY: 0.6}
+"""The share that each of these families takes of the remaining jobs, after the suspicious ones."""
 RISK_FACTOR = 2.5
 """How much more often a state is chosen for each dangerous condition that holds in it."""
 SUSPICIOUS_SHARES = {SUSPICIOUS: 0.4, BROKEN_RULES: 0.35, AFTER_BROKEN_RULES: 0.3}
 """The initial share that each of these families takes of the remaining jobs. It falls to a third as their states prove harmless."""
-SUSPICIOUS_HALF_LIFE = 60
+SUSPICIOUS_HALF_LIFE = 30
 TIME_SCALE_MS = 15_000
 """Replaying a checkpoint at this time costs as much as the rest of a job."""
 RATE_SCALE = 15.0
@@ -28,6 +29,9 @@ RATE_SCALE = 15.0
 REPLACEMENT_COST_RATIO = 1.4
 REWIND_PROBABILITY = 0.3
 REWIND_MS = (100, 2_000)
+SUSPECT_REWIND_PROBABILITY = 0.7
+SUSPECT_REWIND_MS = (20, 300)
+"""A fault this shortly before a broken rule rarely prevents it, but may prevent its repair."""
 ACTION_PRIOR = 8
 
 
@@ -38,6 +42,7 @@ class Arrival(NamedTuple):
     faults: tuple[Fault, ...]
     """All faults of the branch, including later ones."""
     time_ms: int
+    suspect: str = ""
 
     @property
     def cost(self) -> float:
@@ -47,7 +52,7 @@ class Arrival(NamedTuple):
     def build_checkpoint(self, rewind_ms: int = 0) -> Checkpoint:
         """Return a checkpoint `rewind_ms` before the feature appears, with all faults that led to it."""
         faults = tuple(fault for fault in self.faults if fault.at_ms < self.time_ms)
-        return Checkpoint(self.spec, max(WARM_UP_MS, self.time_ms - rewind_ms), faults)
+        return Checkpoint(self.spec, max(WARM_UP_MS, self.time_ms - rewind_ms), faults, self.suspect)
 
 
 @dataclass(slots=True)
@@ -92,22 +97,22 @@ class Archive:
 
     def add_branch(self, spec: Spec, branch: Branch) -> list[str]:
         """Record a finished branch, and return the families in which it found new features."""
+
+        def build_arrival(time_ms: int) -> Arrival:
+            return Arrival(spec, branch.faults, time_ms, branch.suspects.get(time_ms, ""))
+
         # A branch with an anomaly would only show the same anomaly again.
         latest_ms = -1 if branch.anomalies else spec.time_limit_ms - min(LENGTHS_MS) - HEALED_MS
         new = [found for found in branch.discoveries if found.feature not in self._entries]
         for found in new:
-            entry = self._entries[found.feature] = Entry(
-                Arrival(spec, branch.faults, found.time_ms), found.risk
-            )
+            entry = self._entries[found.feature] = Entry(build_arrival(found.time_ms), found.risk)
             if found.time_ms <= latest_ms:
-                is_suspicious = found.suspicious and found.family != BROKEN_RULES
-                family = SUSPICIOUS if is_suspicious else RISKY if found.risk else found.family
-                self._families.setdefault(family, []).append(entry)
+                self._families.setdefault(_get_archive_family(found), []).append(entry)
         for feature, time_ms in branch.seen:
             if (known := self._entries.get(feature)) is not None:
                 known.branches_seen_in += 1
                 if time_ms <= latest_ms:
-                    known.add_arrival(Arrival(spec, branch.faults, time_ms))
+                    known.add_arrival(build_arrival(time_ms))
         for action in branch.actions:
             self._action_uses[action] += 1
             self._action_credit[action] = self._action_credit.get(action, 0.0) + len(new) ** 0.5 / len(
@@ -125,7 +130,10 @@ class Archive:
         (entry,) = rng.choices(entries, [each.weight for each in entries])
         entry.times_chosen += 1
         entry.was_arrival_tried = True
-        rewind_ms = draw_log_uniform(rng, *REWIND_MS) if rng.random() < REWIND_PROBABILITY else 0
+        if entry.arrival.suspect and rng.random() < SUSPECT_REWIND_PROBABILITY:
+            rewind_ms = draw_log_uniform(rng, *SUSPECT_REWIND_MS)
+        else:
+            rewind_ms = draw_log_uniform(rng, *REWIND_MS) if rng.random() < REWIND_PROBABILITY else 0
         return entry.arrival.build_checkpoint(rewind_ms // TICK_MS * TICK_MS)
 
     def _choose_family(self, rng: random.Random) -> str:
@@ -134,9 +142,10 @@ class Archive:
             freshness = 0.5 ** (self._family_choices[name] / SUSPICIOUS_HALF_LIFE)
             if name in self._families and rng.random() < share * (1 + 2 * freshness) / 3:
                 return name
-        names = [name for name in self._families if name != RISKY]
-        if RISKY in self._families and (not names or rng.random() < RISKY_SHARE):
-            return RISKY
+        for name, share in SHARES.items():
+            if name in self._families and rng.random() < share:
+                return name
+        names = [name for name in self._families if name not in SHARES] or list(self._families)
         return rng.choices(
             names, [sum(each.weight for each in self._families[name]) ** 0.5 for name in names]
         )[0]
@@ -150,3 +159,9 @@ class Archive:
             action: round((self._action_credit[action] / mean + ACTION_PRIOR) / (uses + ACTION_PRIOR), 3)
             for action, uses in self._action_uses.items()
         }
+
+
+def _get_archive_family(found: Discovery) -> str:
+    if found.family == BROKEN_RULES:
+        return BROKEN_RULES
+    return SUSPICIOUS if found.suspicious else RISKY if found.risk else found.family

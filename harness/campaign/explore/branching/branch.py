@@ -8,12 +8,14 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from ....api.abstract_state import Feature
+from ....api.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
 from ....faults.ticks import TickedInjector
-from .coverage import FeatureObserver, compute_feature_id
-from .jobs import TICK_MS, Branch, Discovery, Job
+from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
+from .failovers import FailoverScheduler
+from .holds import HoldScheduler, list_holds
+from .jobs import TICK_MS, WARM_UP_MS, Branch, Discovery, Job
 
-WARM_UP_MS = 1_000
 LENGTHS_MS = (3_000, 5_000, 8_000)
 MEAN_GAPS_MS = (600, 1_200, 2_000)
 EXTENSION_MS = 2_000
@@ -31,13 +33,16 @@ FIRST_ACTION_PROBABILITY = 0.8
 HEAL_PROBABILITY = 0.15
 PROLONG_PROBABILITY = 0.4
 """The probability that a branch draws a new end for a fault that is active at its checkpoint."""
-TARGETING_ATTEMPTS = 8
-FAILOVER_COUNTS = (0, 0, 1, 1, 1, 2)
-"""How many nodes a branch kills when it first sees a suspicious state. Most internal inconsistencies are
-repaired unnoticed unless another node takes over before then.
+REPEAT_PROBABILITY, HOLDING_REPEAT_PROBABILITY = 0.1, 0.4
+"""The share of faults that repeat a recent one, without and with a held message. Outdated messages and data do
+the most harm in a state that resembles the one that they come from.
 """
+RECENT_FAULTS = 4
+TARGETING_ATTEMPTS, SUSPECT_TARGETING_ATTEMPTS = 8, 40
+RELEASED_MS = 400
 HEALED_MS = 2_500
 """How long the workload continues without faults before a branch is checked."""
+MAX_BUSY_TICKS = 4
 CHECK_PROBABILITY = 0.15
 """The share of branches that are checked although the system's invariants held. A job's first one always is."""
 
@@ -47,10 +52,8 @@ class BranchDriver:
 
     def __init__(self, job: Job, number: int, actions: Sequence[Action], known: Collection[int]) -> None:
         rng = self._rng = random.Random(f"{job.seed}:{number}")
-        kills = [action for action in actions if action.kind == "kill"]
-        self._kills = ActionSet([action._replace(steps=()) for action in kills], {}, rng)
-        self._failovers_left = rng.choice(FAILOVER_COUNTS) if kills else 0
-        self._known, self._start_ms = known, job.checkpoint.time_ms
+        self._failovers, self._holds = FailoverScheduler(actions, rng), HoldScheduler(actions, rng)
+        self._known, self._start_ms, self._suspect = known, job.checkpoint.time_ms, job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
         is_focused = rng.random() < (FIRST_FOCUS_PROBABILITY if is_first else FOCUS_PROBABILITY)
         if is_focused:
@@ -59,15 +62,15 @@ class BranchDriver:
         self._actions = ActionSet(actions, job.action_weights, rng)
         length_ms = FOCUS_LENGTH_MS if is_focused and is_first else rng.choice(LENGTHS_MS)
         self._until_ms = self._start_ms + length_ms
-        self._limit_ms = min(
-            self._start_ms + max(length_ms, MAX_LENGTH_MS), job.checkpoint.spec.time_limit_ms - HEALED_MS
-        )
+        self._latest_ms = job.checkpoint.spec.time_limit_ms - HEALED_MS
+        self._limit_ms = min(self._start_ms + max(length_ms, MAX_LENGTH_MS), self._latest_ms)
+        self._quiet_until_ms = self._busy_ticks = 0
         self._tick_probability = TICK_MS / rng.choice(FOCUS_GAPS_MS if is_focused else MEAN_GAPS_MS)
         self._event_probability = rng.choice((0.0, 0.1, 0.3))
-        self._delays_one_message = rng.random() < 0.5
         self._features: set[Feature] = set()
         self._seen: list[tuple[int, int]] = []
         self._discoveries: list[Discovery] = []
+        self._suspects: dict[int, str] = {}
         self._used: list[str] = []
         self._needs_check, self._is_healing = number == 0 or is_focused, False
         self.is_abandoned = False
@@ -76,30 +79,31 @@ class BranchDriver:
     def advance(self, injector: TickedInjector, observer: FeatureObserver) -> None:
         """Observe the current tick, and start or end faults."""
         if self._is_healing:
+            self._abandon_if_still_busy(injector, observer)
             return
         now_ms = injector.now_ms
         features = observer.collect_features(now_ms)
+        discovered = len(self._discoveries)
         for feature in features:
             if feature not in self._features:
-                self._record_feature(feature, now_ms)
-        if now_ms == self._start_ms:
+                self._record_feature(feature, now_ms, observer.suspect)
+        is_start = now_ms == self._start_ms
+        if is_start:
             self._redraw_ends_of_active_faults(injector)
+            self._holds.start_branch(injector, observer)
+        else:
+            is_new = any(found.family == HELD_MESSAGES for found in self._discoveries[discovered:])
+            self._holds.advance(injector, observer, is_state_new=is_new)
+        if self._force_failover(injector, observer, features):
+            return
         if now_ms >= min(self._until_ms, self._limit_ms) or (observer.is_busy and injector.injected_ms):
-            self._needs_check |= observer.is_rule_broken or not observer.checks_invariants
-            self._end_branch(injector)
-            return
-        if self._delays_one_message and observer.delayed_kinds:
-            for position in injector.injected_ms:
-                if set(injector.faults[position].params.get("kinds", ())) & set(observer.delayed_kinds):
-                    _end_fault(injector, position)
-        if self._failovers_left and any(feature.suspicious for feature in features):
-            self._kill_nodes(injector)
-            return
-        probability = self._event_probability if observer.event_nodes else 0.0
-        if self._rng.random() < (
-            FIRST_ACTION_PROBABILITY if now_ms == self._start_ms else max(probability, self._tick_probability)
-        ):
-            self._take_action(injector, observer.event_nodes)
+            self._end_branch(injector, observer)
+        elif is_start and self._suspect:
+            self._start_fault(injector, [self._suspect], SUSPECT_TARGETING_ATTEMPTS)
+        elif now_ms >= self._quiet_until_ms:
+            probability = max(self._event_probability if observer.event_nodes else 0, self._tick_probability)
+            if self._rng.random() < (FIRST_ACTION_PROBABILITY if is_start else probability):
+                self._take_action(injector, observer)
 
     def summarize(self, injector: TickedInjector) -> Branch:
         return Branch(
@@ -108,10 +112,13 @@ class BranchDriver:
             actions=tuple(self._used),
             seen=tuple(self._seen),
             discoveries=tuple(self._discoveries),
+            suspects=self._suspects,
         )
 
-    def _record_feature(self, feature: Feature, now_ms: int) -> None:
+    def _record_feature(self, feature: Feature, now_ms: int, suspect: str) -> None:
         self._features.add(feature)
+        if suspect:
+            self._suspects[now_ms] = suspect
         identifier = compute_feature_id(feature)
         if now_ms > self._start_ms:
             self._seen.append((identifier, now_ms))
@@ -125,40 +132,74 @@ class BranchDriver:
     def _redraw_ends_of_active_faults(self, injector: TickedInjector) -> None:
         for position in injector.injected_ms:
             if self._rng.random() < PROLONG_PROBABILITY:
-                _end_fault(injector, position, after_ms=draw_log_uniform(self._rng, 1_000, DURATION_MS[1]))
+                injector.end_fault(position, after_ms=draw_log_uniform(self._rng, 1_000, DURATION_MS[1]))
 
-    def _kill_nodes(self, injector: TickedInjector) -> None:
-        for _ in range(self._failovers_left):
-            _, fault = self._kills.choose_fault(injector.now_ms)
-            duration_ms = draw_log_uniform(self._rng, 2_000, DURATION_MS[1])
-            injector.faults.append(msgspec.structs.replace(fault, duration_ms=duration_ms))
-        self._failovers_left = 0
+    def _force_failover(
+        self, injector: TickedInjector, observer: FeatureObserver, features: Sequence[Feature]
+    ) -> bool:
+        """Kill nodes if the state is suspicious. Return True if the branch now waits for a takeover."""
+        if observer.masking_nodes and (
+            down_ms := self._failovers.kill_masking_nodes(injector, observer.masking_nodes)
+        ):
+            self._wait_quietly(injector.now_ms + down_ms)
+            return True
+        if any(feature.suspicious for feature in features):
+            self._failovers.kill_random_nodes(injector)
+        return False
 
-    def _take_action(self, injector: TickedInjector, event_nodes: Sequence[str]) -> None:
-        """End a fault or start one. After an event, prefer a fault that hits the node of the event."""
-        active = list(injector.injected_ms)
-        if active and (len(active) >= MAX_ACTIVE_FAULTS or self._rng.random() < HEAL_PROBABILITY):
-            _end_fault(injector, self._rng.choice(active))
-            return
-        for _ in range(TARGETING_ATTEMPTS if event_nodes and self._rng.random() < 0.5 else 1):
+    def _wait_quietly(self, until_ms: int) -> None:
+        """Start no further fault, and end the branch at `until_ms`."""
+        self._until_ms = self._limit_ms = self._quiet_until_ms = min(until_ms, self._latest_ms)
+
+    def _take_action(self, injector: TickedInjector, observer: FeatureObserver) -> None:
+        """End a fault, repeat one or start a new one. After an event, prefer a fault that hits its node."""
+        rng, holds = self._rng, list_holds(injector)
+        active = [position for position in injector.injected_ms if position not in holds]
+        ended = [
+            fault
+            for position, fault in enumerate(injector.faults)
+            if fault.at_ms < injector.now_ms
+            and position not in injector.injected_ms
+            and fault.kind != MESSAGE_HOLD
+        ]
+        recent = sorted(ended, key=lambda fault: fault.at_ms + (fault.duration_ms or 0))[-RECENT_FAULTS:]
+        repeat_probability = HOLDING_REPEAT_PROBABILITY if observer.is_holding else REPEAT_PROBABILITY
+        if active and (len(active) >= MAX_ACTIVE_FAULTS or rng.random() < HEAL_PROBABILITY):
+            injector.end_fault(rng.choice(active))
+        elif recent and rng.random() < repeat_probability:
+            injector.faults.append(msgspec.structs.replace(rng.choice(recent), at_ms=injector.now_ms))
+        else:
+            self._start_fault(injector, observer.event_nodes, TARGETING_ATTEMPTS if rng.random() < 0.5 else 1)
+
+    def _start_fault(self, injector: TickedInjector, preferred: Sequence[str], attempts: int) -> None:
+        for _ in range(attempts if preferred else 1):
             name, fault = self._actions.choose_fault(injector.now_ms)
-            if fault.selector in event_nodes:
+            if fault.selector in preferred and "step" not in fault.params:
                 break
         injector.faults.append(fault)
         self._used.append(name)
 
-    def _end_branch(self, injector: TickedInjector) -> None:
+    def _abandon_if_still_busy(self, injector: TickedInjector, observer: FeatureObserver) -> None:
+        """Drop a branch whose busy loop outlasts its faults, because it can cost as much as hundreds of others.
+        In a user's code, such a loop may be the bug, so the branch is checked.
+        """
+        observer.measure_load()
+        self._busy_ticks += observer.is_busy
+        if self._busy_ticks > MAX_BUSY_TICKS and observer.checks_invariants:
+            self.is_abandoned, injector.end_ms = True, injector.now_ms
+
+    def _end_branch(self, injector: TickedInjector, observer: FeatureObserver) -> None:
+        """Heal all faults. Held messages are released first, so that their effect can still be observed."""
+        if observer.is_holding and not observer.is_busy and not self._quiet_until_ms:
+            for position in list_holds(injector):
+                injector.end_fault(position)
+            self._wait_quietly(injector.now_ms + RELEASED_MS)
+            if injector.now_ms < self._until_ms:
+                return
         self._is_healing = True
+        self._needs_check |= observer.is_rule_broken or not observer.checks_invariants
         self.is_abandoned = not (self._needs_check or self._rng.random() < CHECK_PROBABILITY)
         injector.end_ms = injector.now_ms if self.is_abandoned else injector.now_ms + HEALED_MS
         if not self.is_abandoned:
             for position in injector.injected_ms:
-                _end_fault(injector, position)
-
-
-def _end_fault(injector: TickedInjector, position: int, after_ms: int = 0) -> None:
-    fault = injector.faults[position]
-    # A `slow` fault waits for its step for a share of its duration, so the duration is part of its past.
-    if "step" not in fault.params or fault.kind != "slow":
-        duration_ms = injector.now_ms + after_ms - injector.injected_ms[position]
-        injector.faults[position] = msgspec.structs.replace(fault, duration_ms=duration_ms)
+                injector.end_fault(position)

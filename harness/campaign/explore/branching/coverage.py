@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ....api.abstract_state import Feature
 from ....api.events import RuleBroken, get_event_kind
+from ....api.message_hold import HeldMessage, MessageHold
 from ....api.node import NodeEvent
 from ....run.event_pairs import EventPairFinder
 from ....run.plan import Plan
@@ -22,6 +23,7 @@ BUSY_CALLBACKS = 10_000
 MIN_DELAY_NS = 500_000_000
 MAX_OVERTAKING_EVENTS = 3
 BROKEN_RULES, AFTER_BROKEN_RULES = "broken rules", "states after a broken rule"
+HELD_MESSAGES = "held messages"
 
 
 class FeatureObserver:
@@ -42,8 +44,12 @@ class FeatureObserver:
         self._suspicious_until_ms = -1
         self.event_nodes: list[str] = []
         """The nodes at which the last call of `collect_features` saw a delay or an event that is not `minor`."""
-        self.delayed_kinds: list[str] = []
-        """The kinds of message whose delay began at the last call of `collect_features`."""
+        self._held: dict[HeldMessage, int] = {}
+        """The number of ticks with an event at the sender or receiver of each message since it was held."""
+        self._lost: set[MessageHold] = set()
+        """The holds whose message was lost with its connection."""
+        self.suspect = ""
+        """The node that reported a broken rule at the last call of `collect_features`, if any."""
         self._callbacks: int = cluster.count_callbacks()
         self.is_busy = False
         """True if a process is retrying without a pause, which makes simulated time very expensive."""
@@ -54,33 +60,72 @@ class FeatureObserver:
         )
         """True if a bug is likely to show as a suspicious feature."""
 
-    def collect_features(self, now_ms: int) -> list[Feature]:
-        """Return the features since the previous call. Some may have been returned before."""
-        self.event_nodes, self.delayed_kinds = [], []
+    @property
+    def is_holding(self) -> bool:
+        """True if a fault holds a message that can still arrive."""
+        return bool(self._held)
+
+    @property
+    def masking_nodes(self) -> Sequence[str]:
+        return () if self._model is None else self._model.masking_nodes
+
+    def measure_load(self) -> None:
+        """Update `is_busy`. Call this or `collect_features` once per tick."""
         callbacks = self._cluster.count_callbacks()
         self.is_busy, self._callbacks = callbacks - self._callbacks > BUSY_CALLBACKS, callbacks
+
+    def collect_features(self, now_ms: int) -> list[Feature]:
+        """Return the features since the previous call. Some may have been returned before."""
+        self.event_nodes, self.suspect = [], ""
+        self.measure_load()
         self._track_delayed_messages()
         features = [
             *self._read_new_events(now_ms),
             *(Feature("code", jump) for jump in self._tracer.take_jumps()),
         ]
-        if self._model is not None and (self.event_nodes or now_ms - self._sampled_ms >= SAMPLE_MS):
+        self._track_held_messages()
+        if self.event_nodes or self.suspect or now_ms - self._sampled_ms >= SAMPLE_MS:
             self._sampled_ms = now_ms
-            features += self._model.describe(self._cluster.get_node_states())
-            features += [
-                Feature(each.family, (kind, each.value), each.suspicious, each.risk + 1)
-                for each in features
-                if each.risk
-                for kind in dict.fromkeys(kind for _, _, kind in self._in_flight)
-            ]
+            if self._model is not None:
+                features += self._model.describe(self._cluster.get_node_states())
+            features += list(self._combine_with_risks(features))
         if now_ms <= self._suspicious_until_ms:
             return [
                 each
-                if each.suspicious or each.risk
+                if each.suspicious or each.risk or each.family == HELD_MESSAGES
                 else Feature(AFTER_BROKEN_RULES, (each.family, each.value))
                 for each in features
             ]
         return features
+
+    def _combine_with_risks(self, features: Sequence[Feature]) -> Iterator[Feature]:
+        """Yield a feature for each late message and broken rule in each dangerous state. Most of them are
+        harmless except in one particular state.
+        """
+        rules = [each for each in features if each.family == BROKEN_RULES]
+        risky = [each for each in features if each.risk]
+        for state in risky:
+            for kind in dict.fromkeys(kind for _, _, kind in self._in_flight):
+                yield Feature(state.family, (kind, state.value), state.suspicious, state.risk + 1)
+            for rule in rules:
+                yield Feature(BROKEN_RULES, (rule.value, state.value), True, state.risk)
+        for message, events in self._held.items():
+            if events:
+                for value in [each.value for each in risky] or [None]:
+                    yield Feature(HELD_MESSAGES, (message.kind, min(events, MAX_OVERTAKING_EVENTS), value))
+
+    def _track_held_messages(self) -> None:
+        before, self._held = self._held, {}
+        for hold in self._cluster.message_holds:
+            if hold.is_holding and hold not in self._lost:
+                ends, nodes = hold.message[:2], self._cluster.get_node_states()
+                if any(end not in nodes or nodes[end].status == "down" for end in ends):
+                    self._lost.add(hold)
+                elif hold.message in before:
+                    self._held[hold.message] = before[hold.message] + any(n in ends for n in self.event_nodes)
+                else:
+                    self._held[hold.message] = 0
+                    self.event_nodes.append(hold.message.source)
 
     def _track_delayed_messages(self) -> None:
         now_ns = self._cluster.now_ns()
@@ -91,7 +136,6 @@ class FeatureObserver:
             if message[:3] not in self._in_flight and message.due_ns - now_ns >= MIN_DELAY_NS:
                 self._in_flight[message[:3]] = (message.due_ns, Counter())
                 self.event_nodes.append(message.source)
-                self.delayed_kinds.append(message.kind)
 
     def _describe_overtaken_messages(self, event: NodeEvent) -> Iterator[Feature]:
         """Yield a feature for each delayed message whose sender or receiver has moved on since it was sent."""
@@ -107,6 +151,7 @@ class FeatureObserver:
         for event in events:
             if event.kind == get_event_kind(RuleBroken):
                 self.is_rule_broken, self._suspicious_until_ms = True, now_ms + SUSPICION_MS
+                self.suspect = event.node
                 yield Feature(BROKEN_RULES, tuple(event.fields["brings"]), suspicious=True)
             if pairs := self._pairs.find_pairs_ending_with(event):
                 self.event_nodes.append(event.node)

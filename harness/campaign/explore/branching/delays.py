@@ -7,15 +7,21 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
+from ....api.message_hold import MESSAGE_HOLD
 from ....api.topology import PROGRAM, Topology
 from ....faults.actions import CLIENT, Action, draw_log_uniform, group_hosts_by_role
 from .survey import Flow
 
-FLOW_WEIGHT = 6.0
+FLOW_WEIGHT = 4.5
 """The total weight of the delays of single kinds of message. Killing a node of one role has 1.5."""
 UNSEEN_WEIGHT = 1.0
 """The total weight of the kinds that the survey did not see, but that faults may cause."""
 BRIEF_WEIGHT = 2.0
+HOLD_WEIGHT = 1.5
+HOLD_DURATION_MS = (10_000, 30_000)
+"""A branch usually releases a held message earlier."""
+RARE_HOLD = "hold a rare message"
+RARE_KIND_PROBABILITY = 0.3
 SHORT_LATENCY_MS, LONG_LATENCY_MS = (30, 1_000), (1_500, 9_000)
 BRIEF_DURATION_MS = (200, 1_500)
 FREQUENT_DURATION_MS, RARE_DURATION_MS = (1_000, 12_000), (5_000, 20_000)
@@ -37,7 +43,7 @@ class _End(NamedTuple):
 def list_delay_actions(
     topology: Topology, flows: Mapping[Flow, float], exposed: Collection[str]
 ) -> Iterator[Action]:
-    """Yield an action for each flow of messages, and for brief delays of all traffic from and to clients.
+    """Yield actions that delay or hold each flow of messages, and that briefly delay all traffic of clients.
     `exposed` holds the roles that clients talk to.
     """
     hosts = group_hosts_by_role(topology)
@@ -51,6 +57,18 @@ def list_delay_actions(
             (flow.source_role, flow.target_role),
             RARE_DURATION_MS if per_second < RARE_PER_SECOND else FREQUENT_DURATION_MS,
         )
+        yield Action(
+            f"hold {flow.kind} from {flow.source_role} to {flow.target_role}",
+            MESSAGE_HOLD,
+            HOLD_WEIGHT / len(flows),
+            partial(_build_flow_hold, flow.kind, ends[flow.source_role]),
+            (flow.source_role, flow.target_role),
+            HOLD_DURATION_MS,
+        )
+    frequent = {flow.kind for flow, per_second in flows.items() if per_second >= RARE_PER_SECOND}
+    if rare := sorted({*topology.message_kinds} - frequent):
+        build = partial(_build_rare_hold, rare)
+        yield Action(RARE_HOLD, MESSAGE_HOLD, HOLD_WEIGHT / 3, build, (), HOLD_DURATION_MS)
     nodes = _End([node.name for node in topology.founders], 0.2)
     unseen = sorted({*topology.message_kinds} - {flow.kind for flow in flows})
     for kind in unseen:
@@ -77,6 +95,15 @@ def _build_flow_delay(
     source = sources.choose_selector(rng)
     target = targets.choose_selector(rng, other_than=source)
     return source, {"latency_ms": latency_ms, "kinds": [kind], "direction": "out", "to": target}
+
+
+def _build_flow_hold(kind: str, sources: _End, rng: random.Random) -> tuple[str, dict[str, Any]]:
+    return sources.choose_selector(rng), {"kinds": [kind], "direction": "out", "optional": True}
+
+
+def _build_rare_hold(kinds: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:
+    chosen = [kind for kind in kinds if rng.random() < RARE_KIND_PROBABILITY]
+    return "all", {"kinds": chosen or [rng.choice(kinds)], "direction": "out", "optional": True}
 
 
 def _build_client_delay(

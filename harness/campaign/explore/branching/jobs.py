@@ -8,6 +8,7 @@ from ....api.schedule import Fault
 from ....api.spec import Spec
 
 TICK_MS = 20
+WARM_UP_MS = 1_000
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
@@ -17,6 +18,8 @@ class Checkpoint(msgspec.Struct, frozen=True):
     """The seed and settings. Its time limit bounds the length of all branches."""
     time_ms: int = 0
     faults: tuple[Fault, ...] = ()
+    suspect: str = ""
+    """A node that is about to break a rule. The first fault of each branch aims at it."""
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +58,8 @@ class Branch(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     seen: tuple[tuple[int, int], ...] = ()
     """The id and first time of each feature that the branch reached, and did not inherit from its checkpoint."""
     discoveries: tuple[Discovery, ...] = ()
+    suspects: dict[int, str] = {}
+    """The node that broke a rule, by the time of the resulting features."""
     verdict: str = ""
     """The verdict, if the branch was healed, read back and checked."""
     reason: str = ""

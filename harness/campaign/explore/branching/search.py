@@ -18,8 +18,8 @@ from ...journal import hash_run_spec_and_chaos_version
 from ...runs import RunLine
 from ..search import Exploration, KeptRun, Step
 from .archive import Archive
-from .branch import HEALED_MS, LENGTHS_MS, WARM_UP_MS
-from .jobs import Branch, Checkpoint, Job, JobResult
+from .branch import HEALED_MS, LENGTHS_MS
+from .jobs import WARM_UP_MS, Branch, Checkpoint, Job, JobResult
 from .journal import JobRecord, SearchJournal
 from .simulation import build_run_spec
 from .variants import choose_fault_kinds, choose_variant

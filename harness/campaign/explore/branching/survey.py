@@ -20,7 +20,7 @@ from ....faults.actions import CLIENT, group_hosts_by_role
 from ....faults.ticks import TickedInjector
 from ....run.execute import execute_and_check_planned_run
 from ....run.plan import resolve_plan
-from .branch import WARM_UP_MS
+from .jobs import WARM_UP_MS
 
 SURVEY_MS = 9_000
 
