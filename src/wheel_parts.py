@@ -24,7 +24,7 @@ class CompiledParts(BuildHookInterface):  # type: ignore[type-arg]
         top = Path(self.root)
         builder = runpy.run_path(str(top / "harness" / "native.py"))
         self.scratch = tempfile.TemporaryDirectory()
-        for source in sorted((top / "checkers").rglob("*.c")):
+        for source in builder["find_sources"]():
             name = builder["built_name"](source)
             built = Path(self.scratch.name, name)
             if not builder["build"](source, built):
