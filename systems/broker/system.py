@@ -47,7 +47,7 @@ class BrokerSystem(KafkaSystem):
     declared_events = find_event_classes_in_module(events)
 
     explored_settings: Mapping[str, Sequence[Value]] = {
-        "broker.heartbeat.interval.ms": (500, 200),
+        "broker.heartbeat.interval.ms": (500, 500, 500, 200),
         "broker.session.timeout.ms": (3_000, 1_500, 1_500),
         "replica.lag.time.max.ms": (2_000, 1_000, 1_000, 6_000),
         "request.timeout.ms": (3_000, 1_500),

@@ -35,7 +35,7 @@ class Replica(NamedTuple):
     log: str
     """`diverged`, `behind` or `ahead` of the committed records, or `complete`."""
     leadership: str
-    """For a leader: a pending ISR change, an outdated ISR or a stale high watermark."""
+    """For a leader: a pending ISR change, a joining replica that lacks committed records, an outdated ISR or a stale high watermark."""
 
     @property
     def is_healthy(self) -> bool:
@@ -75,6 +75,7 @@ class BrokerStateModel:
         self._controllers = [node.name for node in topology.with_role("controller")]
         self._decided: dict[str, Mapping[str, Any]] = {}
         """The fields of the controller's latest `partition-changed` event for each partition."""
+        self._decisions: dict[tuple[str, int], Mapping[str, Any]] = {}
         self._committed: dict[str, int] = {}
         self._logs: dict[tuple[str, str], LogSummary] = {}
         self._transactions: dict[str, str] = {}
@@ -84,14 +85,12 @@ class BrokerStateModel:
     def observe(self, event: NodeEvent) -> Iterator[Feature]:
         fields = event.fields
         if event.kind == "partition-changed":
-            known = self._decided.get(fields["partition"])
-            if (
-                known is not None
-                and fields["partition_epoch"] <= known["partition_epoch"]
-                and fields != known
-            ):
-                yield Feature("controllers", "conflicting decisions", suspicious=True)
-            self._decided[fields["partition"]] = fields
+            # A new controller may report changes again that its predecessor has committed.
+            key = fields["partition"], fields["partition_epoch"]
+            if (known := self._decisions.get(key)) != fields:
+                self._decisions[key] = self._decided[fields["partition"]] = fields
+                if known is not None:
+                    yield Feature("controllers", "conflicting decisions", suspicious=True)
         elif event.kind == "txn-state":
             before = self._transactions.get(fields["transactional_id"])
             self._transactions[fields["transactional_id"]] = fields["state"]
@@ -161,6 +160,9 @@ class BrokerStateModel:
         isr, notes = partition.leader.isr, []
         if isr.pending is not None:
             notes.append("expanding" if len(isr.pending) > len(isr.committed) else "shrinking")
+            joining = (self._brokers.get(member, "") for member in {*isr.pending} - {*isr.committed})
+            if any(self._compare_log(name, member).endswith("behind") for member in joining):
+                notes.append("joiner-behind")
         if {self._brokers.get(member) for member in isr.committed} != set(decided["isr"]):
             notes.append("outdated-isr")
         if partition.high_watermark < self._committed[name]:
@@ -170,7 +172,8 @@ class BrokerStateModel:
     def _compare_log(self, name: str, broker: str) -> str:
         own, committed = self._logs.get((name, broker), LogSummary(0, [])), self._committed[name]
         last_epoch = max((epoch for epoch, start in own.epoch_starts if start < own.end), default=-1)
-        for other in self._decided[name]["replicas"]:
+        # The logs of other replicas may hold epochs that were abandoned.
+        for other in (*self._decided[name]["isr"], *self._decided[name]["elr"]):
             theirs = self._logs.get((name, other), own)
             if theirs.epoch_starts != own.epoch_starts:
                 for epoch, start in theirs.epoch_starts:

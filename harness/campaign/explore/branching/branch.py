@@ -21,7 +21,7 @@ MEAN_GAPS_MS = (600, 1_200, 2_000)
 EXTENSION_MS = 2_000
 """A branch continues for at least this long after a new state, up to `MAX_LENGTH_MS`."""
 MAX_LENGTH_MS = 11_000
-FOCUS_PROBABILITY, FIRST_FOCUS_PROBABILITY = 0.25, 0.7
+FOCUS_PROBABILITY, FIRST_FOCUS_PROBABILITY = 0.25, 0.8
 """The share of branches that repeat a few actions, from a checkpoint and from the start. A mix of all actions
 keeps the cluster down for too long to hit a narrow window in its normal operation.
 """

@@ -16,7 +16,8 @@ FLOW_WEIGHT = 4.5
 """The total weight of the delays of single kinds of message. Killing a node of one role has 1.5."""
 UNSEEN_WEIGHT = 1.0
 """The total weight of the kinds that the survey did not see, but that faults may cause."""
-BRIEF_WEIGHT = 2.0
+BRIEF_WEIGHT = 4.0
+"""The weight of the delays of client traffic, which stand for all kinds of request."""
 HOLD_WEIGHT = 1.5
 HOLD_DURATION_MS = (10_000, 30_000)
 """A branch usually releases a held message earlier."""

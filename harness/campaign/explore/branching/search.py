@@ -25,7 +25,7 @@ from .simulation import build_run_spec
 from .variants import choose_fault_kinds, choose_variant
 from .workers import run_job_in_worker
 
-NEW_SIMULATION_PROBABILITY = 0.25
+NEW_SIMULATION_PROBABILITY = 0.4
 """The share of jobs that start a simulation with a new seed and new settings."""
 FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
