@@ -199,6 +199,10 @@ class Log:
             if segment.created:
                 self._disk.remove(segment.name)
         end = self.end_offset = self._segments[-1].truncate(end_offset)
+        if end < self.start_offset:
+            # The log started inside the batch that was removed.
+            self._delete_segments_and_restart_at_offset(end)
+            return end
         self._flushed_offset = min(self._flushed_offset, end)
         self.epochs.truncate(end)
         self._restore_epoch_of_empty_log()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from chaos_harness.systems.broker.log.log import Log
@@ -162,6 +162,7 @@ def test_silent_producers_are_forgotten_unless_a_transaction_is_open() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from(["append", "start", "cut", "restart"]), st.integers(0, 40))))
+@example([("append", 0), ("append", 1), ("start", 2), ("cut", 2), ("restart", 0)])
 def test_any_history_of_a_log_survives_restarts(steps: list[tuple[str, int]]) -> None:
     disk = MemoryDisk()
     log = _open(disk)
