@@ -33,7 +33,7 @@ class HoldMessage(FaultKind):
     )
     aimed_at = "links"
     state = "late"
-    befell = "a message of {who} was held"
+    befell = "{who} had a message held"
     ends = "messages of {who} are no longer held"
 
     @property
