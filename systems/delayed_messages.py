@@ -22,6 +22,11 @@ class DelayedMessages:
         self._draw_s = faults.sample_random_delay_seconds
         self._report = partial(faults.on_delay, source, target)
 
+    @property
+    def may_delay_messages(self) -> bool:
+        """True if a fault affects this link, or delayed messages are still queued."""
+        return bool(self.active or self.queues or self.pending_holds)
+
     def queue_message_if_its_type_is_delayed(
         self, kind: str, deliver: Callable[[], None], is_expected: Callable[[], bool] = lambda: True
     ) -> bool:
@@ -50,7 +55,7 @@ class DelayedMessages:
 
     async def wait_until_message_may_be_delivered(self, kind: str) -> None:
         """Wait until a message of this type may be delivered."""
-        if not (self.active or self.queues or self.pending_holds):
+        if not self.may_delay_messages:
             return
         due = asyncio.Event()
         if self.queue_message_if_its_type_is_delayed(kind, due.set, lambda: not due.is_set()):

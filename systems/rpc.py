@@ -196,7 +196,7 @@ class _ClientConnection(_FrameProtocol):
         answers = self._answers
         if (
             answers is not None
-            and (answers.active or answers.queues or answers.pending_holds)
+            and answers.may_delay_messages
             and answers.queue_message_if_its_type_is_delayed(
                 get_message_kind(message),
                 lambda: self._deliver_response(correlation, message),
@@ -307,7 +307,7 @@ class Link:
         requests = self._requests
         if (
             requests is not None
-            and (requests.active or requests.queues or requests.pending_holds)
+            and requests.may_delay_messages
             and requests.queue_message_if_its_type_is_delayed(
                 get_message_kind(message),
                 lambda: connection.send(kind, correlation, message),

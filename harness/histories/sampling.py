@@ -41,8 +41,8 @@ _MEANINGFUL_NAMES: Final = frozenset(
 
 
 def inspect_first_records(path: Path, formats: Collection[str] = ("json", "edn")) -> MappingReport | None:
-    """Inspect the first records of a history file. If they are standard events in one of the `formats`, return a report of how
-    their fields were interpreted. Return None if the file needs the slower, general reader.
+    """Inspect the first records of a history file. If they are standard events in one of the `formats`,
+    return a report of how their fields were interpreted. Return None if the file needs the slower, general reader.
     """
     if not path.is_file():
         return None

@@ -85,7 +85,8 @@ class AlterPartition:
                 appended.append(self._log.append(changes))
                 state = change.state
         except KafkaError as error:
-            # A leader that is told of newer state waits for it, but a change of controller can lose it.
+            # After a conflict error, the leader waits for a metadata update. A controller failover can discard
+            # an uncommitted update, so return a retriable error until the update is committed.
             pending, committed = (
                 _find_partition(each, topic_id, data.partition_index) for each in (image, self._log.image)
             )

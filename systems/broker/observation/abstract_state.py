@@ -35,7 +35,9 @@ class Replica(NamedTuple):
     log: str
     """`diverged`, `behind` or `ahead` of the committed records, or `complete`."""
     leadership: str
-    """For a leader: a pending ISR change, a joining replica that lacks committed records, an outdated ISR or a stale high watermark."""
+    """For a leader: a pending ISR change, a joining replica that lacks committed records, an outdated ISR
+    or a stale high watermark.
+    """
 
     @property
     def is_healthy(self) -> bool:

@@ -66,14 +66,7 @@ class _ClientConnection(asyncio.Protocol):
         if self.delayed is None:
             return False
         there, back = self.delayed
-        return bool(
-            there.active
-            or back.active
-            or there.queues
-            or back.queues
-            or there.pending_holds
-            or back.pending_holds
-        )
+        return there.may_delay_messages or back.may_delay_messages
 
     def send(
         self, payload: Any, client_id: str | None, deadline: float, row: _RequestChain | None = None
