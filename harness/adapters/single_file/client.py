@@ -12,6 +12,7 @@ from ...api.capabilities import DefiniteFailure, Delivery, MicroOperation, Read
 from ...api.cluster import Cluster
 from ...api.errors import UserError
 from ...api.node import Address
+from . import zero_token
 from .adapter import Adapter
 from .adapter_client import AdapterClient, decode_bytes, is_integer
 from .containers import ROLE
@@ -114,12 +115,17 @@ class LockAdapterClient(AdapterClient):
         without a token).
         """
         token = await self.call("acquire", lock, ttl_ms)
-        if token is None or token is False:
+        if zero_token.is_zero(token):
+            if self._learned.zero_is_token is None:
+                # A client process does not share the result of the harness's probe.
+                self._learned.zero_is_token = await zero_token.grants_zero(self)
+            if not self._learned.zero_is_token:
+                raise DefiniteFailure(
+                    f"somebody else holds it: acquire returned {token!r} "
+                    f"(if that is a token, set `{zero_token.NAME} = True` in the adapter)"
+                )
+        elif not token:
             raise DefiniteFailure("somebody else holds it")
-        if _is_false_or_zero_result(token):
-            raise DefiniteFailure(
-                f"somebody else holds it: acquire returned {token!r}, and tokens start at 1"
-            )
         return None if token is True else token
 
     async def release(self, lock: str, token: Any) -> None:

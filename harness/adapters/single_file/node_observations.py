@@ -23,7 +23,9 @@ WRITES = frozenset(
 
 
 class ClientObservations:
-    def __init__(self) -> None:
+    def __init__(self, zero_is_token: bool | None = None) -> None:
+        self.zero_is_token = zero_is_token
+        """Whether 0 from `acquire` is a fencing token rather than a rejection. None until that is known."""
         self.worked: set[str] = set()
         """The functions that have succeeded at least once. Their later exceptions are not treated as
         adapter bugs.

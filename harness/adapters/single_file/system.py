@@ -23,7 +23,7 @@ from ...api.spec import Spec
 from ...api.system import Change, ClusterView, RoleUnknownError
 from ...api.topology import NodeInfo, Topology, make_client_host_names
 from ..external_system import POLL_S, ExternalSystem
-from . import containers
+from . import containers, zero_token
 from .adapter import PROBE, Adapter, load_adapter
 from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
@@ -76,7 +76,10 @@ class SingleFileSystem(ExternalSystem):
         self.exits_when_removed = self.adapter.get("exits_when_removed") is True
         self.admin_actions = describe_admin_actions(self.adapter)
         self.settings = (*self.adapter.settings, READY, self.adapter.failover_duration_setting)
-        self._learned = ClientObservations()
+        declared = self.adapter.get(zero_token.NAME)
+        if declared is not None and not isinstance(declared, bool):
+            raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
+        self._learned = ClientObservations(declared)
         self._probes = itertools.count(1)
         self.lacking, self._at = "no node has been probed", ""
         """The reason why the last health check failed, and the node responsible."""
@@ -185,7 +188,9 @@ class SingleFileSystem(ExternalSystem):
 
     def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
         clients = make_client_host_names(spec.concurrency)
+        is_inferred = self._learned.zero_is_token and self.adapter.get(zero_token.NAME) is None
         return (
+            *([zero_token.NOTE] if is_inferred and spec.workload == "lock" else ()),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),
             *iter_suggestions_for_next_run(clients, history, anomalies),
             *(
@@ -217,6 +222,17 @@ class SingleFileSystem(ExternalSystem):
                     "; if the nodes must first be joined into a cluster, define `form(nodes)` in the adapter"
                 )
             raise await self._build_not_ready_error(cluster, self._at or cluster.members[0], why) from None
+        await self._probe_zero_token(cluster)
+        self._learned.zero_is_token = bool(self._learned.zero_is_token)
+
+    async def _probe_zero_token(self, cluster: Cluster) -> None:
+        if "locks" not in self.capabilities:
+            return
+        for node in list_client_facing_nodes(cluster):
+            if self._learned.zero_is_token is None and await zero_token.grants_zero(
+                self._create_operator_client(cluster, node)
+            ):
+                self._learned.zero_is_token = True
 
     async def _build_not_ready_error(self, cluster: Cluster, node: str, why: str) -> UserError:
         said = await cluster.last_lines(node)
@@ -248,6 +264,9 @@ class SingleFileSystem(ExternalSystem):
                 return all(
                     [await self._is_node_ready_according_to_adapter(client) for client in clients.values()]
                 )
+            if kind == "locks":
+                # If all locks share one counter, the health probe would otherwise use up the token 0.
+                await self._probe_zero_token(cluster)
             if kind != "key-value":
                 return await self._do_all_nodes_respond(clients, *PROBE_CALLS[kind])
             return await self._is_test_write_readable_on_all_nodes(clients)
@@ -291,7 +310,7 @@ class SingleFileSystem(ExternalSystem):
         said = []
         for client in clients.values():
             said.append(await self._send_health_check_request(client, read, *arguments))
-            if read == "acquire" and said[-1] not in (SILENT, REFUSED, None, False):
+            if read == "acquire" and self._is_token(said[-1]):
                 await self._send_health_check_request(client, "release", PROBE, said[-1])
         if SILENT in said or all(each is REFUSED for each in said):
             return False
@@ -305,6 +324,11 @@ class SingleFileSystem(ExternalSystem):
             self._at = behind[0]
             return False
         return True
+
+    def _is_token(self, result: Any) -> bool:
+        if zero_token.is_zero(result):
+            return bool(self._learned.zero_is_token)
+        return bool(result) and result not in (SILENT, REFUSED)
 
     def _reject_stringified_value(self, said: Sequence[Any], wanted: Any) -> None:
         """Raise `UserError` if the adapter returns a written value converted to a string. The checkers

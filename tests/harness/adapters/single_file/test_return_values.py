@@ -10,11 +10,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from chaos_harness.harness.adapters.single_file.client import CLIENTS
+from chaos_harness.harness.adapters.single_file.node_observations import ClientObservations
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Read
 
 
 def call(capability: str, method: str, *arguments: Any, returning: Any) -> Any:
     client: Any = object.__new__(CLIENTS[capability])
+    client._learned = ClientObservations(zero_is_token=False)
     client.call = AsyncMock(return_value=returning)
     return asyncio.run(getattr(client, method)(*arguments))
 
