@@ -23,6 +23,9 @@ PLUGINS = str(Path(__file__).parent / "plugins")
 settings.register_profile("chaos", deadline=None)
 settings.load_profile("chaos")
 
+# Otherwise the output of a command would depend on how long it takes.
+os.environ["CHAOS_PROGRESS_SECONDS"] = "0"
+
 # Half a million objects of collected tests would be looked through after nearly every simulated run, and of new ones few are garbage.
 gc.set_threshold(20_000, 10, 1_000)
 

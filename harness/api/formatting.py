@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any, Final
 
 NS = 1_000_000_000
@@ -53,3 +54,16 @@ def format_percentage(part: int, whole: int) -> str:
     """Format a fraction as a percentage such as `1.1 %`, without rounding small values down to zero."""
     percent = 100 * part / whole
     return "under 0.1 %" if percent < 0.1 else f"{percent:.3g} %"
+
+
+def format_count(count: int, noun: str, plural: str = "") -> str:
+    """Format a count with its noun, such as `1 run` or `2 runs`."""
+    return f"{count} {noun if count == 1 else plural or noun + 's'}"
+
+
+def shorten_path(path: str | Path) -> str:
+    """Return a path relative to the working directory if it lies below it, and otherwise unchanged."""
+    try:
+        return str(Path(path).relative_to(Path.cwd()))
+    except (ValueError, OSError):
+        return str(path)

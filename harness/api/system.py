@@ -83,6 +83,8 @@ class System(ABC):
     """Maps a situation to the nemeses that each reach it within 20 runs, with any workload."""
     reached_with: Mapping[str, str] = {}
     """Maps a situation to the `chaos test` options that reach it within a few seeds."""
+    situation_requires: Mapping[str, str] = {}
+    """Maps a situation to the capability that a workload must use to reach it."""
     declared_events: Sequence[type[Event]] = ()
     """The `Event` classes that this system's nodes emit."""
     steps: Mapping[str, str] = {}

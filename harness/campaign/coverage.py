@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from ..api import registry
+from ..api.formatting import format_count
 from ..api.results import Verdict
 from ..run.nemesis_names import normalize_nemesis_names
 from .tally import Summary, Tally
@@ -43,7 +44,7 @@ def get_system_states_that_runs_must_reach(
 
 
 def downgrade_verdict_if_required_states_unreached(
-    summary: Summary, system: Any, wanted: Iterable[str]
+    summary: Summary, system: Any, wanted: Iterable[str], workload: str = "", nemesis: str = ""
 ) -> Summary:
     """Return the summary of a set of runs, with the verdict `valid` changed to `unknown` if no run reached
     one of the required system conditions in `wanted`.
@@ -51,26 +52,42 @@ def downgrade_verdict_if_required_states_unreached(
     missing = Tally.from_runs(summary.runs).find_required_states_no_run_reached(wanted)
     if summary.verdict is not Verdict.VALID or not missing:
         return summary
-    reason = f"{len(summary.runs)} runs {describe_unreached_system_states(system, missing)}"
+    unreached = describe_unreached_system_states(system, missing, workload, nemesis)
+    reason = f"{format_count(len(summary.runs), 'run')} {unreached}"
     return msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
 
 
-def describe_unreached_system_states(system: Any, situations: Iterable[str]) -> str:
+def select_situations_of_workload(situations: Iterable[str], system: Any, workload: str) -> list[str]:
+    """Return the situations that the workload can reach, for example none about groups if it uses no groups."""
+    used = registry.load("workloads", workload).requires
+    needs = getattr(system, "situation_requires", {})
+    # An application uses capabilities that its workload does not declare.
+    return [name for name in situations if name not in needs or needs[name] in used or "program" in used]
+
+
+def describe_unreached_system_states(
+    system: Any, situations: Iterable[str], workload: str = "", nemesis: str = ""
+) -> str:
     """Describe the required system conditions (situations) that no run reached, and the options that would
     help to reach them.
     """
-    return (
-        f"never reached {', '.join(describe_how_to_reach_system_state(name, system) for name in situations)}"
-    )
+    described = (describe_how_to_reach_system_state(name, system, workload, nemesis) for name in situations)
+    return f"never reached {', '.join(described)}"
 
 
-def describe_how_to_reach_system_state(situation: str, system: Any) -> str:
+def describe_how_to_reach_system_state(
+    situation: str, system: Any, workload: str = "", nemesis: str = ""
+) -> str:
     """Return the name and description of a required system condition (situation), with the command-line
-    options that help a run to reach it.
+    options that help a run to reach it. `workload` and `nemesis` are those that were already tried.
     """
     nemeses = system.reached_by.get(situation, ())
     test = system.reached_with.get(situation)
-    how = f"; --nemesis {' or '.join(nemeses)} reaches it" if nemeses else ""
-    if test is not None and not nemeses:
-        how = f"; `{test}` reaches it"
+    tried = nemesis.split("+")
+    if any(name in nemeses or test == f"--workload {workload} --nemesis {name}" for name in tried):
+        how = "; more or longer runs of this test reach it"
+    elif nemeses:
+        how = f"; --nemesis {' or '.join(nemeses)} reaches it"
+    else:
+        how = "" if test is None else f"; `{test}` reaches it"
     return f"{situation} ({system.situations[situation]}{how})"

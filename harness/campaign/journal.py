@@ -82,6 +82,7 @@ class Journal:
         if self._path is None:
             return
         try:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
             with self._path.open("ab") as file:
                 file.write(msgspec.json.encode(_Line(line.asked, run, mask_secrets_in_spec(spec))) + b"\n")
         except OSError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +12,10 @@ import msgspec
 from ...reports.hooks import try_write_report
 from ..api import registry
 from ..api.errors import UserError
+from ..api.formatting import format_count, shorten_path
 from ..api.results import Verdict
 from ..api.spec import Spec
-from ..campaign.coverage import describe_how_to_reach_system_state
+from ..campaign.coverage import describe_how_to_reach_system_state, select_situations_of_workload
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
@@ -36,7 +38,7 @@ def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> 
     if reason := find_reason_against_branching(spec):
         raise UserError(f"--explore: {reason}: change the test, or remove --explore")
     budget = Budget(parse_duration_ms(duration, "--explore") / 1000)
-    with Progress(quiet=as_json) as progress:
+    with Progress(quiet=as_json, budget_s=budget.remaining_seconds) as progress:
 
         def observe(exploration: Exploration) -> bool:
             draw_search_progress(progress, exploration)
@@ -49,7 +51,7 @@ def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> 
 def draw_search_progress(progress: Progress, exploration: Exploration) -> None:
     reached = exploration.curve[-1].points if exploration.curve else 0
     progress.draw_progress_line(
-        f"{exploration.runs} runs  {reached} {_get_coverage_unit(exploration)}  {len(exploration.found)} anomalies"
+        f"searching: {exploration.runs} runs  {reached} {_get_coverage_unit(exploration)}  {len(exploration.found)} anomalies"
     )
 
 
@@ -61,7 +63,8 @@ def report_exploration(exploration: Exploration, spec: Spec, as_json: bool) -> i
     if as_json:
         click.echo(msgspec.json.encode(exploration).decode())
     else:
-        _print_summary(exploration, registry.load("systems", spec.system))
+        _print_summary(exploration, registry.load("systems", spec.system), spec)
+        click.echo(format_verdict(exploration))
     if exploration.interrupted:
         return INTERRUPTED
     if exploration.found:
@@ -69,11 +72,36 @@ def report_exploration(exploration: Exploration, spec: Spec, as_json: bool) -> i
     return VALID if exploration.is_conclusive else UNKNOWN
 
 
+def format_verdict(exploration: Exploration) -> str:
+    """Return the line that answers whether the search found an anomaly."""
+    is_branching = exploration.strategy == "branch"
+    count = exploration.checked if is_branching else exploration.runs
+    scope = (
+        format_count(count, "checked branch", "checked branches")
+        if is_branching
+        else format_count(count, "run")
+    )
+    scope += f" ({exploration.seconds:.0f} s)"
+    names = ", ".join(dict.fromkeys(finding.name for finding, _ in exploration.found))
+    result = f"found {names or 'no anomaly'} in {scope}"
+    if exploration.interrupted:
+        return f"interrupted: {result}"
+    if names:
+        return f"invalid: {result}"
+    if exploration.is_conclusive:
+        return f"valid: {result}; a larger budget may find one"
+    if exploration.missed:
+        return f"unknown: {result}, but the search never reached {', '.join(exploration.missed)}"
+    if exploration.unconfirmed:
+        return f"unknown: {result}, except in branches whose anomaly did not recur"
+    return f"unknown: {result}, " + ("but all were inconclusive" if count else "so increase the budget")
+
+
 def _get_coverage_unit(exploration: Exploration) -> str:
     return "states" if exploration.strategy == "branch" else "points"
 
 
-def _print_summary(exploration: Exploration, system: Any) -> None:
+def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
     points = _get_coverage_unit(exploration)
     most = max(1, max((step.points for step in exploration.curve), default=1))
     for step in _downsample_coverage_curve(exploration.curve):
@@ -87,22 +115,27 @@ def _print_summary(exploration: Exploration, system: Any) -> None:
     )
     if exploration.inconclusive is not None:
         reason, folder = exploration.inconclusive
-        click.echo(f"first inconclusive branch: {reason}\n  run    {folder}")
+        click.echo(f"first inconclusive branch: {reason}\n  run    {folder and shorten_path(folder)}")
     if exploration.unconfirmed:
         click.echo(
             f"{exploration.unconfirmed} branches had an anomaly that did not recur in an ordinary run: "
             "check the test with `chaos test --verify-determinism`"
         )
     reached = sorted(exploration.reached.items(), key=lambda item: (item[1], item[0]))
-    if reached or exploration.never:
+    if reached:
         click.echo("situations (runs), rarest first: " + ", ".join(f"{name} {n}" for name, n in reached))
-    if exploration.never:
+    never = (
+        select_situations_of_workload(exploration.never, system, spec.workload) if exploration.runs else []
+    )
+    if never:
         click.echo("never reached:")
-    for name in exploration.never:
-        click.echo(f"  {describe_how_to_reach_system_state(name, system)}")
+    for name in never:
+        click.echo(f"  {describe_how_to_reach_system_state(name, system, spec.workload, spec.nemesis)}")
     for finding, folder in exploration.found:
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
-        click.echo(f"  kept   {folder}\n  next   chaos shrink {folder}")
+        if folder:
+            path = shorten_path(folder)
+            click.echo(f"  kept   {path}\n  next   chaos shrink {shlex.quote(path)}")
 
 
 def _downsample_coverage_curve(curve: list[Step]) -> list[Step]:

@@ -88,9 +88,9 @@ def command(
     test that cannot be branched, such as one on a real cluster, is searched by mutating fault schedules, by
     default those of partition+kill+pause for 30 s.
 
-    The command prints the growth of coverage, the situations (coverage points) that were never reached and how to reach
-    them, and the anomalies found. The exit code is 3 if every run was inconclusive, or if no mutated run reached the
-    situations that the nemesis targets.
+    The command prints the growth of coverage, the situations (coverage points) that were never reached, the anomalies
+    found, and the verdict as its last line. The exit code is 1 if it found an anomaly. It is 3 if every run was
+    inconclusive, or if no mutated run reached the situations that the nemesis targets.
     """
     is_branching = _should_branch(given, strategy, journal)
     test = build_test_from_user_options(given, BRANCHING_DEFAULTS if is_branching else DEFAULT_TEST)
@@ -98,7 +98,7 @@ def command(
         options.print_chosen_defaults_and_warnings(test).to_run_spec()
     )
     limit = Budget(options.parse_duration_ms(budget, "--budget") / 1000, runs)
-    with Progress(quiet=as_json) as progress:
+    with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
         observe = partial(draw_search_progress, progress)
         if is_branching:
             exploration = run_branching_search(

@@ -1,5 +1,5 @@
-"""The progress line, which shows the run's time, operations, active faults and anomalies on standard error if
-that is a terminal.
+"""The progress line, which shows the run's time, operations, active faults and anomalies on standard error. If
+that is not a terminal, a `Heartbeat` prints the line periodically.
 
 Progress-bar libraries are not used because they draw from a thread, and a simulation must be single-threaded.
 """
@@ -13,6 +13,7 @@ from pathlib import Path
 from time import monotonic
 from typing import TextIO
 
+from ..heartbeat import Heartbeat
 from ..run.runner import RunProgress
 from .anomaly_watcher import AnomalyWatcher
 
@@ -31,9 +32,12 @@ class Progress:
         clock: Callable[[], float] = monotonic,
         quiet: bool = False,
         log_scenarios: bool = False,
+        activity: str = "waiting for the first run to finish",
+        budget_s: float | None = None,
     ) -> None:
         """If `log_scenarios` is set and the stream is not a terminal, as in CI, print a line whenever the
-        checklist advances.
+        checklist advances. `activity` is the status until the first update, and `budget_s` is the time limit of
+        the whole command.
         """
         # The real clock is bound at import time, because inside a simulation `time.monotonic` returns
         # simulated time.
@@ -43,9 +47,16 @@ class Progress:
         self._watcher: AnomalyWatcher | None = None
         self.on = self._stream.isatty() and not quiet
         self._logs_scenarios = log_scenarios and not quiet and not self.on
-        self._scenario = ""
+        self._scenario = self._waiting_for = ""
+        self._needs_heartbeat = not quiet and not self.on
+        self._heartbeat: Heartbeat | None = None
+        self._activity = activity
+        self._deadline_s = None if budget_s is None else clock() + budget_s
 
     def __enter__(self) -> Progress:
+        if self._needs_heartbeat:
+            self._heartbeat = Heartbeat(self._stream, self._activity)
+        self.draw_progress_line(self._activity)
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -59,13 +70,23 @@ class Progress:
         if self._logs_scenarios and live.scenario and live.scenario != self._scenario:
             self._scenario = live.scenario
             print(f"{live.now_ns / 1e9:6.1f} s  {live.scenario}", file=self._stream, flush=True)
-        if self.on and self._clock() >= self._next_s:
-            self._next_s = self._clock() + REDRAW_S
-            self.draw_progress_line(
-                format_progress_line(live, 0 if self._watcher is None else self._watcher.get_anomaly_count())
-            )
+        if not self.on and self._heartbeat is None:
+            return
+        if self._clock() < self._next_s and live.waiting_for == self._waiting_for:
+            return
+        self._next_s, self._waiting_for = self._clock() + REDRAW_S, live.waiting_for
+        line = format_progress_line(live, 0 if self._watcher is None else self._watcher.get_anomaly_count())
+        is_timed = live.deadline_ns is not None and not live.simulated
+        self.draw_progress_line(line, ((live.deadline_ns or 0) - live.now_ns) / 1e9 if is_timed else None)
 
-    def draw_progress_line(self, text: str) -> None:
+    def draw_progress_line(self, text: str, remaining_s: float | None = None) -> None:
+        """Show `text`. `remaining_s` is the longest time that this step can take, by default the rest of the
+        budget.
+        """
+        if self._heartbeat is not None:
+            if remaining_s is None and self._deadline_s is not None:
+                remaining_s = self._deadline_s - self._clock()
+            self._heartbeat.update(text, remaining_s)
         if self.on:
             width = shutil.get_terminal_size().columns
             self._stream.write(_CLEAR + text[: width - 1])
@@ -75,6 +96,9 @@ class Progress:
         if self._watcher is not None:
             self._watcher.close()
             self._watcher = None
+        if self._heartbeat is not None:
+            self._heartbeat.close()
+            self._heartbeat = None
         self.clear()
 
     def clear(self) -> None:
@@ -87,6 +111,9 @@ def format_progress_line(live: RunProgress, anomalies: int) -> str:
     ops = "  ".join(f"{count} {outcome}" for outcome, count in live.ops.items())
     faults = f"  ⚡ {', '.join(live.faults)}" if live.faults else ""
     found = f"  ✗ {anomalies} anomalies" if anomalies else ""
+    total = "" if live.deadline_ns is None else f" of {live.deadline_ns / 1e9:.0f}"
+    clock = f"{live.phase:<7} {live.now_ns / 1e9:6.1f}{total} s{' simulated' if live.simulated else ''}"
     if live.scenario:
-        return f"{live.phase:<7} {live.now_ns / 1e9:6.1f} s{found}  {live.scenario}  {ops}"
-    return f"{live.phase:<7} {live.now_ns / 1e9:6.1f} s  {ops}{found}{faults}"
+        return f"{clock}{found}  {live.scenario}  {ops}"
+    waiting = f"  waiting for {live.waiting_for}" if live.waiting_for else ""
+    return f"{clock}{waiting}  {ops}{found}{faults}"

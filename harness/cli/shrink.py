@@ -95,15 +95,15 @@ def command(
         )
     limit = Budget(options.parse_duration_ms(budget or ("30m" if real else "5m"), "--budget") / 1000, runs)
     with (
-        Progress(quiet=as_json) as progress,
+        Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress,
         ProcessPool(1 if alone else cores, RUNS_PER_PROCESS, of_command=True) as workers,
     ):
 
         def show_progress(name: str, smaller: Case, tried: int) -> None:
-            told = f"{tried} runs  {name}  {smaller.size.short_description}"
-            progress.draw_progress_line(told)
+            line = f"{tried} runs  {name}  {smaller.size.short_description}"
+            progress.draw_progress_line(line)
             if real and not progress.on and not as_json:
-                click.echo(told, err=True)
+                click.echo(line, err=True)
 
         search = (RepeatedSearch if real else Search)(workers, kept, limit, show_progress)
         if isinstance(search, RepeatedSearch):

@@ -23,7 +23,9 @@ def execute_run_with_progress_line(
     A progress line is shown unless `quiet` is set. If `why` is set, a failure is rerun to find which faults
     it needs.
     """
-    with Progress(quiet=quiet, log_scenarios=plan.spec.backend != "sim") as progress:
+    with Progress(
+        quiet=quiet, log_scenarios=plan.spec.backend != "sim", activity="preparing the cluster"
+    ) as progress:
         outcome = execute_and_check_planned_run(
             plan, asked=asked, root=out, observe=progress.observe, begun=progress.start_anomaly_watcher
         )
@@ -36,8 +38,9 @@ def execute_run_with_progress_line(
                 "rerunning without faults and with other seeds, to find which faults the failure requires"
             )
             outcome = find_faults_required_for_failure(plan, asked, outcome)
-    assert outcome.folder is not None
-    report, failures = try_write_report(outcome.folder)
+        assert outcome.folder is not None
+        progress.draw_progress_line("writing the report")
+        report, failures = try_write_report(outcome.folder)
     for failure in outcome.cleanup + failures:
         click.echo(f"chaos: {failure}", err=True)
     return outcome, report

@@ -150,7 +150,7 @@ def run_single_seed(
     wanted = get_system_states_that_runs_must_reach(plan.system, spec.nemesis, 1, sometimes)
     outcome, report = execute_run_with_progress_line(plan, spec, out, quiet=as_json, why=why)
     summary = downgrade_verdict_if_required_states_unreached(
-        summarize_runs([summarize_run(outcome)]), plan.system, wanted
+        summarize_runs([summarize_run(outcome)]), plan.system, wanted, spec.workload, spec.nemesis
     )
     if as_json:
         click.echo(format_summary_json(summary))
@@ -189,7 +189,7 @@ def run_many_seeds(
             _print_warning(failure)
         if not as_json:
             click.echo(format_one_line_run_result(run))
-        progress.draw_progress_line(f"{len(lines)}/{runs} runs")
+        progress.draw_progress_line(f"{len(lines)} of {runs} runs finished")
 
     steering = Steering(spec, runs, guided=guided and can_use_coverage_guided_search(plan))
 
@@ -197,9 +197,11 @@ def run_many_seeds(
         steering.record_finished_run(number, run)
         print_run(run)
 
-    engine.run(steering.generate_coverage_guided_run_specs(), handle_finished_run, cut_short=print_run)
-    progress.clear()
-    summary = downgrade_verdict_if_required_states_unreached(summarize_runs(lines), plan.system, wanted)
+    with progress:
+        engine.run(steering.generate_coverage_guided_run_specs(), handle_finished_run, cut_short=print_run)
+    summary = downgrade_verdict_if_required_states_unreached(
+        summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis
+    )
     if as_json:
         click.echo(format_summary_json(summary))
     else:

@@ -103,6 +103,10 @@ class RunProgress(msgspec.Struct):
     ops: dict[str, int] = msgspec.field(default_factory=lambda: {"ok": 0, "fail": 0, "info": 0})
     scenario: str = ""
     """The position and state of the current scenario of a checklist."""
+    waiting_for: str = ""
+    deadline_ns: int | None = None
+    """The time at which the current phase or wait ends at the latest."""
+    simulated: bool = False
 
 
 class Recording(msgspec.Struct):
@@ -149,7 +153,7 @@ class Runner:
         self._interrupt = interrupt
         self._recording = recording
         self._observe = observe
-        self._live = RunProgress()
+        self._live = RunProgress(simulated=plan.spec.backend == "sim")
         self._writer: HistoryWriter | None = None
         self._counted = 0
         self._stopping = False
@@ -195,8 +199,11 @@ class Runner:
         finally:
             recording.phases.end_ns = recording.end_ns = cluster.now_ns()
             recording.steps = dict(sorted(cluster.steps.items()))
+        self._show_wait(cluster, "the nodes to stop", STOP_TIMEOUT_S * 1000)
         await self._stop_cluster(cluster)
         recording.trace_digest = cluster.trace_digest()
+        self._live.phase, self._live.waiting_for, self._live.deadline_ns = "check", "the checkers", None
+        self._report_progress(cluster)
 
     def _is_node_exit_caused_by_fault(self, node: str) -> bool:
         """Return True if an injected fault, such as a full disk, explains why the node's program exited."""
@@ -223,7 +230,9 @@ class Runner:
     async def _run_phases(self, cluster: Cluster, view: ClusterView, writer: HistoryWriter) -> None:
         plan, spec = self._plan, self._plan.spec
         self._record_start_of_run_phase("start", cluster)
+        self._show_wait(cluster, "the nodes to start", spec.config["start.timeout.ms"])
         await self._start_cluster(cluster)
+        self._show_wait(cluster, "the cluster to become ready", spec.config["ready.timeout.ms"])
         await self._wait_until_cluster_is_ready(cluster)
         test = Test(
             system=plan.system,
@@ -237,6 +246,7 @@ class Runner:
             is_backlogged=lambda: self._scenarios is not None and self._scenarios.is_app_backlogged(),
             get_stall_start_ns=lambda: self._scenarios.get_stall_start_ns() if self._scenarios else None,
         )
+        self._show_wait(cluster, "the workload's setup", spec.config["setup.timeout.ms"])
         await self._set_up_workload(test)
         await cluster.flush_disks()
         injector = self._injector = self._choose_injector_class()(
@@ -324,6 +334,10 @@ class Runner:
         self._report_progress(cluster)
         return cluster.now_ns()
 
+    def _show_wait(self, cluster: Cluster, what: str, timeout_ms: float) -> None:
+        self._live.waiting_for, self._live.deadline_ns = what, cluster.now_ns() + int(timeout_ms * 1e6)
+        self._report_progress(cluster)
+
     def _report_progress(self, cluster: Cluster) -> None:
         if self._observe is None or self._writer is None:
             return
@@ -388,6 +402,7 @@ class Runner:
         if limit := test.config["ops.limit"]:
             generator = LimitThenIdle(generator, limit)
         deadline_ns = start_ns + self._plan.spec.time_limit_ms * 1_000_000
+        self._show_wait(cluster, "", self._plan.spec.time_limit_ms)
         is_ticked = isinstance(injector, ticks.TickedInjector)
         if is_ticked:
             # The injector ends the phase, so that the time limit cannot affect the run before it is reached.
@@ -496,6 +511,7 @@ class Runner:
             else None
         )
         timeout_ms = spec.config["heal.timeout.ms"]
+        self._show_wait(cluster, "the faults to be healed", timeout_ms)
         try:
             await self._await_with_timeout(
                 self._await_and_record_any_error("heal", injector.undo_all_active_faults(only=core)),
@@ -529,6 +545,7 @@ class Runner:
     async def _wait_until_cluster_recovers(self, cluster: Cluster, after: str) -> bool:
         """Wait until the cluster is healthy and return True, or record a problem and return False."""
         system, timeout_ms = self._plan.system, self._plan.spec.config["recovery.timeout.ms"]
+        self._show_wait(cluster, "the cluster to recover", timeout_ms)
         try:
             return await self._await_with_timeout(
                 self._await_and_record_any_error("recovery", system.recovered(cluster)), timeout_ms
@@ -565,6 +582,7 @@ class Runner:
         finished in time.
         """
         timeout_ms = test.config["final.timeout.ms"]
+        self._show_wait(cluster, "the final reads", timeout_ms)
         deadline_ns = cluster.now_ns() + timeout_ms * 1_000_000
         finished = await self._run_client_workers(
             cluster, test, workers, generator, lambda: cluster.now_ns() >= deadline_ns, deadline_ns
@@ -640,6 +658,7 @@ class Runner:
     async def _transfer_leadership_to_node(self, cluster: Cluster, node: str) -> bool:
         """Make `node` the leader of a healthy cluster and return True, or record a problem and return False."""
         system, timeout_ms = self._plan.system, self._plan.spec.config["recovery.timeout.ms"]
+        self._show_wait(cluster, f"{node} to become the leader", timeout_ms)
         try:
             moved = await self._await_with_timeout(
                 self._await_and_record_any_error(

@@ -18,7 +18,7 @@ from .kafka_system import KafkaSystem
 from .observation import events
 from .observation.health import query_cluster_health_from_each_broker
 from .observation.protocol_violations import build_protocol_violation_finder
-from .observation.situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
+from .observation.situations import REACHED_BY, REACHED_WITH, REQUIRES, SITUATIONS, count_situations
 from .observation.steps import STEPS
 from .protocol.message_kinds import REQUESTS, RESPONSES
 from .settings import SETTINGS
@@ -43,6 +43,7 @@ class BrokerSystem(KafkaSystem):
     situations: Mapping[str, str] = SITUATIONS
     reached_by: Mapping[str, Sequence[str]] = REACHED_BY
     reached_with: Mapping[str, str] = REACHED_WITH
+    situation_requires: Mapping[str, str] = REQUIRES
     steps: Mapping[str, str] = STEPS
     declared_events = find_event_classes_in_module(events)
 

@@ -55,7 +55,7 @@ REACHED_WITH: Mapping[str, str] = {
     "ring-refused": _CHANGES,
     "ranges-fetched": _CHANGES,
     "ranges-dropped": _CHANGES,
-    "change-aborted": f"{_STORE} --workload write-once --nemesis membership+wipe --set spares=2 --runs 40",
+    "change-aborted": f"{_STORE} --workload write-once --nemesis membership+wipe --set spares=2 --seeds 40",
     "hint-handed-on": f"{_STORE} --workload write-once --nemesis membership+partition --set spares=2",
     "hint-expired": f"{_AWAY} --set gc.grace.ms=500",
     "disk-failed": f"{_STORE} --workload write-once --nemesis disk-full",
@@ -65,7 +65,7 @@ REACHED_WITH: Mapping[str, str] = {
     "voters-changed": f"{_STORE} --workload register --nemesis membership --set conflict=raft --set spares=2",
     "torn-log": f"{_STORE} --workload write-once --nemesis power-all",
 }
-"""Coverage point -> command-line options that reach it within twenty seeds, unless they include `--runs`."""
+"""Coverage point -> command-line options that reach it within twenty seeds, unless they include `--seeds`."""
 
 
 CHANGES: Mapping[str, str] = {

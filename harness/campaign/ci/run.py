@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from ...api import registry
+from ...api.formatting import format_count
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...run import store
@@ -296,7 +297,8 @@ def _decide_test_outcome(
         get_system_states_that_runs_must_reach(system, test.nemesis, len(runs), test.situations)
     )
     if never:
-        return UNKNOWN, f"{len(runs)} runs {describe_unreached_system_states(system, never)}"
+        unreached = describe_unreached_system_states(system, never, test.workload, test.nemesis)
+        return UNKNOWN, f"{format_count(len(runs), 'run')} {unreached}"
     if tally.found:
         return PASSED, f"found as expected: {', '.join(tally.found)}"
     return PASSED, f"no anomaly in {len(runs)} run{'s' * (len(runs) != 1)}"

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from ...api import anomalies, registry
+from ...api.formatting import format_count
 from ...api.results import Verdict
 from ..coverage import describe_unreached_system_states, get_system_states_that_runs_must_reach
 from ..expect import describe_missing_and_unexpected_anomalies, parse_expected_anomalies
@@ -135,7 +136,11 @@ def _describe_unreached_states_for_nemesis(matrix: Matrix, nemesis: str, tally: 
     never = tally.find_required_states_no_run_reached(
         get_system_states_that_runs_must_reach(system, nemesis, tally.runs, asked)
     )
-    return f"{tally.runs} runs {describe_unreached_system_states(system, never)}" if never else None
+    return (
+        f"{format_count(tally.runs, 'run')} {describe_unreached_system_states(system, never)}"
+        if never
+        else None
+    )
 
 
 def _find_smallest_run_with_anomaly(anomaly: str, runs: list[Mapping[str, Any]]) -> Example:

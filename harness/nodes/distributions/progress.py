@@ -8,33 +8,36 @@ import threading
 import time
 from collections.abc import Iterator
 
+from ...heartbeat import INTERVAL_S, Heartbeat
+
 TERMINAL_INTERVAL_S = 0.5
-LOG_INTERVAL_S = 30.0
+LOG_INTERVAL_S = INTERVAL_S
 
 
 @contextlib.contextmanager
 def show_fetch_progress(description: str) -> Iterator[None]:
     """Print `fetching DESCRIPTION` and the elapsed time until the block ends. A terminal gets one line that
-    is redrawn, and a log gets a line every 30 seconds.
+    is redrawn, and a log gets a `Heartbeat`.
     """
     stream, started, finished = sys.stderr, time.monotonic(), threading.Event()
-    is_terminal = stream.isatty()
+    if not stream.isatty():
+        print(f"fetching {description}", file=stream, flush=True)
+        with contextlib.closing(Heartbeat(stream, f"fetching {description}")):
+            yield
+        return
 
-    def print_progress() -> None:
-        line = f"fetching {description} ({time.monotonic() - started:.0f} s)"
-        print(f"\r\x1b[K{line}" if is_terminal else f"{line}\n", end="", file=stream, flush=True)
+    def redraw() -> None:
+        while True:
+            line = f"fetching {description} ({time.monotonic() - started:.0f} s)"
+            print(f"\r\x1b[K{line}", end="", file=stream, flush=True)
+            if finished.wait(TERMINAL_INTERVAL_S):
+                return
 
-    def print_progress_until_finished() -> None:
-        while not finished.wait(TERMINAL_INTERVAL_S if is_terminal else LOG_INTERVAL_S):
-            print_progress()
-
-    print_progress()
-    printer = threading.Thread(target=print_progress_until_finished, daemon=True)
+    printer = threading.Thread(target=redraw, daemon=True)
     printer.start()
     try:
         yield
     finally:
         finished.set()
         printer.join()
-        if is_terminal:
-            print("\r\x1b[K", end="", file=stream, flush=True)
+        print("\r\x1b[K", end="", file=stream, flush=True)

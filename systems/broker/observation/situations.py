@@ -73,7 +73,7 @@ REACHED_WITH: dict[str, str] = {
     "broker-fenced": "--workload produce --nemesis kill",
     "controller-change": "--workload produce --nemesis kill",
     "coordinator-failover": "--workload eos --nemesis kill",
-    "coordinator-failover-during-commit": "--workload eos --nemesis kill --runs 40",
+    "coordinator-failover-during-commit": "--workload eos --nemesis kill --seeds 40",
     "aborted-transaction": "--workload eos --nemesis none",
     "fenced-producer": "--workload eos --nemesis kill",
     "duplicate-recognised": "--workload produce --nemesis partition",
@@ -86,7 +86,20 @@ REACHED_WITH: dict[str, str] = {
     "group-offsets-expired": "--workload group --set group.break.ms=12000 --set session.timeout.ms=3000 "
     "--set offsets.retention.minutes=0.03 --set offsets.retention.check.interval.ms=300",
 }
-"""Situation -> command-line options that reach it, within twenty seeds unless `--runs` is given."""
+"""Situation -> command-line options that reach it, within twenty seeds unless `--seeds` is given."""
+
+REQUIRES: dict[str, str] = {
+    "coordinator-failover": "log-transactions",
+    "coordinator-failover-during-commit": "log-transactions",
+    "aborted-transaction": "log-transactions",
+    "fenced-producer": "log-transactions",
+    "group-rebalance": "groups",
+    "fenced-commit": "groups",
+    "group-coordinator-failover": "groups",
+    "group-member-expired": "groups",
+    "group-offsets-expired": "groups",
+}
+"""Situation -> the capability that a workload must use to reach it."""
 
 
 COUNTED: Mapping[type[Event], str] = {

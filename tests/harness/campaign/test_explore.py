@@ -106,6 +106,7 @@ def test_what_it_finds_on_the_way_is_told(tmp_path: Path) -> None:
     assert done.exit_code == 1, done.output
     assert "never reached:\n  never (cannot happen)\n" in done.output
     assert "lost-write: " in done.output
+    assert done.output.splitlines()[-1].startswith("invalid: found lost-write in 4 runs")
     [folder] = {Path(line.split()[1]) for line in done.output.splitlines() if line.startswith("  kept ")}
     assert (folder / "report.html").exists()
     assert [entry for entry in (tmp_path / "runs").iterdir() if not entry.is_symlink()] == [folder]

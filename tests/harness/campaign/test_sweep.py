@@ -131,8 +131,8 @@ def test_a_silent_cell_that_never_reached_what_it_should_proves_nothing(toy: Non
     code, told = sweep(*words, "--sometimes", "never")
     assert code == 3, told
     assert "| defaults | – | inconclusive |" in told
-    assert "defaults under toy-kill is inconclusive: 1 runs never reached never (cannot happen)" in told
-    assert "1 runs never reached never" in next(tmp_path.glob("*/matrix.html")).read_text()
+    assert "defaults under toy-kill is inconclusive: 1 run never reached never (cannot happen)" in told
+    assert "1 run never reached never" in next(tmp_path.glob("*/matrix.html")).read_text()
     code, told = sweep(*words, "--sometimes", "never", "--bug", "amnesia")
     assert code == 0, told
     code, told = sweep(*words, "--sometimes", "nevre")

@@ -35,6 +35,7 @@ class SearchJournal:
         if self._path is None:
             return
         try:
+            self._path.parent.mkdir(parents=True, exist_ok=True)
             with self._path.open("a+b") as file:
                 file.seek(0)
                 if not LINE_START.startswith(file.read(len(LINE_START))):
