@@ -13,15 +13,24 @@ from importlib.metadata import EntryPoints, entry_points
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from chaos_harness.harness.api import registry
 
 PLUGINS = str(Path(__file__).parent / "plugins")
 
-# On a busy machine an example takes as long as it takes.
-settings.register_profile("chaos", deadline=None)
-settings.load_profile("chaos")
+# `small` and `large` draw the same examples in every run. No profile depends on the speed of the machine.
+settings.register_profile(
+    "large", max_examples=100, derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.register_profile("small", settings.get_profile("large"), max_examples=5)
+settings.register_profile("random", settings.get_profile("large"), max_examples=1_000, derandomize=False)
+settings.load_profile("small")
+
+# Hypothesis parses every imported module of the project for constants to draw. That takes seconds, and makes
+# the examples of a test depend on which other tests were collected. It has no setting to turn this off.
+providers.is_local_module_file = lambda path: False
 
 # Otherwise the output of a command would depend on how long it takes.
 os.environ["CHAOS_PROGRESS_SECONDS"] = "0"

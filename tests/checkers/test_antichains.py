@@ -5,10 +5,11 @@ from __future__ import annotations
 import random
 from itertools import combinations
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.antichains import largest_antichain_size
+from tests.seeds import examples
 
 
 def drawn(seed: int) -> list[int]:
@@ -23,7 +24,7 @@ def drawn(seed: int) -> list[int]:
     return past
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(st.integers(0, 2**32))
 def test_width(seed: int) -> None:
     past = drawn(seed)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.causal import CausalChecker
@@ -13,6 +13,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Verdict
+from tests.seeds import examples
 
 Step = tuple[int, str, str, Any]
 """Process, w or r, key, value."""
@@ -157,15 +158,8 @@ def naive(steps: list[Step]) -> set[str]:
 
 
 @given(small())
-@settings(max_examples=400, deadline=None)
+@examples(400)
 def test_it_agrees_with_the_definition(steps: list[Step]) -> None:
-    agree(steps)
-
-
-@pytest.mark.long
-@given(small())
-@settings(max_examples=5_000, deadline=None)
-def test_it_agrees_with_the_definition_on_many_histories(steps: list[Step]) -> None:
     agree(steps)
 
 

@@ -7,7 +7,7 @@ import random
 from typing import Any
 
 import msgspec
-from hypothesis import example, given, settings
+from hypothesis import example, given
 from hypothesis import strategies as st
 from log_model import INPUTS, OUTPUTS, eos_history
 from naive_exactly_once import violations
@@ -18,6 +18,7 @@ from chaos_harness.checkers.exactly_once.transfers import collect_transactions_a
 from chaos_harness.checkers.log.observations import collect_reads_and_writes_by_partition
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
+from tests.seeds import examples
 
 
 def found(history: History) -> set[tuple[str, str, Any, int | None]]:
@@ -64,7 +65,7 @@ def damaged(history: History, rng: random.Random) -> History:
     return History([edit(op) for op in history.ops])
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.integers(0, 2**32), st.integers(20, 200))
 # No transaction lived to tell what it read.
 @example(211490, 40)
@@ -74,7 +75,7 @@ def test_on_damaged_runs(seed: int, steps: int) -> None:
     assert found(history) == violations(history, list(INPUTS), list(OUTPUTS))
 
 
-@settings(max_examples=50, deadline=None)
+@examples(50)
 @given(st.integers(0, 2**32), st.integers(20, 200))
 def test_on_legal_runs(seed: int, steps: int) -> None:
     history = eos_history(random.Random(seed), steps)

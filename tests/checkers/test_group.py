@@ -7,7 +7,7 @@ import random
 from pathlib import Path
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.group import GroupChecker
@@ -22,6 +22,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, HistoryWriter, read_history
 from chaos_harness.harness.api.history.ops import Operation
 from chaos_harness.harness.api.results import Blame, Result, Verdict
+from tests.seeds import examples
 
 HERE = Path(__file__).parent
 HISTORIES = HERE / "histories" / "group"
@@ -226,7 +227,7 @@ def naive_regressions(history: History) -> set[int]:
 
 
 @given(st.randoms(use_true_random=False))
-@settings(max_examples=300, deadline=None)
+@examples(300)
 def test_small_histories_against_the_definitions(rng: random.Random) -> None:
     history = small_history(rng)
     every = parse_consume_operations_into_poll_cycles(history.operations)

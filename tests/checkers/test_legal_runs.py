@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from log_model import eos_history, produce_history
 
@@ -13,10 +13,10 @@ from chaos_harness.checkers.exactly_once import ExactlyOnceChecker
 from chaos_harness.checkers.log import LogChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.results import Verdict
-from tests.seeds import seeds
+from tests.seeds import examples, seeds
 
 
-@settings(max_examples=150, deadline=None)
+@examples(150)
 @given(st.randoms(use_true_random=False), st.integers(5, 120))
 def test_log_checker_is_silent_on_produce(rng: random.Random, steps: int) -> None:
     result = LogChecker().check(produce_history(rng, steps), CheckContext())
@@ -24,7 +24,7 @@ def test_log_checker_is_silent_on_produce(rng: random.Random, steps: int) -> Non
     assert not result.anomalies
 
 
-@settings(max_examples=150, deadline=None)
+@examples(150)
 @given(st.randoms(use_true_random=False), st.integers(5, 150))
 def test_both_checkers_are_silent_on_eos(rng: random.Random, steps: int) -> None:
     history = eos_history(rng, steps)

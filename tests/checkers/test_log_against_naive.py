@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from log_model import produce_history
 from naive_log import violations
@@ -13,6 +13,7 @@ from naive_log import violations
 from chaos_harness.checkers.log.checker import find_anomalies
 from chaos_harness.checkers.log.observations import collect_reads_and_writes_by_partition
 from chaos_harness.harness.api.history.history import History, HistoryWriter
+from tests.seeds import examples
 
 ORDERS = ("orders/0", "orders/1")
 WITHOUT_VALUE = ("inconsistent-offsets", "nonmonotonic-end-offset")
@@ -124,7 +125,7 @@ class Chaos:
         return None if draw < 0.9 else self.rng.randrange(8)
 
 
-@settings(max_examples=1_000, deadline=None)
+@examples(1_000)
 @given(st.integers(0, 2**32), st.integers(2, 60))
 def test_on_arbitrary_operations(seed: int, steps: int) -> None:
     chaos = Chaos(random.Random(seed))
@@ -134,7 +135,7 @@ def test_on_arbitrary_operations(seed: int, steps: int) -> None:
     assert found(history) == violations(history)
 
 
-@settings(max_examples=100, deadline=None)
+@examples(100)
 @given(st.integers(0, 2**32), st.integers(10, 150))
 def test_on_legal_runs(seed: int, steps: int) -> None:
     history = produce_history(random.Random(seed), steps)

@@ -6,7 +6,7 @@ import random
 from itertools import product
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.compaction import CompactionChecker
@@ -17,6 +17,7 @@ from chaos_harness.checkers.transactions import ElleChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op, Operation
+from tests.seeds import examples
 
 
 class Recorder:
@@ -120,7 +121,7 @@ def naive_out_of_order(history: History) -> set[str]:
     }
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.randoms(use_true_random=False))
 def test_keyed_order(rng: random.Random) -> None:
     history = keyed_history(rng)
@@ -167,7 +168,7 @@ def naive_reordered(history: History) -> set[str]:
     }
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.randoms(use_true_random=False))
 def test_fifo(rng: random.Random) -> None:
     history = queue_history(rng)
@@ -201,7 +202,7 @@ def naive_regressions(history: History) -> set[int]:
     }
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.randoms(use_true_random=False))
 def test_end_offsets(rng: random.Random) -> None:
     history = probes(rng)
@@ -250,7 +251,7 @@ def table_history(rng: random.Random) -> tuple[History, set[str]]:
     return recorder.history(), spoilt - unsure
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.randoms(use_true_random=False))
 def test_a_table_that_a_cleaner_spoilt(rng: random.Random) -> None:
     history, spoilt = table_history(rng)
@@ -318,7 +319,7 @@ def naive_log_anomalies(history: History) -> set[str]:
     return found
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.randoms(use_true_random=False))
 def test_transactions_over_a_log(rng: random.Random) -> None:
     history = log_transactions(rng)

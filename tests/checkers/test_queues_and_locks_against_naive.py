@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api import registry
@@ -15,6 +15,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op, Operation
 from chaos_harness.harness.api.results import Result, Verdict
+from tests.seeds import examples
 
 MS = 1_000_000
 Asked = tuple[str, int | None]
@@ -109,7 +110,7 @@ def judged(checker: str, history: History, **config: object) -> Result:
 
 
 @pytest.mark.parametrize("promise", ["at-most-once", "at-least-once", "exactly-once"])
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(seeds, st.integers(5, 40))
 def test_a_queue_keeps_its_promise_where_some_order_does(promise: str, seed: int, steps: int) -> None:
     history = of_a_queue(random.Random(seed), steps)
@@ -160,7 +161,7 @@ def in_some_order(history: History, ttl: int) -> bool:
     return False
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(seeds, st.integers(5, 22), st.sampled_from([0, 2, 4, 7]))
 def test_a_lock_has_one_holder_where_some_order_has(seed: int, steps: int, ttl: int) -> None:
     history = of_a_lock(random.Random(seed), steps)

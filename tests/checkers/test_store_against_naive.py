@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import naive_store as naive
 import store_model as model
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api import registry
@@ -16,6 +16,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Result
+from tests.seeds import examples
 
 seeds = st.integers(0, 2**32)
 
@@ -46,7 +47,7 @@ def instances(result: Result, names: set[str]) -> list[tuple[str, dict[str, Any]
     ]
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(seeds, st.integers(5, 90), st.sampled_from([None, 2, 3]))
 def test_sessions(seed: int, steps: int, shared: int | None) -> None:
     """`shared`: so many sessions have all processes among them, which then act at the same time."""
@@ -67,7 +68,7 @@ def test_sessions(seed: int, steps: int, shared: int | None) -> None:
     assert found == naive.sessions(history)
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(seeds, st.integers(5, 90), st.booleans())
 def test_sets(seed: int, steps: int, full: bool) -> None:
     rng = random.Random(seed)
@@ -80,7 +81,7 @@ def test_sets(seed: int, steps: int, full: bool) -> None:
     assert found == naive.sets(history, full)
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(seeds, st.integers(5, 90), st.booleans())
 def test_counters(seed: int, steps: int, strict: bool) -> None:
     rng = random.Random(seed)

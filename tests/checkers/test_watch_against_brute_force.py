@@ -99,7 +99,7 @@ def precedes(one: Operation, other: Operation) -> bool:
 def test_a_history_is_invalid_exactly_if_no_log_explains_it() -> None:
     verdicts: list[bool] = []
 
-    @settings(max_examples=200, derandomize=True, deadline=None, database=None)
+    @settings(max_examples=200)
     @given(histories())
     def compare(history: History) -> None:
         invalid = WatchChecker().check(history, CheckContext()).verdict is Verdict.INVALID

@@ -8,7 +8,7 @@ from collections import Counter
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, find, given, settings
+from hypothesis import find, given, settings
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api.fault_kind import fault_kinds
@@ -19,6 +19,7 @@ from chaos_harness.harness.api.topology import PROGRAM, NodeInfo, Topology
 from chaos_harness.harness.faults.kinds.clock import MODES as CLOCK_MODES
 from chaos_harness.nemeses import rhythm
 from chaos_harness.nemeses.kill import STEPS as COORDINATOR_STEPS
+from tests.seeds import examples
 
 NEMESES = [name for name in list_names("nemeses") if name != "checklist"]
 """The nemeses whose faults have fixed times. The checklist is tested in `test_checklist_schedule`."""
@@ -113,7 +114,7 @@ def check_own_params(fault: Fault) -> None:
 
 
 @pytest.mark.parametrize("name", NEMESES)
-@settings(suppress_health_check=[HealthCheck.too_slow], deadline=None, max_examples=60)
+@examples(60)
 @given(topology=topologies, time_limit_ms=time_limits_ms, rng=st.randoms(use_true_random=False))
 def test_a_schedule_can_be_carried_out_whatever_is_drawn(
     name: str, topology: Topology, time_limit_ms: int, rng: random.Random

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.app.expected_outputs import check_expected_outputs
@@ -17,6 +17,7 @@ from chaos_harness.harness.app.comparison import Expectations, Input, Output
 from chaos_harness.harness.app.contract.evaluation import ExpectedOutput
 from chaos_harness.harness.app.matching import OutputRecord
 from tests.checkers.app.app_runs import judged, run
+from tests.seeds import examples
 
 AT_LEAST = {"promise": "at-least-once"}
 Judge = Callable[..., str]
@@ -167,7 +168,7 @@ def test_inference_yields_the_value_that_the_options_declare() -> None:
 FIELDS = st.dictionaries(st.sampled_from("ab"), st.integers(0, 1))
 
 
-@settings(derandomize=True, max_examples=150, deadline=None)
+@examples(150)
 @given(st.lists(FIELDS, max_size=4), st.lists(FIELDS, max_size=4))
 def test_outputs_pass_exactly_if_some_order_fits_the_expected_list(
     expected: list[Any], actual: list[Any]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.linearizable import bags
+from tests.seeds import examples
 
 Possible = frozenset[tuple[int, ...]]
 
@@ -15,7 +16,7 @@ def without(bag: tuple[int, ...], element: int) -> tuple[int, ...]:
     return bag[:place] + bag[place + 1 :]
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(st.lists(st.tuples(st.sampled_from(["put", "put", "take", "take", "take_any"]), st.integers(1, 3))))
 def test_every_bag_that_there_may_be(steps: list[tuple[str, int]]) -> None:
     bag: bags.Bag = ()

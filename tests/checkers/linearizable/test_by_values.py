@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 from certificates import impossible
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 import chaos_harness
@@ -22,6 +22,7 @@ from chaos_harness.checkers.linearizable.partition import (
 )
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History, build_history
+from tests.seeds import examples
 
 ASKED = {
     "queue": ("enqueue", "dequeue"),
@@ -104,7 +105,7 @@ def agreed(name: str, history: History) -> bool | None:
     return legal
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.sampled_from(sorted(ASKED)), st.integers(0, 2**32))
 def test_against_every_order(name: str, seed: int) -> None:
     agreed(name, drawn(random.Random(seed), name, most=6))
@@ -203,7 +204,7 @@ def test_what_only_a_search_can_tell(name: str, text: str) -> None:
 
 
 @pytest.mark.skipif(not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python")
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(st.integers(0, 2**32), st.integers(1, 40), st.sampled_from((0.5, 2, 6)))
 def test_values_of_a_stack_are_nested_in_c_as_in_python(seed: int, count: int, width: float) -> None:
     """Pushes and pops of a stack, each drawn out to an interval; now and then two values change their pops."""

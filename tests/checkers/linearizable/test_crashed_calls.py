@@ -7,7 +7,7 @@ import random
 import numpy as np
 import pytest
 from certificates import legal_order
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from small_histories import model_calls
 
@@ -16,6 +16,7 @@ from chaos_harness.checkers.linearizable import kernel, min_cost_order, native_k
 from chaos_harness.checkers.linearizable.models import MODELS
 from chaos_harness.checkers.linearizable.relaxation import check_linearizability_by_lagrangian_relaxation
 from chaos_harness.checkers.linearizable.search import encode_history_as_integers
+from tests.seeds import examples
 
 FEW_STATES = ("register", "cas-register", "lock", "mutex", "set", "multi-register")
 
@@ -35,7 +36,7 @@ def settled(seed: int, most: int) -> bool | None:
     return found.legal
 
 
-@settings(max_examples=400, deadline=None)
+@examples(400)
 @given(st.integers(0, 2**32), st.sampled_from((8, 14)))
 def test_against_the_search(seed: int, most: int) -> None:
     settled(seed, most)
@@ -55,7 +56,7 @@ def test_twenty_thousand_against_the_search() -> None:
 
 
 @pytest.mark.skipif(not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python")
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(st.sampled_from(FEW_STATES), st.integers(0, 2**32), st.sampled_from((8, 30, 90)))
 def test_c_and_python_answer_the_same(name: str, seed: int, most: int) -> None:
     """To the order, and the number of places."""

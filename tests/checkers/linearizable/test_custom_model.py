@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 import chaos_harness
@@ -18,6 +18,7 @@ from chaos_harness.checkers.linearizable.models import MODELS
 from chaos_harness.checkers.linearizable.search import search
 from chaos_harness.harness.api.errors import UserError
 from tests.checkers.linearizable.small_histories import model_calls
+from tests.seeds import examples
 
 INVENTORY = """
 initial = 0
@@ -309,7 +310,7 @@ def test_a_file_that_is_not_there(tmp_path: Path) -> None:
         chaos_harness.check(history(*BOTH), model=str(tmp_path / "none.py"))
 
 
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(st.integers(0, 2**32))
 def test_it_answers_as_the_model_that_chaos_has(tmp_path_factory: pytest.TempPathFactory, seed: int) -> None:
     path = tmp_path_factory.getbasetemp() / "queue.py"

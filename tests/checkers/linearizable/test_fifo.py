@@ -7,7 +7,7 @@ from collections import deque
 
 import pytest
 from certificates import impossible
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from small_histories import queue_history
 
@@ -20,6 +20,7 @@ from chaos_harness.checkers.linearizable.partition import (
 )
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History, build_history
+from tests.seeds import examples
 
 QUEUE = MODELS["queue"]
 
@@ -32,7 +33,7 @@ def agreed(history: History) -> bool:
     return bool(legal)
 
 
-@settings(max_examples=500, deadline=None)
+@examples(500)
 @given(st.integers(0, 2**32))
 def test_against_every_order(seed: int) -> None:
     agreed(queue_history(random.Random(seed)))

@@ -6,7 +6,7 @@ import random
 
 import pytest
 from certificates import impossible, legal_order
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from small_histories import MODEL_OPERATIONS, model_calls, register_history
 
@@ -21,6 +21,7 @@ from chaos_harness.checkers.linearizable.search import search
 from chaos_harness.checkers.linearizable.zones import compute_time_interval_of_each_written_value
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History
+from tests.seeds import examples
 
 REGISTER = MODELS["cas-register"]
 
@@ -77,13 +78,13 @@ def drawn(seed: int) -> History:
     )
 
 
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(st.integers(0, 2**32))
 def test_registers(seed: int) -> None:
     check_register(drawn(seed))
 
 
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(st.sampled_from(sorted(MODEL_OPERATIONS)), st.integers(0, 2**32))
 def test_every_model(name: str, seed: int) -> None:
     check_model(name, seed)

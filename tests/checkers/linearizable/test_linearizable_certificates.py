@@ -7,7 +7,7 @@ import random
 
 import pytest
 from certificates import legal_order
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from legal_orders import order_of
 from small_histories import register_history
@@ -26,11 +26,12 @@ from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Verdict
+from tests.seeds import examples
 
 REGISTER = MODELS["cas-register"]
 
 
-@settings(max_examples=300, deadline=None)
+@examples(300)
 @given(st.integers(0, 2**32), st.booleans(), st.sampled_from([0.0, 0.0, 0.02, 0.2]))
 def test_long_histories(seed: int, cas: bool, lie: float) -> None:
     history = register_history(random.Random(seed), most=150, cas=cas, lie=lie)

@@ -9,13 +9,14 @@ import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from small_histories import MODEL_OPERATIONS, model_calls
 
 from chaos_harness.checkers.linearizable import kernel, native_kernel
 from chaos_harness.checkers.linearizable.models import MODELS, Call
 from chaos_harness.checkers.linearizable.search import encode_history_as_integers
+from tests.seeds import examples
 
 needs_a_compiler = pytest.mark.skipif(
     not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python"
@@ -23,7 +24,7 @@ needs_a_compiler = pytest.mark.skipif(
 
 
 @needs_a_compiler
-@settings(max_examples=500, deadline=None)
+@examples(500)
 @given(st.sampled_from(sorted(MODEL_OPERATIONS)), st.integers(0, 2**32), st.sampled_from((8, 30, 90)))
 def test_both_answer_the_same(name: str, seed: int, most: int) -> None:
     """To the order, the number of places visited and the budget."""

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 from brute_force import possible
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from multi_version_store import LEVELS, Store
 from phenomena import FORBIDDEN, possible_levels
@@ -19,6 +19,7 @@ from chaos_harness.checkers.transactions import ElleChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
+from tests.seeds import examples
 
 JUDGED = ("snapshot-isolation", "serializable", "strict-serializable")
 MUTATED = int(os.environ.get("CHAOS_MUTATED_HISTORIES", "60"))
@@ -82,7 +83,7 @@ def agree(history: History, *, lists: bool, tally: Counter[str]) -> None:
 
 @pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
 @given(rng=st.randoms(use_true_random=False), mutate=st.booleans())
-@settings(max_examples=60, deadline=None)
+@examples(60)
 def test_nothing_is_claimed_that_brute_force_does_not_refute(
     lists: bool, rng: random.Random, mutate: bool
 ) -> None:
@@ -118,7 +119,7 @@ def levels_agree(history: History, *, lists: bool, tally: Counter[str]) -> None:
 
 @pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
 @given(rng=st.randoms(use_true_random=False), mutations=st.integers(0, 2))
-@settings(max_examples=60, deadline=None)
+@examples(60)
 def test_no_level_is_ruled_out_that_an_order_of_versions_allows(
     lists: bool, rng: random.Random, mutations: int
 ) -> None:

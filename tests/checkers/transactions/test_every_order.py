@@ -8,12 +8,13 @@ from collections import Counter
 import pytest
 from black_boxes import black_box
 from every_order import LEVELS, levels
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.transactions import ElleChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, HistoryWriter
+from tests.seeds import examples
 
 SELF_CONTRADICTION = {"read-committed", "monotonic-atomic-view", "cursor-stability"}
 """What brute force does not tell of lists that contradict their own transaction."""
@@ -43,7 +44,7 @@ def agree(history: History, *, lists: bool) -> Counter[str]:
 
 @BOTH
 @given(rng=st.randoms(use_true_random=False))
-@settings(max_examples=60, deadline=None)
+@examples(60)
 def test_a_level_stands_if_some_order_has_it(lists: bool, rng: random.Random) -> None:
     agree(black_box(rng, lists=lists), lists=lists)
 

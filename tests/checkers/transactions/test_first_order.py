@@ -7,7 +7,7 @@ import random
 import numpy as np
 import pytest
 from black_boxes import black_box
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from multi_version_store import Store
 
@@ -26,6 +26,7 @@ from chaos_harness.checkers.transactions.ordering.first_order.committed import (
 from chaos_harness.checkers.transactions.ordering.first_order.propagation import OrderPropagator
 from chaos_harness.checkers.transactions.parsing.loading import extract_transactions
 from chaos_harness.harness.api.history.history import History
+from tests.seeds import examples
 
 needs_a_compiler = pytest.mark.skipif(
     native_kernel.load_c_commit_order_library() is None, reason="no C compiler, or CHAOS_KERNEL=python"
@@ -40,7 +41,7 @@ def columns(history: History) -> CommittedTransactions:
 
 
 @needs_a_compiler
-@settings(max_examples=40, deadline=None)
+@examples(40)
 @given(
     seed=st.integers(0, 2**32),
     size=st.integers(2, 25),

@@ -8,7 +8,7 @@ from collections import Counter
 import numpy as np
 import pytest
 from black_boxes import black_box
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from multi_version_store import LEVELS, Store
 
@@ -18,6 +18,7 @@ from chaos_harness.checkers.transactions.parsing.loading import extract_transact
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.native import library
+from tests.seeds import examples
 
 pytestmark = pytest.mark.skipif(library(loops.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python")
 BOTH = pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
@@ -35,7 +36,7 @@ def agree(history: History, *, lists: bool) -> Counter[str]:
 
 
 @BOTH
-@settings(max_examples=30, deadline=None)
+@examples(30)
 @given(rng=st.randoms(use_true_random=False))
 def test_the_same_result(lists: bool, rng: random.Random) -> None:
     agree(black_box(rng, lists=lists), lists=lists)
@@ -51,7 +52,7 @@ def test_the_same_anomalies_of_databases(lists: bool) -> None:
     assert found["fractured-read" if lists else "G1b"] > 1
 
 
-@settings(max_examples=100, deadline=None)
+@examples(100)
 @given(
     st.lists(st.lists(st.tuples(st.sampled_from(["r", "append"]), st.integers(0, 2)), max_size=8), min_size=1)
 )

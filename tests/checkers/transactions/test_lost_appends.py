@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.transactions import ElleChecker
@@ -13,6 +13,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import FINAL_AT, FINAL_MARKER, Op
 from chaos_harness.harness.api.results import Result, Verdict
+from tests.seeds import examples
 
 Txn = tuple[str, list[list[Any]], str]
 """The outcome, the micro-operations, and the replica at which a final read was repeated."""
@@ -82,7 +83,7 @@ def test_appends_that_only_stale_reads_cover_are_named_in_a_remark() -> None:
     assert str(result.reason).startswith("2 of 2 appends were not checked for loss")
 
 
-@settings(derandomize=True, max_examples=60, deadline=None)
+@examples(60)
 @given(
     st.lists(st.sampled_from(["ok", "ok", "info", "fail"]), min_size=1, max_size=4),
     st.lists(st.tuples(st.sets(st.integers(0, 3)), st.booleans(), st.sampled_from(["", "n1"])), max_size=3),

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from black_boxes import black_box
 from every_order import levels
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.transactions import ElleChecker, checker
@@ -22,6 +22,7 @@ from chaos_harness.checkers.transactions.ordering.topological_order import is_or
 from chaos_harness.checkers.transactions.parsing.loading import extract_transactions
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.native import library
+from tests.seeds import examples
 
 pytestmark = pytest.mark.skipif(
     library(topological_order.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"
@@ -71,7 +72,7 @@ def explained(rng: random.Random, *, lists: bool) -> bool | None:
 
 
 @BOTH
-@settings(max_examples=40, deadline=None)
+@examples(40)
 @given(rng=st.randoms(use_true_random=False))
 def test_what_it_explains_is_strict_serializable(lists: bool, rng: random.Random) -> None:
     explained(rng, lists=lists)
@@ -85,7 +86,7 @@ def test_it_explains_many_and_not_all(lists: bool) -> None:
 
 
 @BOTH
-@settings(max_examples=40, deadline=None)
+@examples(40)
 @given(rng=st.randoms(use_true_random=False))
 def test_many_transactions_get_the_same_verdict(lists: bool, rng: random.Random) -> None:
     """Which are those that are not searched if one order explains them."""

@@ -6,7 +6,7 @@ import random
 
 import pytest
 from black_boxes import black_box
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from multi_version_store import LEVELS, Store
 
@@ -17,6 +17,7 @@ from chaos_harness.checkers.transactions.parsing.loading import extract_transact
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.native import library
+from tests.seeds import examples
 
 pytestmark = pytest.mark.skipif(
     library(module.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"
@@ -38,7 +39,7 @@ def explained(history: History) -> bool:
     )
 
 
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(rng=st.randoms(use_true_random=False))
 def test_the_same_result(rng: random.Random) -> None:
     explained(black_box(rng, lists=True))

@@ -10,13 +10,14 @@ from unittest import mock
 from urllib.parse import quote, quote_plus
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.adapters.single_file.masked_copy import mask_secrets_in_adapter_source
 from chaos_harness.harness.api import masking, registry
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.run.run_secrets import expand_environment_references
+from tests.seeds import examples
 
 SECRET = "Zq7-planted"
 PLANTED = [
@@ -95,7 +96,7 @@ def test_other_text_is_unchanged(name: str, value: str, monkeypatch: pytest.Monk
     )
 
 
-@settings(derandomize=True, max_examples=60, deadline=None, database=None)
+@examples(60)
 @given(st.text("aZ9 @:/?#&=%+'\"\\$;é", min_size=1, max_size=8).map("p".__add__))
 def test_any_password_survives_urls_and_command_lines(password: str) -> None:
     literal = {

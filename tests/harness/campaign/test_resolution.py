@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 from click.testing import CliRunner
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 import chaos_harness
@@ -31,6 +31,7 @@ from chaos_harness.harness.run.repro import format_repro_command
 from chaos_harness.harness.testing import python_api
 from chaos_harness.harness.testing.pytest_options import OptionWarning
 from chaos_harness.harness.testing.pytest_plugin import Chaos
+from tests.seeds import examples
 
 Options = dict[str, Any]
 APP = {"input": "orders", "output": "invoices"}
@@ -128,7 +129,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path_factory.mktemp("suite")
 
 
-@settings(derandomize=True, max_examples=30)
+@examples(30)
 @given(options=TESTS)
 def test_every_interface_resolves_a_test_to_the_same_run(folder: Path, options: Options) -> None:
     assert_same_run(
@@ -142,7 +143,7 @@ def test_every_interface_resolves_a_test_to_the_same_run(folder: Path, options: 
     )
 
 
-@settings(derandomize=True, max_examples=30)
+@examples(30)
 @given(options=APPS)
 def test_every_interface_resolves_an_app_to_the_same_run(folder: Path, options: Options) -> None:
     assert_same_run(

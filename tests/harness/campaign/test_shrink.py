@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 import pytest
 from click.testing import CliRunner
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
@@ -104,7 +104,6 @@ cases = st.builds(
 )
 
 
-@settings(deadline=None)
 @given(case=cases)
 def test_every_candidate_is_smaller_in_what_its_pass_is_for(case: Case) -> None:
     """So that rounds of passes end."""

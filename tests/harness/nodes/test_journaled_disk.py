@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.nodes.journaled_disk import PowerLossDisk, roll_back_unsynced_changes
+from tests.seeds import examples
 
 
 class Model:
@@ -118,7 +119,7 @@ def apply(model: Model, disk: PowerLossDisk, kind: str, name: str, argument: Any
             model.durable = dict(names)
 
 
-@settings(max_examples=150, deadline=None)
+@examples(150)
 @given(OPERATIONS)
 def test_what_a_power_loss_leaves_is_what_was_durable(operations: list[tuple[str, str, Any]]) -> None:
     import tempfile

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.clusters.sim import SimCluster
@@ -16,6 +16,7 @@ from chaos_harness.harness.sim.choices import Choices
 from chaos_harness.harness.sim.disk import SimDisk
 from chaos_harness.harness.sim.settings import read_sim_parameters
 from tests.harness.sim.toy import run
+from tests.seeds import examples
 
 
 def on_disk(use: Callable[[SimDisk, SimCluster], Awaitable[Any]], seed: int = 0) -> Any:
@@ -259,7 +260,7 @@ async def _apply(disk: SimDisk, step: Step) -> None:
             await disk.fsync(name)
 
 
-@settings(max_examples=200, deadline=None)
+@examples(200)
 @given(STEPS)
 def test_the_disk_is_the_plain_one(steps: list[Step]) -> None:
     async def use(disk: SimDisk, cluster: SimCluster) -> None:

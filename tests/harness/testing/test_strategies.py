@@ -13,10 +13,11 @@ from chaos_harness.harness.faults.injector import validate_fault_schedule
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.harness.testing.strategies import schedules, specs
+from tests.seeds import examples
 
 
 @given(st.data())
-@settings(max_examples=30, deadline=None)
+@examples(30)
 def test_drawn_schedules_are_what_the_nemeses_may_do(data: st.DataObject) -> None:
     spec = Spec(workload="produce", nemesis="partition+kill", time_limit_ms=30_000)
     schedule = data.draw(schedules(spec))

@@ -5,14 +5,14 @@ from __future__ import annotations
 import random
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.systems.raft.core import NO_NODE, PersistentState, RaftConfig, RaftCore
 from chaos_harness.systems.raft.log import RaftLog
 from chaos_harness.systems.raft.messages import AppendReply, AppendRequest, Entry, VoteReply, VoteRequest
 from chaos_harness.systems.raft.voters import ChangeRefused
-from tests.seeds import seeds
+from tests.seeds import examples, seeds
 from tests.systems.raft.world import InvariantBroken, World
 
 
@@ -45,7 +45,7 @@ def test_safe_under_constant_crashes(seed: int) -> None:
     disturbed(3 + seed % 3, seed, 6000, unrest=0.05)
 
 
-@settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@examples(15)
 @given(st.integers(0, 2**32), st.sampled_from([3, 4, 5]))
 def test_safe_for_any_seed(seed: int, size: int) -> None:
     disturbed(size, seed, 2000)

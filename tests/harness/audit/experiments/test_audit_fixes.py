@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
@@ -13,6 +13,7 @@ from chaos_harness.harness.audit.experiments.failures import Failure, Scenario
 from chaos_harness.harness.audit.experiments.fixes import Fix, FixSearch
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.table import run_failure_scenarios_and_tabulate_results
+from tests.seeds import examples
 
 KEYS = "abcde"
 SCENARIO = Scenario(
@@ -74,7 +75,7 @@ class RuledSystem:
 CURES = st.lists(st.sets(st.sampled_from(KEYS), min_size=1, max_size=3), min_size=1, max_size=3)
 
 
-@settings(derandomize=True, max_examples=60, deadline=None)
+@examples(60)
 @given(CURES, CURES, CURES)
 def test_fixes_are_as_small_as_brute_force_finds(first, second, optional) -> None:
     system = RuledSystem({"first": first, "second": second, "optional": optional})

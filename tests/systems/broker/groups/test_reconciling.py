@@ -6,7 +6,7 @@ import random
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from kio.schema.errors import ErrorCode
 
@@ -20,6 +20,7 @@ from chaos_harness.systems.broker.groups.consumer_protocol.members import (
 )
 from chaos_harness.systems.broker.groups.consumer_protocol.state import ConsumerGroup, Partition
 from chaos_harness.systems.broker.interfaces import KafkaError
+from tests.seeds import examples
 
 TOPICS = ("a", "b")
 
@@ -152,7 +153,7 @@ def disturb(cluster: Cluster, rng: random.Random) -> None:
 
 
 @given(st.randoms(use_true_random=False), st.integers(5, 60))
-@settings(max_examples=60, deadline=None)
+@examples(60)
 def test_nobody_has_what_somebody_else_may_still_have(rng: random.Random, steps: int) -> None:
     cluster = Cluster()
     for _ in range(steps):

@@ -7,7 +7,7 @@ import random
 from collections.abc import Sequence
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.systems.broker.log.batch import (
@@ -20,6 +20,7 @@ from chaos_harness.systems.broker.log.cleaner import Cleaner, CompactionLimits
 from chaos_harness.systems.broker.log.compression import compress
 from chaos_harness.systems.broker.log.log import Log
 from chaos_harness.systems.broker.log.records import RawRecord, encode_varint, iter_records
+from tests.seeds import examples
 from tests.systems.broker.batches import at
 from tests.systems.broker.memory_environment import MemoryDisk
 
@@ -278,20 +279,9 @@ def _follow(view: dict[str, int], header: BatchHeader, batch: bytes) -> None:
             view.pop(key, None)
 
 
-@settings(deadline=None, max_examples=40)
+@examples(100)
 @given(seed=st.integers(0, 1 << 30))
 def test_a_view_from_the_beginning_is_never_wrong(seed: int) -> None:
-    any_order(seed)
-
-
-@pytest.mark.long
-@settings(deadline=None, max_examples=400)
-@given(seed=st.integers(0, 1 << 30))
-def test_a_view_from_the_beginning_is_never_wrong_in_many_orders(seed: int) -> None:
-    any_order(seed)
-
-
-def any_order(seed: int) -> None:
     """Writes, deletes, transactions, passes, truncations, crashes within a pass and restarts in any order: whoever
     reads from the beginning has the table that an uncleaned log gives, and nothing hides that did not before."""
     rng = random.Random(seed)

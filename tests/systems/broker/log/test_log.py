@@ -4,13 +4,14 @@ import asyncio
 import random
 from pathlib import Path
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.nodes.directory_disk import DirectoryDisk
 from chaos_harness.systems.broker.log.file_records import StoredRecords
 from chaos_harness.systems.broker.log.log import Log
 from chaos_harness.systems.broker.replication.producer_state import ProducerStates
+from tests.seeds import examples
 from tests.systems.broker.batches import at, batch
 from tests.systems.broker.memory_environment import MemoryDisk
 
@@ -118,7 +119,7 @@ def test_with_flush_on_every_append_only_synced_batches_count() -> None:
     assert log.durable_end_offset == 0
 
 
-@settings(deadline=None, max_examples=60)
+@examples(60)
 @given(seed=st.integers(0, 1 << 30))
 def test_against_a_list(seed: int) -> None:
     """Appends, truncations and restarts; afterwards everything derived equals what a fresh log derives."""

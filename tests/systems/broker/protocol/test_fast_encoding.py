@@ -10,7 +10,7 @@ import uuid
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from kio.index import load_request_schema, load_response_schema
 from kio.schema.errors import ErrorCode
@@ -18,6 +18,7 @@ from kio.serial import entity_writer
 
 from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.protocol.fast_encoding import get_payload_writer
+from tests.seeds import examples
 
 SPOKEN = {
     0: range(3, 10),
@@ -116,7 +117,7 @@ def schemas() -> list[Any]:
 
 
 @pytest.mark.parametrize("api_key", SPOKEN)
-@settings(max_examples=12, deadline=None)
+@examples(12)
 @given(data=st.data())
 def test_the_bytes_are_those_of_kio(api_key: int, data: st.DataObject) -> None:
     version = data.draw(st.sampled_from(SPOKEN[api_key]))

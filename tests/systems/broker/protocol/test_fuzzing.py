@@ -14,7 +14,7 @@ import tracemalloc
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.systems.broker.protocol.wire import (
@@ -24,6 +24,7 @@ from chaos_harness.systems.broker.protocol.wire import (
     decode_request,
     decode_request_body,
 )
+from tests.seeds import examples
 from tests.systems.broker.requests_of_every_kind import mutated, request_frame, served
 from tests.systems.clients.kafka.simulated import Simulated, simulate
 
@@ -41,7 +42,7 @@ def decoded(frame: bytes) -> Request | None:
         return None
 
 
-@settings(deadline=None, max_examples=200)
+@examples(200)
 @given(seed=st.integers(0, 1 << 62), place=st.integers(0, len(SERVED) - 1), body=st.binary(max_size=80))
 def test_any_bytes_behind_a_header_are_a_request_or_an_error(seed: int, place: int, body: bytes) -> None:
     api_key, version = SERVED[place]

@@ -6,7 +6,7 @@ import struct
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from kio.schema.errors import ErrorCode
 
@@ -64,7 +64,6 @@ def frame_of(fields: dict[str, Any]) -> bytes:
     return encode_request(fetch_encoding.encode_follower_request(**fields), 1, "b2")[4:]
 
 
-@settings(deadline=None)
 @given(fields=REQUEST)
 def test_a_followers_request(fields: dict[str, Any]) -> None:
     frame = frame_of(fields)
@@ -93,7 +92,6 @@ def test_a_followers_request(fields: dict[str, Any]) -> None:
     assert read.max_wait_ms == round(kio.max_wait.total_seconds() * 1000)
 
 
-@settings(deadline=None)
 @given(fields=REQUEST, cut=st.integers(0, 200), byte=st.integers(0, 255))
 def test_whatever_is_laid_out_otherwise_is_left_to_kio(fields: dict[str, Any], cut: int, byte: int) -> None:
     frame = frame_of(fields)
@@ -107,7 +105,6 @@ def test_whatever_is_laid_out_otherwise_is_left_to_kio(fields: dict[str, Any], c
     fetch_decoding.decode_follower_fetch(bytes(changed), position)
 
 
-@settings(deadline=None)
 @given(
     error=st.sampled_from(ErrorCode),
     session_id=INT32,

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.systems.quorum.versions import Cell, WrongType, canonical, merge
@@ -26,6 +26,7 @@ from chaos_harness.systems.quorum.versions.siblings import (
     Siblings,
     put_value_keeping_concurrent_values,
 )
+from tests.seeds import examples
 
 REPLICAS = 3
 STEPS = st.lists(
@@ -147,7 +148,7 @@ class Client(NamedTuple):
     seen: frozenset[int]
 
 
-@settings(max_examples=300)
+@examples(300)
 @given(
     st.lists(
         st.tuples(
