@@ -1,11 +1,13 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+PYTEST := $(BIN)/pytest $(TEST_FLAGS)
 
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: install demo check check-long check-audit check-published-bugs check-sanitizers docs site lint types test clean
+.PHONY: install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
+	check-properties check-audit check-published-bugs check-sanitizers docs site clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -34,11 +36,6 @@ $(VENV)/used: $(VENV)/installed
 		$(BIN)/chaos test --system $$of --time-limit 1 --nemesis none --out $@ >/dev/null || true; done
 	touch $@
 
-# Compile the tests once instead of in every pytest worker. The test run reports any collection errors.
-$(VENV)/compiled: $(VENV)/installed
-	$(BIN)/pytest -n 0 --collect-only >/dev/null || true
-	touch $@
-
 demo: $(VENV)/ready
 	$(BIN)/chaos test --nemesis partition --workload eos
 
@@ -48,22 +45,46 @@ lint: $(VENV)/installed
 	$(BIN)/lint-imports
 
 types: $(VENV)/installed
-	MYPY_NUM_WORKERS=2 $(BIN)/mypy
+	$(BIN)/mypy
 
+# One process, because each worker would collect all the tests again.
 test: $(VENV)/installed
-	$(BIN)/pytest -n auto --dist worksteal
+	$(PYTEST)
 
-# Type checking, linting and compiling run in parallel, because none of them saturates two cores.
 check: $(VENV)/installed
-	$(MAKE) --no-print-directory --jobs=2 types lint $(VENV)/compiled
-	$(MAKE) --no-print-directory test
+	$(MAKE) --no-print-directory --jobs=2 --keep-going test types lint
+
+# Only one cluster of Java or Erlang servers runs at a time. Two would starve each other into timeouts.
+test-heavy: $(VENV)/installed
+	$(PYTEST) -m "real and heavy and not campaign"
+
+# The tests of a file stay in one worker, because they share its servers.
+test-real: $(VENV)/installed
+	$(PYTEST) -n 2 --dist loadfile -m "real and not heavy and not campaign"
+
+# These tests only compute, so they get the CPU time that the real servers leave.
+test-long: $(VENV)/installed
+	nice -n 5 $(PYTEST) -n 2 --dist worksteal --timeout 600 --hypothesis-profile large \
+		-m "(long or hypothesis) and not real and not campaign"
 
 check-long: $(VENV)/installed
-	$(BIN)/pytest -n 2 -m "(real or long) and not campaign"
+	$(MAKE) --no-print-directory --jobs=3 --keep-going --output-sync test-heavy test-real test-long
+
+# Series of simulated runs, and large comparisons of the checkers with brute force.
+check-campaigns: $(VENV)/installed
+	$(PYTEST) -n auto --dist worksteal --timeout 1800 -m "campaign and not real"
+
+# More workloads, faults and versions on real servers. It needs the programs that .ci/run installs.
+check-systems: $(VENV)/installed
+	$(PYTEST) -m "campaign and real"
+
+# The Hypothesis tests with new examples in each run, and ten times as many as in check-long.
+check-properties: $(VENV)/installed
+	$(PYTEST) -n auto --dist worksteal --timeout 1800 --hypothesis-profile random -m hypothesis
 
 # Audit the twelve sample configurations and their fixes, and compare four of them with Apache Kafka.
 check-audit: $(VENV)/installed
-	$(BIN)/pytest -m campaign tests/end_to_end/test_audit.py
+	$(PYTEST) -m campaign tests/end_to_end/test_audit.py
 
 # Reproduce every entry of docs/reference/published-bugs.md. Run it as root, for the disk faults.
 check-published-bugs: $(VENV)/installed
@@ -73,13 +94,7 @@ check-published-bugs: $(VENV)/installed
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.
 # PYTHONMALLOC=malloc exposes reads past the end of Python objects. Leak detection is off because CPython
 # does not free everything at exit.
-C_TESTS := tests/checkers/test_c_code.py tests/checkers/test_tables.py tests/checkers/test_translated_histories.py \
-	tests/checkers/linearizable/test_by_values.py::test_values_of_a_stack_are_nested_in_c_as_in_python \
-	tests/checkers/linearizable/test_by_values.py::test_a_deep_stack_is_judged \
-	tests/checkers/linearizable/test_crashed_calls.py::test_c_and_python_answer_the_same \
-	tests/checkers/linearizable/test_linearizable_kernels.py \
-	$(patsubst %,tests/checkers/transactions/test_%.py,bulk first_order foreign_bulk loops one_order parser_mutations serial)
-
+# Only the files with the marker are collected, because collection is slow here.
 check-sanitizers: $(VENV)/installed
 	cache=$$(mktemp -d) && trap 'rm -rf "$$cache"' EXIT && \
 	XDG_CACHE_HOME="$$cache" CC=gcc CHAOS_KERNEL= CHAOS_TEST_SANITIZERS=1 \
@@ -87,7 +102,8 @@ check-sanitizers: $(VENV)/installed
 	ASAN_OPTIONS=detect_leaks=0:abort_on_error=1:malloc_context_size=0:quarantine_size_mb=8 \
 	UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1 \
 	PYTHONMALLOC=malloc LD_PRELOAD="$$(gcc -print-file-name=libasan.so)" \
-	$(BIN)/pytest -n 2 --dist worksteal --max-worker-restart 0 --capture=sys $(C_TESTS)
+	$(PYTEST) --capture=sys --timeout 600 -m "native and not campaign" \
+		$$(grep -rl --include='test_*.py' mark.native tests | sort)
 
 # Regenerate the reference pages from the code.
 docs: $(VENV)/installed

@@ -14,6 +14,8 @@ import pytest
 from chaos_harness.checkers.transactions import loops
 from chaos_harness.harness import native
 
+pytestmark = pytest.mark.native
+
 SANITIZED = bool(os.environ.get("CHAOS_TEST_SANITIZERS"))
 needs_sanitizers = pytest.mark.skipif(not SANITIZED, reason="run by `make check-sanitizers`")
 each_source = pytest.mark.parametrize(

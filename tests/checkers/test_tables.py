@@ -24,7 +24,10 @@ from chaos_harness.harness.histories.mapping.model import HistoryMapping
 from chaos_harness.harness.run.check_history import check_history
 from tests.seeds import seeds
 
-pytestmark = pytest.mark.skipif(native.library(reader.SOURCE) is None, reason="the C code is unavailable")
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(native.library(reader.SOURCE) is None, reason="the C code is unavailable"),
+]
 CONFIGS: dict[str, list[dict[str, Any]]] = {
     "set": [{}],
     "set-full": [{}, {"set.linearizable": True}],

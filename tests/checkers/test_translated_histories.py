@@ -20,9 +20,10 @@ from chaos_harness.harness.histories.mapping.model import HistoryMapping
 from chaos_harness.harness.run.check_history import check_history
 from tests.seeds import seeds
 
-pytestmark = pytest.mark.skipif(
-    native.library(translation.SOURCE) is None, reason="the C code is unavailable"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(native.library(translation.SOURCE) is None, reason="the C code is unavailable"),
+]
 COLUMNS = ["index", "time", "process", "type", "f", "key", "value", "error"]
 FRAGMENTS = [
     *'"{}[]():,; \\\t\r\n#-.0179Nxé\0',

@@ -156,6 +156,7 @@ heal = "{shlex.join([*switch, "heal", name])} {others[0]} && {shlex.join([*switc
     assert (healed["verified"], healed["felt"]) == (True, True)
 
 
+@pytest.mark.heavy
 def test_apache_kafka_is_started_for_it(tmp_path: Path) -> None:
     kill = {"at_ms": 3_000, "kind": "kill", "selector": "programs", "duration_ms": 500}
     alone = ("--nodes", "1", "--set", "replication.factor=1", "--set", "min.insync.replicas=1")

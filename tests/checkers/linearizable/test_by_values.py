@@ -203,6 +203,7 @@ def test_what_only_a_search_can_tell(name: str, text: str) -> None:
     assert chaos_harness.check(history, model=name).verdict == "valid"
 
 
+@pytest.mark.native
 @pytest.mark.skipif(not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python")
 @examples(200)
 @given(st.integers(0, 2**32), st.integers(1, 40), st.sampled_from((0.5, 2, 6)))
@@ -234,6 +235,7 @@ def test_values_of_a_stack_are_nested_in_c_as_in_python(seed: int, count: int, w
     ) is stacks.are_pushes_and_pops_in_lifo_order(*columns)
 
 
+@pytest.mark.native
 def test_a_deep_stack_is_judged() -> None:
     """Two thousand are pushed before the first is popped; then two come out in the wrong order."""
     values = list(range(1, 2_001))

@@ -55,6 +55,7 @@ def test_twenty_thousand_against_the_search() -> None:
     assert min(found.count(True), found.count(False)) > 2_000
 
 
+@pytest.mark.native
 @pytest.mark.skipif(not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python")
 @examples(200)
 @given(st.sampled_from(FEW_STATES), st.integers(0, 2**32), st.sampled_from((8, 30, 90)))

@@ -18,6 +18,8 @@ from chaos_harness.checkers.linearizable.models import MODELS, Call
 from chaos_harness.checkers.linearizable.search import encode_history_as_integers
 from tests.seeds import examples
 
+pytestmark = pytest.mark.native
+
 needs_a_compiler = pytest.mark.skipif(
     not native_kernel.is_c_search_available(), reason="no C compiler, or CHAOS_KERNEL=python"
 )

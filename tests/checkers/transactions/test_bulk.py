@@ -22,9 +22,12 @@ from chaos_harness.checkers.transactions.parsing.loading import (
 from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
 from chaos_harness.harness.api.errors import UserError
 
-pytestmark = pytest.mark.skipif(
-    load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(
+        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
+    ),
+]
 
 NAMES = st.integers(-3, 12) | st.sampled_from(
     ["x", "", "seven77", "eight888", "é", 'q"', 10**17, 10**18, "12"]

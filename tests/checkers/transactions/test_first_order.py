@@ -28,6 +28,8 @@ from chaos_harness.checkers.transactions.parsing.loading import extract_transact
 from chaos_harness.harness.api.history.history import History
 from tests.seeds import examples
 
+pytestmark = pytest.mark.native
+
 needs_a_compiler = pytest.mark.skipif(
     native_kernel.load_c_commit_order_library() is None, reason="no C compiler, or CHAOS_KERNEL=python"
 )

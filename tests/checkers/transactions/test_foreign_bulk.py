@@ -21,9 +21,12 @@ from chaos_harness.checkers.transactions.parsing.native_parser import load_c_lib
 from chaos_harness.checkers.transactions.parsing.normalize import rename_transaction_operations_to_txn
 from chaos_harness.harness.histories import reading
 
-pytestmark = pytest.mark.skipif(
-    load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(
+        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
+    ),
+]
 
 
 class Keyword(str):

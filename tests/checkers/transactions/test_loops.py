@@ -20,7 +20,10 @@ from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.native import library
 from tests.seeds import examples
 
-pytestmark = pytest.mark.skipif(library(loops.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python")
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(library(loops.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"),
+]
 BOTH = pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
 
 

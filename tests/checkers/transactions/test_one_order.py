@@ -24,9 +24,12 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.native import library
 from tests.seeds import examples
 
-pytestmark = pytest.mark.skipif(
-    library(topological_order.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(
+        library(topological_order.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"
+    ),
+]
 BOTH = pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
 
 

@@ -21,9 +21,12 @@ from chaos_harness.checkers.transactions.parsing import bulk_loading, imported
 from chaos_harness.checkers.transactions.parsing.loading import read_history_file_line_by_line
 from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
 
-pytestmark = pytest.mark.skipif(
-    load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(
+        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
+    ),
+]
 
 MUTANTS = 500
 TOKENS = (

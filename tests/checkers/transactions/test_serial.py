@@ -19,9 +19,10 @@ from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.native import library
 from tests.seeds import examples
 
-pytestmark = pytest.mark.skipif(
-    library(module.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+pytestmark = [
+    pytest.mark.native,
+    pytest.mark.skipif(library(module.SOURCE) is None, reason="no C compiler, or CHAOS_KERNEL=python"),
+]
 
 
 def explained(history: History) -> bool:

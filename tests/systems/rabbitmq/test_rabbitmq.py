@@ -13,6 +13,7 @@ from tests.systems.foreign_runs import anomalies, cut_off, run
 STARTS = "ready.timeout.ms=150000 recovery.timeout.ms=120000"
 pytestmark = [
     pytest.mark.real,
+    pytest.mark.heavy,
     pytest.mark.skipif(shutil.which("rabbitmq-server") is None, reason="rabbitmq-server is not installed"),
     pytest.mark.timeout(300),
 ]

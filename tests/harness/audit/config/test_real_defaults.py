@@ -25,7 +25,7 @@ from chaos_harness.harness.audit.config.names import load_known_setting_names
 from chaos_harness.harness.audit.config.values import parse_kafka_setting_value
 from chaos_harness.systems.apache_kafka.settings import JARS
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.heavy]
 
 CHOICES = {
     "retry.backoff.ms": ["100"],
