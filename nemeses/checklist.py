@@ -24,6 +24,10 @@ from .aim import Aim
 
 MOST_REVEALING = ("crash-after-commit", "crash-after-output", "sink-503")
 """The scenarios that run first if the time limit may cut the checklist short."""
+ESSENTIAL = frozenset({"crash-after-commit", "crash-after-output", "pause-past-session"})
+"""The scenarios that a time limit does not leave out. No other scenario exposes missing fencing, but the pause
+outlasts a session, so it would displace most of the others if it had to fit into a short run.
+"""
 REPEATED = {"crash-after-commit": "crash-at-any-time"}
 """Maps a scenario that may run twice to the scenario after which it is repeated. The second crash after a
 commit is for another consumer group or topic, such as the second stage of a pipeline.
@@ -73,8 +77,13 @@ class Checklist(Nemesis):
             if number >= len(order) * max(rounds, 1) and (rounds or start_ms >= time_limit_ms):
                 break
             drawn = _draw_faults(name, aim)
-            is_repetition = name in order[: number % len(order)]
-            faults += [_place_in_checklist(fault, name, number, start_ms, is_repetition) for fault in drawn]
+            place = {
+                "name": name,
+                "number": number,
+                "unless_covered": name in order[: number % len(order)],
+                "essential": not rounds and name in ESSENTIAL and number == order.index(name),
+            }
+            faults += [_place_in_checklist(fault, start_ms, place) for fault in drawn]
             start_ms += max(fault.at_ms + (fault.duration_ms or 0) for fault in drawn) + MIN_RECOVERY_MS
         return Schedule(tuple(faults))
 
@@ -97,9 +106,9 @@ def _order_for_limited_time(names: list[str], seed: int) -> list[str]:
     return [*(name for name in MOST_REVEALING if name in names), *rest[first:], *rest[:first], *REPEATED]
 
 
-def _place_in_checklist(fault: Fault, name: str, number: int, start_ms: int, is_repetition: bool) -> Fault:
+def _place_in_checklist(fault: Fault, start_ms: int, place: Mapping[str, Any]) -> Fault:
     assert fault.scenario, "every fault of a scenario is made by _make_fault"
-    step = msgspec.structs.replace(fault.scenario, name=name, number=number, unless_covered=is_repetition)
+    step = msgspec.structs.replace(fault.scenario, **place)
     return msgspec.structs.replace(fault, at_ms=start_ms + fault.at_ms, scenario=step)
 
 

@@ -15,7 +15,7 @@ from ..harness.campaign.shrink.failure_rate import FailureRate
 from ..harness.campaign.tally import Summary, Tally
 from ..harness.run.execute import load_stored_run_outcome
 from ..harness.run.tested import Tested, sum_fault_counts_of_runs
-from .checklist import format_checklist_totals
+from .checklist import describe_omitted_scenarios, format_checklist_totals
 from .terminal import format_anomaly
 from .tested import describe_faults_reads_and_load
 
@@ -46,7 +46,8 @@ def format_campaign_summary(summary: Summary) -> str:
     """
     tally = Tally.from_runs(summary.runs)
     verdicts = ", ".join(f"{n} {verdict}" for verdict, n in sorted(tally.verdicts.items()))
-    lines = [f"{tally.runs} runs: {verdicts}"]
+    omitted = describe_omitted_scenarios(run.tested for run in summary.runs if run.tested)
+    lines = [f"{tally.runs} runs: {verdicts}{omitted}"]
     if tally.found:
         found = ", ".join(f"{name} {n}" for name, n in sorted(tally.found.items()))
         lines.append(f"anomalies (runs): {found}")

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ..harness.app.scenarios import WARM_UP
 from ..harness.run.checklist.results import ScenarioResult
 from ..harness.run.tested import Tested
 
@@ -22,10 +23,6 @@ class ChecklistRow(NamedTuple):
 
 def build_checklist_rows(result: Mapping[str, Any]) -> list[ChecklistRow]:
     """Return one row per scenario, given the contents of `result.json`. Runs without scenarios have none."""
-    try:
-        tested = msgspec.convert(result.get("tested") or {}, Tested)
-    except msgspec.ValidationError:
-        return []
     return [
         ChecklistRow(
             scenario.name + (f" ×{scenario.runs}" if scenario.runs > 1 else ""),
@@ -34,8 +31,32 @@ def build_checklist_rows(result: Mapping[str, Any]) -> list[ChecklistRow]:
             _describe_scenario_result(scenario),
             scenario.description,
         )
-        for scenario in tested.checklist or ()
+        for scenario in _read_tested(result).checklist or ()
     ]
+
+
+def _read_tested(result: Mapping[str, Any]) -> Tested:
+    try:
+        return msgspec.convert(result.get("tested") or {}, Tested)
+    except msgspec.ValidationError:
+        return Tested()
+
+
+def describe_omitted_scenarios(runs: Iterable[Tested | Mapping[str, Any]]) -> str:
+    """Return a clause to append to the verdict if the time limit left scenarios out, or an empty string.
+
+    Each run is given as its `Tested` or as the contents of its `result.json`.
+    """
+    omitted: dict[str, list[bool]] = {}
+    for run in runs:
+        for scenario in (run if isinstance(run, Tested) else _read_tested(run)).checklist or ():
+            if scenario.name != WARM_UP and (scenario.runs or scenario.out_of_time):
+                omitted.setdefault(scenario.name, []).append(scenario.out_of_time)
+    sometimes, always = sum(map(any, omitted.values())), sum(map(all, omitted.values()))
+    if always == sometimes:
+        return f"; the time limit left out {always} of {len(omitted)} scenarios" if always else ""
+    clause = f"; the time limit left {sometimes} of {len(omitted)} scenarios out of some runs"
+    return f"{clause}, and {always} of them out of all runs" if always else clause
 
 
 def _describe_scenario_result(scenario: ScenarioResult) -> str:

@@ -17,7 +17,7 @@ from ..harness.api.spec import Spec
 from ..harness.run import repro
 from . import needs
 from .blame import explain_invalid_verdict
-from .checklist import ChecklistRow, build_checklist_rows
+from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
 from .excerpt import MAX_OPERATIONS_SHOWN
 from .excerpt import select_history_around_anomalies as part_of
 from .faults import FaultBand, build_timeline_bars_for_faults
@@ -159,7 +159,8 @@ def build_report_template_data(run: Run) -> Page:
         if verdict == "unknown" and find_reason_cluster_did_not_recover(result)
         else format_verdict_headline(
             verdict, violations, ops, _count_faults_that_took_effect(result, shown), of_a_run=bool(spec)
-        ),
+        ).removesuffix(".")
+        + f"{describe_omitted_scenarios([result])}.",
         explanation=_explain_verdict(verdict, violations, result),
         missing=missing,
         needs=needs.describe_faults_needed_to_reproduce_anomaly(result),

@@ -12,7 +12,7 @@ from typing import Any
 
 from ..harness.api.settings import format_setting_value as as_written
 from .blame import describe_component_responsible_for_anomaly
-from .checklist import format_checklist
+from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
 from .needs import describe_faults_needed_to_reproduce_anomaly
 from .page import build_repro_command
@@ -46,6 +46,7 @@ def format_run_summary(
     lines = {"valid": _format_summary_of_valid_run, "invalid": _format_summary_of_invalid_run}.get(
         verdict, _format_summary_of_inconclusive_run
     )(result, spec)
+    lines[0] += describe_omitted_scenarios([result])
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
     lines[1:1] = [

@@ -53,6 +53,10 @@ class ScenarioStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """If the fault stops all instances, end their group sessions at once instead of waiting for the timeout."""
     unless_covered: bool = False
     """Leave the scenario out if it has already run after a commit of every consumer group and topic."""
+    essential: bool = False
+    """Run the scenario even if it does not fit into the time limit, provided that the limit is longer than
+    any session timeout that the scenario waits for.
+    """
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

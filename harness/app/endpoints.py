@@ -160,7 +160,7 @@ def validate_output_option(config: Mapping[str, Any]) -> None:
             )
         case OutputKind.REDIS if not urlsplit(given).hostname:
             raise UserError(f"--output {given}: expected a server, as in redis://localhost:6379/9")
-        case OutputKind.REDIS if not re.fullmatch(r"[0-9]+", _get_redis_database_number(given)):
+        case OutputKind.REDIS if not re.fullmatch(r"[0-9]*", _get_redis_database_number(given)):
             raise UserError(
                 f"--output {given}: expected the number of an empty database, as in redis://localhost:6379/9"
             )

@@ -24,7 +24,8 @@ from .test import run_many_seeds, run_single_seed
 
 DEFAULT_TEST = Test(system="program", workload="program", backend="local", nemesis=NEMESIS)
 HELP_TEXTS = {
-    "time_limit_ms": "Duration of the main phase, such as 90, 90s or 2m. A checklist is cut short or repeated to fit. Without "
+    "time_limit_ms": "Duration of the main phase, such as 90, 90s or 2m. A checklist is cut short or repeated to fit, "
+    "except that its crashes after a commit and after an output and its pause may extend the run. Without "
     "this option, a run lasts until its checklist is complete, and the default applies only to --nemesis and --schedule."
 }
 EXCLUDED_FIELDS = frozenset(

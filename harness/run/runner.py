@@ -417,7 +417,8 @@ class Runner:
             self._live.faults = injector.active
             self._live.scenario = scenarios.status if scenarios else ""
             is_complete = (ends_with_checklist or is_ticked) and faults.done()
-            if is_complete or self._interrupt.requested or cluster.now_ns() >= deadline_ns:
+            end_ns = scenarios.end_ns if scenarios else deadline_ns
+            if is_complete or self._interrupt.requested or cluster.now_ns() >= end_ns:
                 return True
             assert self._writer is not None
             self._recording.history_full = len(self._writer.ops) >= max_events
@@ -483,7 +484,8 @@ class Runner:
                 break
             self._report_progress(cluster)
             left_s = (deadline_ns - cluster.now_ns()) / 1e9
-            await asyncio.wait(tasks, timeout=max(min(TICK_S, left_s), 0.001))
+            # A checklist can continue after the deadline.
+            await asyncio.wait(tasks, timeout=TICK_S if left_s < 0 else max(min(TICK_S, left_s), 0.001))
         finished = all(t.done() and t.exception() is None and t.result() for t in tasks)
         for worker, task in zip(workers, tasks, strict=True):
             worker.stopping = True

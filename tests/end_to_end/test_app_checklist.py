@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -96,6 +97,13 @@ def test_auto_commit_loses_outputs_that_are_pending_only_briefly(tmp_path: Path)
 
 
 @pytest.mark.long
+def test_a_short_run_is_extended_for_the_pause() -> None:
+    pause = get_checklist(simulate("unfenced:main", **SMALL, time_limit="12s"))["pause-past-session"]
+    assert "doubled-output" in pause.anomalies
+    assert pause.note == "session timeout 10 s; extends the run past its time limit"
+
+
+@pytest.mark.long
 def test_a_stall_stops_the_checklist_before_a_restart_hides_it() -> None:
     settings = {**ONE_REPLICA, "app.patience.ms": 20_000}
     result = simulate("simulated_services:stalls", **SMALL | {"settings": settings}, **AT_LEAST_ONCE)
@@ -132,6 +140,7 @@ def test_a_short_run_lists_what_it_skipped_and_replays(tmp_path: Path) -> None:
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
     assert any(line.startswith("crash-after-commit failed") for line in lines), done.stdout
     assert "pause-past-session skipped the time limit was too short" in lines
+    assert re.match(r"invalid: .*; the time limit left out \d of 9 scenarios$", lines[0])
     assert "leader-loss skipped the partitions have only one replica" in lines
     stored = json.loads((tmp_path / "latest" / "result.json").read_bytes())["tested"]["checklist"]
     assert [(each["name"], each["status"]) for each in stored[:2]] == [

@@ -38,6 +38,8 @@ class ScenarioResult(msgspec.Struct, kw_only=True):
     note: str = ""
     stalled: bool = False
     """True if the application or the cluster did not recover, so that the checklist stopped."""
+    out_of_time: bool = False
+    """True if the time limit prevented the scenario from starting or from finishing."""
 
 
 class Execution(msgspec.Struct, kw_only=True):
@@ -50,6 +52,7 @@ class Execution(msgspec.Struct, kw_only=True):
     """Why the attempt did not test what the scenario describes. Empty if it did."""
     note: str = ""
     stalled: bool = False
+    out_of_time: bool = False
 
 
 def summarize_executions(
@@ -76,6 +79,7 @@ def summarize_executions(
             result.note, result.stalled = ran[0].note, bool(stalls)
         else:
             result.reason = attempts[0].shortfall if attempts else obstacles[name] or "not in the schedule"
+        result.out_of_time = bool(attempts) and all(execution.out_of_time for execution in ran or attempts)
         results.append(result)
     return results
 

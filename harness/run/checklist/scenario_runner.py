@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import itertools
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -37,6 +37,8 @@ UNKNOWN_SESSION_MS = 45_000
 """The session timeout to assume if the brokers do not report it: the default of librdkafka and Java."""
 NO_GROUP_SESSION_MS = 10_000
 """The length of the pause for an application that is not a member of any consumer group."""
+OVERTIME_MS = 30_000
+"""After the time limit, how long the application gets to recover before an essential scenario is given up."""
 TOO_SHORT = "the time limit was too short"
 INCOMPLETE = "checklist-incomplete"
 """The code of the problem that the checklist was abandoned because something did not recover."""
@@ -46,6 +48,10 @@ class _Step(NamedTuple):
     position: int
     fault: Fault
     pacing: ScenarioStep
+
+
+def _waits_for_takeover(steps: Sequence[_Step]) -> bool:
+    return any(step.pacing.until == "takeover" for step in steps)
 
 
 class ScenarioRunner:
@@ -68,6 +74,9 @@ class ScenarioRunner:
         self._injector, self._monitor, self._system, self._config = injector, monitor, system, config
         self._cluster = injector.site.cluster
         self._deadline_ns, self._problem = deadline_ns, problem
+        self._limit_ms = (deadline_ns - self._now_ns()) / 1e6
+        self.end_ns = deadline_ns
+        """When the main phase ends at the latest: at the time limit, or later for an essential scenario."""
         self._instances = [node.name for node in self._cluster.topology.with_role(PROGRAM) if not node.spare]
         self._members = 0
         """The number of group members while all instances are working."""
@@ -98,22 +107,18 @@ class ScenarioRunner:
         return max(self._stalled_since_ns, self._monitor.last_progress_ns)
 
     async def run(self) -> None:
-        """Run the warm-up and all scenarios that fit. Stop early if the application does not recover, because
-        the next restart would hide the stall.
+        """Run the warm-up, the scenarios that fit into the time limit, and then the essential ones that did
+        not fit. Stop early if the application does not recover, because the next restart would hide the stall.
         """
         reason, latest = TOO_SHORT, self._warm_up
         try:
             await self._run_warm_up()
-            for number, (steps, execution) in enumerate(zip(self._scenarios, self._executions, strict=True)):
+            for steps, execution in self._select_scenarios():
                 if latest.stalled:
                     break
-                if steps[0].pacing.unless_covered and self._are_all_commits_covered(execution.name):
-                    continue
-                if self._estimate_duration_ms(steps) * 1_000_000 > self._deadline_ns - self._now_ns():
-                    execution.shortfall = TOO_SHORT
-                    continue
                 latest = execution
-                await self._run_scenario(f"{number + 1}/{len(self._scenarios)}", steps, execution)
+                self._grant_overtime(steps)
+                await self._run_scenario(steps, execution)
             if latest.stalled:
                 reason = f"the checklist stopped after {latest.name}"
                 self._problem(f"{reason}: {latest.shortfall}")
@@ -125,6 +130,45 @@ class ScenarioRunner:
             for execution in self._executions:
                 if not execution.faults:
                     execution.shortfall = reason if execution.shortfall in ("", INTERRUPTED) else TOO_SHORT
+                execution.out_of_time = execution.shortfall == TOO_SHORT or (
+                    execution.shortfall == INTERRUPTED and reason == TOO_SHORT
+                )
+
+    def _select_scenarios(self) -> Iterator[tuple[list[_Step], Execution]]:
+        """Yield each scenario when its turn has come."""
+        for steps, execution in zip(self._scenarios, self._executions, strict=True):
+            if steps[0].pacing.unless_covered and self._are_all_commits_covered(execution.name):
+                continue
+            if self._fits_time_limit(steps):
+                yield steps, execution
+            else:
+                execution.shortfall = TOO_SHORT
+        yield from self._list_owed()
+
+    def _fits_time_limit(self, steps: Sequence[_Step]) -> bool:
+        return self._now_ns() + self._estimate_duration_ms(steps) * 1_000_000 <= self._deadline_ns
+
+    @property
+    def _started(self) -> set[str]:
+        return {execution.name for execution in self._executions if execution.faults}
+
+    def _list_owed(self) -> list[tuple[list[_Step], Execution]]:
+        """Return the essential scenarios that have not started yet."""
+        return [
+            (steps, execution)
+            for steps, execution in zip(self._scenarios, self._executions, strict=True)
+            if steps[0].pacing.essential
+            and execution.name not in self._started
+            and self._estimate_takeover_ms(steps) < self._limit_ms
+        ]
+
+    def _grant_overtime(self, steps: Sequence[_Step]) -> None:
+        """Let a scenario that is about to start outlast the time limit if it is essential, or if an essential
+        one has yet to follow.
+        """
+        overtime_ms = OVERTIME_MS + (self._session_timeout_ms if _waits_for_takeover(steps) else 0)
+        start_ns = max(self._deadline_ns, self._now_ns())
+        self.end_ns = start_ns + overtime_ms * 1_000_000 if self._list_owed() else self._deadline_ns
 
     def _are_all_commits_covered(self, name: str) -> bool:
         has_run = any(execution.faults for execution in self._executions if execution.name == name)
@@ -196,20 +240,28 @@ class ScenarioRunner:
         """Return the least time that the faults of a scenario need. The application may recover after the
         time limit.
         """
-        waits = any(step.pacing.until == "takeover" for step in steps)
-        session_ms = (self._known_session_timeout_ms or NO_GROUP_SESSION_MS) if waits else 0
-        return steps[-1].fault.at_ms - steps[0].fault.at_ms + (steps[-1].fault.duration_ms or 0) + session_ms
+        first, last = steps[0].fault, steps[-1].fault
+        return last.at_ms - first.at_ms + (last.duration_ms or 0) + self._estimate_takeover_ms(steps)
 
-    async def _run_scenario(self, label: str, steps: Sequence[_Step], execution: Execution) -> None:
-        began_ns = self._now_ns()
-        self.status = f"{label} {execution.name}"
-        if any(step.pacing.until == "takeover" for step in steps):
-            execution.note = self._describe_session_timeout()
-            self.status += f" ({execution.note})"
+    def _estimate_takeover_ms(self, steps: Sequence[_Step]) -> int:
+        return (self._known_session_timeout_ms or NO_GROUP_SESSION_MS) if _waits_for_takeover(steps) else 0
+
+    def _label_scenario(self, name: str) -> str:
+        """Return the name and position of a scenario that is about to start. Repetitions are not counted."""
+        started, total = self._started, len({execution.name for execution in self._executions})
+        return f"{len(started | {name})}/{total} {name}" + (" again" if name in started else "")
+
+    async def _run_scenario(self, steps: Sequence[_Step], execution: Execution) -> None:
+        began_ns, label = self._now_ns(), self._label_scenario(execution.name)
+        notes = [self._describe_session_timeout()] if _waits_for_takeover(steps) else []
+        if not self._fits_time_limit(steps):
+            notes.append("extends the run past its time limit")
+        execution.note = "; ".join(notes)
+        self.status = f"{label} ({execution.note})" if notes else label
         execution.shortfall = INTERRUPTED
         try:
             await self._inject_and_undo_faults(steps, execution)
-            self.status = f"{label} {execution.name}: waiting for the application to recover"
+            self.status = f"{label}: waiting for the application to recover"
             if failure := await self._wait_for_recovery():
                 execution.shortfall, execution.stalled = failure, True
         finally:

@@ -21,7 +21,11 @@ from chaos_harness.harness.run.checklist.results import (
 )
 from chaos_harness.harness.run.runner import RunProgress
 from chaos_harness.harness.run.tested import Tested
-from chaos_harness.reports.checklist import format_checklist, format_checklist_totals
+from chaos_harness.reports.checklist import (
+    describe_omitted_scenarios,
+    format_checklist,
+    format_checklist_totals,
+)
 
 S = 1_000_000_000
 
@@ -167,6 +171,21 @@ def test_the_checklist_is_printed_for_one_run_and_for_several() -> None:
     ]
     assert {"leader-loss 1 failed, 1 passed", "sink-outage 2 skipped: no sink"} <= set(totals)
     assert format_checklist({"tested": msgspec.to_builtins(Tested())}) == []
+
+
+def test_the_verdict_counts_scenarios_that_the_time_limit_left_out() -> None:
+    def tested(*omitted: str) -> Tested:
+        executions = [
+            Execution(name=name, faults=[] if name in omitted else [0], out_of_time=name in omitted)
+            for name in "abcab"
+        ]
+        return Tested(checklist=summarize_executions(executions, {"d": "does not apply"}, effective={0}))
+
+    assert describe_omitted_scenarios([tested()]) == ""
+    assert describe_omitted_scenarios([tested("a", "b")]) == "; the time limit left out 2 of 3 scenarios"
+    assert describe_omitted_scenarios([tested("a", "b"), tested("a")]) == (
+        "; the time limit left 2 of 3 scenarios out of some runs, and 1 of them out of all runs"
+    )
 
 
 def test_progress_is_shown_with_and_without_a_terminal() -> None:

@@ -22,7 +22,8 @@ from chaos_harness.systems.app.output_polling import poll_app_output_to_time_fau
 from chaos_harness.systems.app.system import reserve_port_without_listening
 from chaos_harness.workloads.app.output_readers import files as program_files
 from chaos_harness.workloads.app.output_readers.files import FileOutputReader
-from chaos_harness.workloads.app.output_readers.redis import OWNERSHIP_KEY, RedisOutputReader
+from chaos_harness.workloads.app.output_readers.redis import RedisOutputReader
+from chaos_harness.workloads.app.output_readers.redis_claim import OWNERSHIP_KEY
 
 
 @pytest.mark.parametrize(
@@ -78,7 +79,6 @@ def test_a_server_is_found_through_a_link_that_can_be_cut(
         ("sqlite:", "needs a query"),
         ("redis:9", "expected a server"),
         ("redis://localhost/db9", "expected the number of an empty database"),
-        ("redis://localhost", "expected the number of an empty database"),
         ("postgres:/x?query=SELECT 1", "expected postgresql://"),
         ("postgres://db/x?schemas=a;b&query=SELECT 1", "expects schema names"),
         ("${DATABASE_URL}", "the scheme must be written out"),
@@ -244,6 +244,22 @@ def test_redis_is_locked_and_loses_only_the_keys_of_the_last_run(redis_url: str)
         asyncio.run(second.make_room())
         assert redis.keys() == [OWNERSHIP_KEY.encode()]
         second.release()
+
+
+@pytest.mark.real
+def test_redis_keys_from_release_0_2_are_hidden_but_kept(redis_url: str) -> None:
+    from redis import Redis
+
+    endpoints.validate_output_option({"app.output": redis_url})
+    with Redis.from_url(redis_url) as redis:
+        redis.mset({OWNERSHIP_KEY: "emptied by chaos before each run", "total": "old", "precious": "mine"})
+        for total in (b"first", b"second"):
+            reader = RedisOutputReader(redis_url)
+            asyncio.run(reader.make_room())
+            assert asyncio.run(reader.rows()) == []
+            redis.set("total", total)
+            reader.release()
+            assert redis.mget("total", "precious", "chaos:app:aside:total") == [total, b"mine", b"old"]
 
 
 @pytest.mark.real
