@@ -27,7 +27,7 @@ from aiokafka import AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
 from chaos_harness.harness.app.records import RecordGenerator
-from chaos_harness.workloads.app.inputs import choose_keys_spread_evenly_over_partitions
+from chaos_harness.workloads.app.inputs import choose_balanced_keys
 
 SERVICE = Path(__file__).resolve().parent.parent / "examples" / "python" / "exactly_once.py"
 COPIES, PARTITIONS, RATE = 2, 4, 40
@@ -42,7 +42,7 @@ def get_cpu_seconds() -> float:
 
 async def send_inputs(servers: str, seconds: int) -> int:
     """Send inputs in one batch per second, as `chaos app` does. Return the number of inputs sent."""
-    records, names = RecordGenerator(""), choose_keys_spread_evenly_over_partitions(12, PARTITIONS)
+    records, names = RecordGenerator(""), choose_balanced_keys(12, PARTITIONS)
     async with AIOKafkaProducer(bootstrap_servers=servers, enable_idempotence=True) as producer:
         for burst in range(seconds):
             began = time.monotonic()

@@ -66,7 +66,7 @@ def _search_until_detected(entry: Entry, spec: Spec, engine: Engine, runs: int, 
     caught: list[int] = []
 
     def asked() -> Iterator[tuple[int, Spec] | None]:
-        for one in steering.generate_coverage_guided_run_specs():
+        for one in steering.generate_guided_specs():
             if caught:
                 return
             yield one

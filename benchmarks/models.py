@@ -95,17 +95,14 @@ def row(name: str, model: str, paths: list[Path], options: argparse.Namespace) -
 
 def convert_logs(logs: Path, folder: Path) -> list[Path]:
     """Convert Jepsen logs to JSON lines histories, skipping empty logs."""
-    from chaos_harness.harness.histories.reading import read_history_from_file_or_directory
+    from chaos_harness.harness.histories.reading import read_history_path
 
     made = []
     for log in sorted(logs.iterdir()):
         if log.stat().st_size:
             made.append(folder / f"{log.stem}.jsonl")
             fields = ("index", "time", "process", "type", "f", "key", "value")
-            events = (
-                {name: getattr(op, name) for name in fields}
-                for op in read_history_from_file_or_directory(log).ops
-            )
+            events = ({name: getattr(op, name) for name in fields} for op in read_history_path(log).ops)
             made[-1].write_text("".join(json.dumps(event) + "\n" for event in events))
     return made
 

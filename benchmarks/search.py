@@ -16,14 +16,14 @@ from pathlib import Path
 import msgspec
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_run_spec_with_scripted_faults
+from chaos_harness.harness.api.catalogue import make_scripted_spec
 from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.run.execute import execute_spec
-from chaos_harness.harness.run.random_settings import mark_unset_settings_for_random_choice
+from chaos_harness.harness.run.random_settings import mark_random_settings
 
 MISSED = """
 kip279-fast-failover-divergence fetch-not-epoch-fenced kip320-first-try stale-fetch-response-applied
@@ -86,12 +86,12 @@ def build_test(name: str, seed: int, *, has_bug: bool) -> Spec:
     for system in ("broker", "quorum"):
         for entry in registry.load("systems", system).catalogue:
             if entry.name == name:
-                directed = make_run_spec_with_scripted_faults(entry, system, seed, wrong=has_bug)
+                directed = make_scripted_spec(entry, system, seed, wrong=has_bug)
                 assert directed is not None
                 spec = msgspec.structs.replace(
                     directed, schedule=None, nemesis=ANY, rate=0.0, time_limit_ms=60_000
                 )
-                return mark_unset_settings_for_random_choice(spec)
+                return mark_random_settings(spec)
     raise SystemExit(f"no catalogue entry is named {name}")
 
 

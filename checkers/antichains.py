@@ -25,12 +25,10 @@ def largest_antichain_size(elements: Sequence[int], past: Sequence[int]) -> int:
             below ^= lowest
     lower_of: dict[int, int] = {}
     upper_of: dict[int, int] = {}
-    return len(elements) - sum(
-        _extend_bipartite_matching_by_one_pair(element, above, lower_of, upper_of) for element in elements
-    )
+    return len(elements) - sum(_augment_matching(element, above, lower_of, upper_of) for element in elements)
 
 
-def _extend_bipartite_matching_by_one_pair(
+def _augment_matching(
     start: int, above: Mapping[int, list[int]], lower_of: dict[int, int], upper_of: dict[int, int]
 ) -> bool:
     """Try to add one pair to the bipartite matching, along an augmenting path from the element `start`

@@ -32,15 +32,12 @@ class AvailabilityChecker(Checker):
         for operation in history.operations:
             by_kind.setdefault(operation.f, []).append(operation)
         measures: dict[str, Any] = {
-            f: _compute_latency_and_availability_metrics(operations, history)
-            for f, operations in sorted(by_kind.items())
+            f: _compute_metrics(operations, history) for f, operations in sorted(by_kind.items())
         }
         return Result(checker="availability", verdict=Verdict.VALID, measures=measures)
 
 
-def _compute_latency_and_availability_metrics(
-    operations: Sequence[Operation], history: History
-) -> dict[str, Any]:
+def _compute_metrics(operations: Sequence[Operation], history: History) -> dict[str, Any]:
     outcomes = [operation.outcome for operation in operations]
     succeeded = [o for o in operations if o.outcome == "ok" and o.end is not None]
     begun, ended = operations[0].start, max(o.end if o.end is not None else o.start for o in operations)
@@ -59,7 +56,7 @@ def _compute_latency_and_availability_metrics(
         measures["longest_without_ok_ms"] = longest_gap_between_successes_ms(
             begun, ended, [o.end or 0 for o in succeeded]
         )
-        measures["recovery_ms"] = recovery_time_after_last_fault_ms(history, operations)
+        measures["recovery_ms"] = time_to_recover_ms(history, operations)
     return measures
 
 
@@ -80,7 +77,7 @@ def longest_gap_between_successes_ms(begun: int, ended: int, successes: Sequence
     return round(max(later - earlier for earlier, later in pairwise(edges)) / NS_PER_MS, 3)
 
 
-def recovery_time_after_last_fault_ms(history: History, operations: Sequence[Operation]) -> float | None:
+def time_to_recover_ms(history: History, operations: Sequence[Operation]) -> float | None:
     """Return the time from the end of the last fault to the first success of an operation invoked after that
     fault.
 

@@ -31,11 +31,11 @@ from ..harness.api.history.ops import Operation
 from ..harness.api.history.tables import TableHistory
 from ..harness.api.results import Result
 from .sums import are_sums_equal_within_tolerance, round_away_float_summation_error
-from .tables.bank import sum_account_balances_of_each_read
+from .tables.bank import sum_balances
 from .tables.checker import TableChecker
 from .transactions.checker import get_consistency_model
 from .transactions.models import get_forbidden_anomalies
-from .violations import Violation, build_checker_result_from_violations, group_operations_by_key
+from .violations import Violation, group_operations_by_key, result_from_violations
 
 READS = frozenset({"read", "final-read"})
 MAX_ACCOUNTS_SHOWN = 12
@@ -83,7 +83,7 @@ class BankChecker(TableChecker):
         once = 0
         found: list[Violation] = []
         for of_one in group_operations_by_key(reads).values():
-            balances = [_parse_account_balances_from_read(read) for read in of_one]
+            balances = [_parse_balances(read) for read in of_one]
             total, accounts = (
                 _get_expected_total_balance(context, map(_sum_balances, balances)),
                 _get_expected_account_names(context, balances),
@@ -107,11 +107,9 @@ class BankChecker(TableChecker):
 
     def check_table(self, history: TableHistory, context: CheckContext) -> Result | None:
         table = history.table
-        reads = np.flatnonzero(table.build_row_mask_for_operation_names(*READS) & (table.outcome == OK))
-        transfers = np.flatnonzero(
-            table.build_row_mask_for_operation_names("transfer") & (table.outcome != FAIL)
-        )
-        summary = sum_account_balances_of_each_read(table, reads)
+        reads = np.flatnonzero(table.mask_operations(*READS) & (table.outcome == OK))
+        transfers = np.flatnonzero(table.mask_operations("transfer") & (table.outcome != FAIL))
+        summary = sum_balances(table, reads)
         if summary is None or {*summary.accounts} != {
             *_get_expected_account_names(context, [dict.fromkeys(summary.accounts)])
         }:
@@ -127,7 +125,7 @@ class BankChecker(TableChecker):
             violation
             for key, read in zip(table.key[suspects].tolist(), history.load_operations(suspects), strict=True)
             for violation in _find_violations_in_balance_read(
-                read, _parse_account_balances_from_read(read), totals[key], summary.accounts, overdraft
+                read, _parse_balances(read), totals[key], summary.accounts, overdraft
             )
         ]
         once = sum(len(own) == 1 for own in sums.values())
@@ -149,7 +147,7 @@ class BankChecker(TableChecker):
             read_once = "there is 1 read" if reads == 1 else f"{once} of {len(totals)} banks have 1 read"
             doubt = f"{read_once} and bank.balance is not set, so the expected total is unknown"
         weak = "G-single" not in get_forbidden_anomalies(get_consistency_model(context))
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "bank",
             history,
             context,
@@ -164,7 +162,7 @@ class BankChecker(TableChecker):
         )
 
 
-def _parse_account_balances_from_read(read: Operation) -> Balances:
+def _parse_balances(read: Operation) -> Balances:
     """Return the balances that `read` returned, by account. Raise `UserError` if the value is malformed."""
     value = read.value
     if isinstance(value, list | tuple):

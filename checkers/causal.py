@@ -33,11 +33,11 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
     describe_key,
-    find_keys_possibly_deleted_or_set_to_null,
+    find_nullable_keys,
     quote_value,
+    result_from_violations,
 )
 
 FUNCTIONS = frozenset({"write", "read", "final-read", "txn"})
@@ -68,16 +68,16 @@ class CausalChecker(Checker):
     def check(self, history: History, context: CheckContext) -> Result:
         every = [o for o in history.operations if o.f in FUNCTIONS]
         events, sessions = _collect_reads_and_writes(every)
-        events, twice = _drop_keys_with_same_value_written_twice(events)
-        emptied = find_keys_possibly_deleted_or_set_to_null(history.operations) | {
+        events, twice = _drop_ambiguous_keys(events)
+        emptied = find_nullable_keys(history.operations) | {
             e.key for e in events if e.writes and e.value is None
         }
         events = [event for event in events if event.key not in emptied]
-        found, events = _link_reads_to_writes(events, _index_failed_writes_by_key_and_value(every))
+        found, events = _link_reads_to_writes(events, _index_failed_writes(every))
         clocks, cyclic = _compute_vector_clocks(events, sessions)
         if cyclic:
-            found += _report_shortest_causal_order_cycle(events, cyclic)
-        found += _find_reads_of_overwritten_values(events, clocks, sessions, frozenset(cyclic))
+            found += _report_shortest_cycle(events, cyclic)
+        found += _find_overwritten_reads(events, clocks, sessions, frozenset(cyclic))
         reads = sum(not event.writes for event in events)
         writes = len(events) - reads
         doubt = None
@@ -89,7 +89,7 @@ class CausalChecker(Checker):
             doubt = f"causal order needs both writes and reads to be tested, but {writes} writes and {reads} reads succeeded in {len(every)} operations"
         elif sessions < 2:
             doubt = "the history has only one session, so causal order between sessions was not tested"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "causal",
             history,
             context,
@@ -109,14 +109,14 @@ def _collect_reads_and_writes(every: list[Operation]) -> tuple[list[_Event], int
             continue
         who = operation.invoke.extra.get("session", operation.process)
         session = numbers.setdefault(who, len(numbers))
-        for writes, key, value in _iter_reads_and_writes_of_operation(operation):
+        for writes, key, value in _iter_accesses(operation):
             place = places.get(session, 0)
             places[session] = place + 1
             events.append(_Event(operation, writes, make_hashable(key), make_hashable(value), session, place))
     return events, len(numbers)
 
 
-def _iter_reads_and_writes_of_operation(operation: Operation) -> Iterator[tuple[bool, Any, Any]]:
+def _iter_accesses(operation: Operation) -> Iterator[tuple[bool, Any, Any]]:
     """Yield (is_write, key, value) for each access of `operation`. Reads are yielded only if it succeeded."""
     if operation.f == "write":
         yield True, operation.invoke.key, operation.invoke.value
@@ -137,7 +137,7 @@ def _iter_reads_and_writes_of_operation(operation: Operation) -> Iterator[tuple[
                 yield False, key, value
 
 
-def _drop_keys_with_same_value_written_twice(events: list[_Event]) -> tuple[list[_Event], list[Any]]:
+def _drop_ambiguous_keys(events: list[_Event]) -> tuple[list[_Event], list[Any]]:
     """Drop the events of keys to which a value was written twice. Return the remaining events and those
     keys.
     """
@@ -150,13 +150,13 @@ def _drop_keys_with_same_value_written_twice(events: list[_Event]) -> tuple[list
     return [event for event in events if event.key not in left_out], twice
 
 
-def _index_failed_writes_by_key_and_value(every: list[Operation]) -> dict[tuple[Any, Any], Operation]:
+def _index_failed_writes(every: list[Operation]) -> dict[tuple[Any, Any], Operation]:
     """Return the writes that definitely failed, by (key, value)."""
     return {
         (make_hashable(key), make_hashable(value)): operation
         for operation in every
         if operation.outcome == "fail"
-        for writes, key, value in _iter_reads_and_writes_of_operation(operation)
+        for writes, key, value in _iter_accesses(operation)
         if writes
     }
 
@@ -193,7 +193,7 @@ def _link_reads_to_writes(
                     name="ThinAirRead",
                     where=describe_key(event.key, "register"),
                     sentence=(
-                        f"process {event.operation.process} read {quote_value(event.value)}{_format_key_name_as_message_suffix(event.key)}, which "
+                        f"process {event.operation.process} read {quote_value(event.value)}{_key_suffix(event.key)}, which "
                         f"{why}"
                     ),
                     operations=(event.operation,) if writer is None else (writer, event.operation),
@@ -234,7 +234,7 @@ def _compute_vector_clocks(events: list[_Event], sessions: int) -> tuple[np.ndar
     return clocks, [at for at, count in enumerate(missing) if count]
 
 
-def _report_shortest_causal_order_cycle(events: list[_Event], left: list[int]) -> list[Violation]:
+def _report_shortest_cycle(events: list[_Event], left: list[int]) -> list[Violation]:
     """Return a `CyclicCO` (cyclic causal order) violation for the shortest cycle among the reads and
     writes that could not be ordered (`left`).
     """
@@ -254,7 +254,7 @@ def _report_shortest_causal_order_cycle(events: list[_Event], left: list[int]) -
     operations = deduplicate_operations(events[at].operation for at in best)
     told = ", ".join(
         f"process {events[at].operation.process} "
-        f"{'wrote' if events[at].writes else 'read'} {quote_value(events[at].value)}{_format_key_name_as_message_suffix(events[at].key)}"
+        f"{'wrote' if events[at].writes else 'read'} {quote_value(events[at].value)}{_key_suffix(events[at].key)}"
         for at in reversed(best)
     )
     return [
@@ -284,7 +284,7 @@ def _find_cycle_through_event(start: int, previous: Mapping[int, list[int]]) -> 
     return []
 
 
-def _find_reads_of_overwritten_values(
+def _find_overwritten_reads(
     events: list[_Event], clocks: np.ndarray[Any, Any], sessions: int, cyclic: frozenset[int]
 ) -> list[Violation]:
     """Find reads that returned a value (or the initial null) that had been overwritten in their causal
@@ -322,12 +322,12 @@ def _make_overwritten_read_violation(read: _Event, source: _Event | None, later:
     who = f"process {read.operation.process}"
     newer = f"{quote_value(later.value)} of process {later.operation.process}"
     if source is None:
-        sentence = f"{who} read nothing{_format_key_name_as_message_suffix(read.key)}, though {newer} is in its causal past"
+        sentence = f"{who} read nothing{_key_suffix(read.key)}, though {newer} is in its causal past"
         operations: tuple[Operation, ...] = (later.operation, read.operation)
         name = "WriteCOInitRead"
     else:
         sentence = (
-            f"{who} read {quote_value(source.value)}{_format_key_name_as_message_suffix(read.key)}, though {newer}, which came causally after it, is in "
+            f"{who} read {quote_value(source.value)}{_key_suffix(read.key)}, though {newer}, which came causally after it, is in "
             "its causal past"
         )
         operations = (source.operation, later.operation, read.operation)
@@ -341,7 +341,7 @@ def _make_overwritten_read_violation(read: _Event, source: _Event | None, later:
     )
 
 
-def _format_key_name_as_message_suffix(key: Any) -> str:
+def _key_suffix(key: Any) -> str:
     """Return the message suffix " of key K" that names `key`, or an empty string if the history has no
     keys.
     """

@@ -27,10 +27,10 @@ from ..harness.api.results import Result
 from .log.operations import OPERATIONS
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
-    did_operation_succeed_before_other_began,
     quote_value,
+    result_from_violations,
+    succeeded_before,
 )
 
 DELETE_RETENTION_MS = 86_400_000
@@ -78,11 +78,11 @@ class CompactionChecker(Checker):
             and _get_extra_field_of_completion(v, "reached")
             and not _get_extra_field_of_completion(v, "hidden")
         ]
-        found = [violation for view in views for violation in _find_values_read_but_never_written(view, keys)]
+        found = [violation for view in views for violation in _find_unwritten_values(view, keys)]
         kept_ms = float(context.config.get("log.cleaner.delete.retention.ms", DELETE_RETENTION_MS))
         for view in judged:
-            found += _find_keys_read_with_outdated_values(view, keys, _ViewReader(view, views, kept_ms))
-        found += _find_records_read_at_two_different_offsets(views, keys)
+            found += _find_outdated_reads(view, keys, _ViewReader(view, views, kept_ms))
+        found += _find_moved_records(views, keys)
         acknowledged = sum(o.outcome == "ok" for of_key in keys.values() for o in of_key.every)
         placed = sum(
             o.outcome == "ok" and _get_acknowledged_offset(o) is not None
@@ -100,7 +100,7 @@ class CompactionChecker(Checker):
             doubt = (
                 f"none of {acknowledged} acknowledged writes reported an offset, so their order is unknown"
             )
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "compaction",
             history,
             context,
@@ -150,7 +150,7 @@ class _ViewReader:
         return False
 
 
-def _find_keys_read_with_outdated_values(
+def _find_outdated_reads(
     view: Operation, keys: Mapping[str, KeyWrites], reader: _ViewReader
 ) -> list[Violation]:
     """Return a violation for each key for which `view`, a table read from the compacted topic, misses a
@@ -160,11 +160,9 @@ def _find_keys_read_with_outdated_values(
     shown: Mapping[str, tuple[int, str]] = view.completion.value
     found: list[Violation] = []
     for key, writes in keys.items():
-        known = [
-            o for o in writes.every if o.outcome == "ok" and did_operation_succeed_before_other_began(o, view)
-        ]
+        known = [o for o in writes.every if o.outcome == "ok" and succeeded_before(o, view)]
         if key not in shown:
-            lost = _find_write_not_followed_by_delete(writes, known, view)
+            lost = _find_undeleted_write(writes, known, view)
             if lost is not None:
                 found.append(
                     _make_missed_write_violation(
@@ -173,9 +171,7 @@ def _find_keys_read_with_outdated_values(
                 )
             continue
         at, value = shown[key]
-        last = _find_last_write_newer_than_record_read(
-            known, at, writes.find_operation_that_wrote_value(str(value))
-        )
+        last = _find_newer_write(known, at, writes.find_operation_that_wrote_value(str(value)))
         if last is None:
             continue
         deleted = last.invoke.value is None
@@ -186,9 +182,7 @@ def _find_keys_read_with_outdated_values(
     return found
 
 
-def _find_last_write_newer_than_record_read(
-    known: Sequence[Operation], at: int, shown: Operation | None
-) -> Operation | None:
+def _find_newer_write(known: Sequence[Operation], at: int, shown: Operation | None) -> Operation | None:
     """Return the key's last acknowledged write that is newer than the record that a consumer read at
     offset `at`, or None.
 
@@ -198,15 +192,13 @@ def _find_last_write_newer_than_record_read(
         o
         for o in known
         if (offset := _get_acknowledged_offset(o)) is not None
-        and (offset > at or (shown is not None and did_operation_succeed_before_other_began(shown, o)))
-        and (shown is None or not did_operation_succeed_before_other_began(o, shown))
+        and (offset > at or (shown is not None and succeeded_before(shown, o)))
+        and (shown is None or not succeeded_before(o, shown))
     ]
     return max(behind, key=lambda o: _get_acknowledged_offset(o) or 0, default=None)
 
 
-def _find_write_not_followed_by_delete(
-    writes: KeyWrites, known: Sequence[Operation], view: Operation
-) -> Operation | None:
+def _find_undeleted_write(writes: KeyWrites, known: Sequence[Operation], view: Operation) -> Operation | None:
     """Return an acknowledged put that no delete can have followed, or None. Its key must appear in `view`,
     the table read from the compacted topic.
 
@@ -222,16 +214,14 @@ def _find_write_not_followed_by_delete(
         if o.invoke.value is None and o.outcome != "fail" and o.invoke.index < view.completion.index
     ]
     for put in (puts[-1], max(puts, key=lambda o: _get_acknowledged_offset(o) or -1)):
-        if not any(_may_write_follow_other_write_in_log(delete, put) for delete in deletes):
+        if not any(_may_follow(delete, put) for delete in deletes):
             return put
     return None
 
 
-def _may_write_follow_other_write_in_log(one: Operation, other: Operation) -> bool:
-    if did_operation_succeed_before_other_began(one, other) or did_operation_succeed_before_other_began(
-        other, one
-    ):
-        return did_operation_succeed_before_other_began(other, one)
+def _may_follow(one: Operation, other: Operation) -> bool:
+    if succeeded_before(one, other) or succeeded_before(other, one):
+        return succeeded_before(other, one)
     at, place = _get_acknowledged_offset(one), _get_acknowledged_offset(other)
     return at is None or place is None or at > place
 
@@ -254,9 +244,7 @@ def _make_missed_write_violation(
     )
 
 
-def _find_records_read_at_two_different_offsets(
-    views: list[Operation], keys: Mapping[str, KeyWrites]
-) -> list[Violation]:
+def _find_moved_records(views: list[Operation], keys: Mapping[str, KeyWrites]) -> list[Violation]:
     """Find records that two reads of the compacted topic show at different offsets. A record never moves,
     so such a record was appended twice.
     """
@@ -284,7 +272,7 @@ def _find_records_read_at_two_different_offsets(
     return list(found.values())
 
 
-def _find_values_read_but_never_written(view: Operation, keys: Mapping[str, KeyWrites]) -> list[Violation]:
+def _find_unwritten_values(view: Operation, keys: Mapping[str, KeyWrites]) -> list[Violation]:
     assert view.completion is not None
     found: list[Violation] = []
     for key, (offset, value) in view.completion.value.items():

@@ -37,7 +37,7 @@ from .counter_results import (
     CounterObservation,
     ResultInterpretation,
     UpdateResultKind,
-    infer_what_counter_updates_return,
+    infer_update_results,
     parse_numeric_result,
 )
 from .sums import are_sums_equal_within_tolerance, round_away_float_summation_error
@@ -45,11 +45,11 @@ from .tables.checker import TableChecker
 from .tables.counters import build_counter_table
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
     find_writes_not_followed_by_read,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
 )
@@ -92,10 +92,10 @@ class CounterChecker(TableChecker):
             else Counter()
         )
         meant = (
-            infer_what_counter_updates_return(
+            infer_update_results(
                 answers,
                 initial,
-                lambda: [_convert_operation_to_counter_observation(o) for o in every if o.outcome != "fail"],
+                lambda: [_to_observation(o) for o in every if o.outcome != "fail"],
             )
             if answers
             else ResultInterpretation(UpdateResultKind.NOTHING)
@@ -114,7 +114,7 @@ class CounterChecker(TableChecker):
             bool(found),
             lambda without: (
                 not find_counter_bound_violations(
-                    (o for o in every if not (without and _did_update_report_zero_affected_rows(o))),
+                    (o for o in every if not (without and _affected_no_rows(o))),
                     UpdateResultKind.NOTHING,
                 )
             ),
@@ -126,7 +126,7 @@ class CounterChecker(TableChecker):
             len(every), len(changed), len(late), late[0].invoke.key if late else None
         )
         measures = {"acknowledged": len(changed), "reads": len(reads), "final_reads": len(finals)}
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "counter", history, context, found, doubt=doubt, lacks_final_read=bool(late), measures=measures
         )
 
@@ -136,12 +136,10 @@ class CounterChecker(TableChecker):
         if counters is None:
             return None
         strict = bool(context.config.get("counter.linearizable", "final-read" not in table.fs))
-        answers = counters.count_updates_by_amount_and_result() if strict else None
+        answers = counters.tally_updates() if strict else None
         meant = ResultInterpretation(UpdateResultKind.NOTHING)
         if answers:
-            meant = infer_what_counter_updates_return(
-                answers, initial, counters.iter_counter_reads_and_updates
-            )
+            meant = infer_update_results(answers, initial, counters.iter_counter_reads_and_updates)
         wrong = list(counters.iter_out_of_bounds_values(int(initial), meant.told, strict=strict))
         if meant.always is not None or (meant.may_count and wrong):
             return None
@@ -153,8 +151,8 @@ class CounterChecker(TableChecker):
             for look, (_, value, least, most) in zip(looks, wrong, strict=True)
         ]
         ok = table.outcome == OK
-        reads, finals = counters.is_read & ok, table.build_row_mask_for_operation_names("final-read") & ok
-        late = counters.find_updates_not_followed_by_read(reads if strict else finals)
+        reads, finals = counters.is_read & ok, table.mask_operations("final-read") & ok
+        late = counters.find_unread_updates(reads if strict else finals)
         total, changed = (
             int((counters.is_update | counters.is_read).sum()),
             int((counters.is_update & ok).sum()),
@@ -163,7 +161,7 @@ class CounterChecker(TableChecker):
             total, changed, len(late), table.keys[table.key[late[0]]] if len(late) else None
         )
         measures = {"acknowledged": changed, "reads": int(reads.sum()), "final_reads": int(finals.sum())}
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "counter", history, context, found, doubt=doubt, lacks_final_read=len(late) > 0, measures=measures
         )
 
@@ -210,7 +208,7 @@ class _PrefixSums:
     def sum_updates_invoked_before_index(self, place: int) -> float:
         return self._begun[1][bisect_left(self._begun[0], place)]
 
-    def sum_updates_acknowledged_before_index(self, place: int) -> float:
+    def sum_acknowledged_before(self, place: int) -> float:
         return self._done[1][bisect_left(self._done[0], place)]
 
 
@@ -229,7 +227,7 @@ def _find_out_of_bounds_reads(
     ]
     for look, said, least_more, most_more in [
         *looks,
-        *_iter_counter_values_returned_by_updates(changes, meant),
+        *_iter_returned_values(changes, meant),
     ]:
         assert look.completion is not None
         value, start, end = (
@@ -241,13 +239,13 @@ def _find_out_of_bounds_reads(
         least = (
             initial
             + less.sum_updates_invoked_before_index(end)
-            + (more.sum_updates_acknowledged_before_index(start) if exact else 0)
+            + (more.sum_acknowledged_before(start) if exact else 0)
             + least_more
         )
         most = (
             initial
             + more.sum_updates_invoked_before_index(end)
-            + (less.sum_updates_acknowledged_before_index(start) if exact else 0)
+            + (less.sum_acknowledged_before(start) if exact else 0)
             + most_more
         )
         if (
@@ -280,7 +278,7 @@ def _make_out_of_bounds_violation(
     )
 
 
-def _iter_counter_values_returned_by_updates(
+def _iter_returned_values(
     changes: list[tuple[Operation, float]], meant: UpdateResultKind
 ) -> Iterator[tuple[Operation, Any, float, float]]:
     """Yield each update that returned the counter's value, as (update, returned value, lower-bound
@@ -297,7 +295,7 @@ def _iter_counter_values_returned_by_updates(
             )
 
 
-def _convert_operation_to_counter_observation(operation: Operation) -> CounterObservation:
+def _to_observation(operation: Operation) -> CounterObservation:
     amount = 0 if operation.f in ("read", "final-read") else _get_signed_update_amount(operation)
     answer = _get_value_returned_by_update(operation) if operation.outcome == "ok" else None
     echoed = amount != 0 and operation.invoke.value is not None and answer == operation.invoke.value
@@ -312,7 +310,7 @@ def _convert_operation_to_counter_observation(operation: Operation) -> CounterOb
     )
 
 
-def _did_update_report_zero_affected_rows(operation: Operation) -> bool:
+def _affected_no_rows(operation: Operation) -> bool:
     """Return True if `operation` is a successful counter update that returned 0, taking that result as the
     number of database rows changed.
     """

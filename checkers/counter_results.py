@@ -26,7 +26,7 @@ class UpdateResultKind(Enum):
     AFTER = "the sum with it"
     BEFORE = "the sum without it"
 
-    def is_result_consistent_with_counter_change(self, answer: Any, before: float, after: float) -> bool:
+    def is_consistent_result(self, answer: Any, before: float, after: float) -> bool:
         """Return True if `answer` is a possible result of an update that changed the counter from `before`
         to `after`.
         """
@@ -84,7 +84,7 @@ class ResultInterpretation(NamedTuple):
             )
 
 
-def infer_what_counter_updates_return(
+def infer_update_results(
     changes: Mapping[tuple[float, Any], int], initial: float, seen: Callable[[], Iterable[CounterObservation]]
 ) -> ResultInterpretation:
     """Infer what the results of counter updates mean.
@@ -93,7 +93,7 @@ def infer_what_counter_updates_return(
     those counts are ambiguous.
     """
     numbers = {found for _, answer in changes if (found := parse_numeric_result(answer)) is not None}
-    meant = _infer_what_updates_return_without_using_reads(changes, initial)
+    meant = _infer_from_updates(changes, initial)
     if not numbers or not numbers <= _ROW_COUNTS:
         return ResultInterpretation(meant)
     by_key: dict[Any, list[CounterObservation]] = {}
@@ -101,12 +101,10 @@ def infer_what_counter_updates_return(
         by_key.setdefault(one.key, []).append(one)
     keys = list(by_key.values())
     if all(amount > 0 for amount, _ in changes):
-        beyond = max(
-            (_subtract_highest_update_total_from_highest_read(own, meant, initial) for own in keys), default=0
-        )
+        beyond = max((_read_update_gap(own, meant, initial) for own in keys), default=0)
         if beyond > (len(numbers) > 1):
             return ResultInterpretation(UpdateResultKind.NOTHING, may_count=0 in numbers)
-        if len(numbers) == 1 and any(_did_every_update_see_initial_value(own, initial) for own in keys):
+        if len(numbers) == 1 and any(_all_saw_initial_value(own, initial) for own in keys):
             return ResultInterpretation(UpdateResultKind.NOTHING, always=min(numbers), may_count=0 in numbers)
         if beyond:
             return ResultInterpretation(meant, may_count=True)
@@ -115,9 +113,7 @@ def infer_what_counter_updates_return(
     return ResultInterpretation(meant, may_count=grew and 0 in numbers and len(numbers) < 3)
 
 
-def _infer_what_updates_return_without_using_reads(
-    changes: Mapping[tuple[float, Any], int], initial: float
-) -> UpdateResultKind:
+def _infer_from_updates(changes: Mapping[tuple[float, Any], int], initial: float) -> UpdateResultKind:
     """Infer what the values returned by counter updates mean, using only those values.
 
     Results may echo the amount, or count rows or versions. They are treated as counter values only if at
@@ -142,9 +138,7 @@ def _infer_what_updates_return_without_using_reads(
     )
 
 
-def _subtract_highest_update_total_from_highest_read(
-    own: Sequence[CounterObservation], meant: UpdateResultKind, initial: float
-) -> float:
+def _read_update_gap(own: Sequence[CounterObservation], meant: UpdateResultKind, initial: float) -> float:
     """Return how far the highest read of an increasing counter exceeds the highest total that its updates'
     return values imply.
     """
@@ -162,7 +156,7 @@ def _subtract_highest_update_total_from_highest_read(
     return max(reads) - unanswered - max(told, initial)
 
 
-def _did_every_update_see_initial_value(own: Sequence[CounterObservation], initial: float) -> bool:
+def _all_saw_initial_value(own: Sequence[CounterObservation], initial: float) -> bool:
     """Return True if there are several counter updates and each one's result shows that it started from
     the counter's initial value.
     """

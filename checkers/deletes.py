@@ -27,16 +27,16 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
-    did_operation_succeed_before_other_began,
-    find_final_read_proving_data_loss,
+    find_proving_read,
     find_writes_not_followed_by_read,
-    format_replica_name_suffix_for_read,
     group_operations_by_key,
     quote_value,
+    replica_suffix,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
+    succeeded_before,
 )
 
 FUNCTIONS = ("write", "delete", "add", "remove", "read", "final-read")
@@ -65,7 +65,7 @@ class DeletesChecker(Checker):
                 found += _find_read_of_deleted_value(
                     "resurrected-delete", describe_key(key, "key"), value, writes, deletes, reads, having
                 )
-            found += _find_last_write_missing_from_final_reads(
+            found += _find_missing_write(
                 describe_key(key, "key"),
                 select_operations_not_failed(operations, "write", "delete"),
                 select_successful_operations(reads, "final-read"),
@@ -90,7 +90,7 @@ class DeletesChecker(Checker):
             place = describe_key(late[0].invoke.key, "key")
             doubt = f"some deletes could not be verified: there is no final read after {len(late)} deletes (the first is of {place})"
         measures = {"deletes": len(deleted), "final_reads": len(finals)}
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "deletes", history, context, found, doubt=doubt, lacks_final_read=bool(late), measures=measures
         )
 
@@ -128,11 +128,9 @@ def _find_read_of_deleted_value(
     if delete is None:
         return []
     for read in having.get(value, ()):
-        if not did_operation_succeed_before_other_began(delete, read):
+        if not succeeded_before(delete, read):
             continue
-        absent = _find_read_showing_deleted_value_as_absent(
-            delete, read, reads, {r.invoke.index for r in having[value]}
-        )
+        absent = _find_absent_read(delete, read, reads, {r.invoke.index for r in having[value]})
         if read.f != "final-read" and absent is None:
             continue
         was = "" if absent is None else f", and process {absent.process} had read that it was gone"
@@ -151,7 +149,7 @@ def _find_read_of_deleted_value(
     return []
 
 
-def _find_last_write_missing_from_final_reads(
+def _find_missing_write(
     place: str, changes: Sequence[Operation], finals: Sequence[Operation]
 ) -> list[Violation]:
     """Return a `lost-write` violation if the key's last write is missing from all final reads, or from all
@@ -162,15 +160,11 @@ def _find_last_write_missing_from_final_reads(
     if not changes:
         return []
     last = max(changes, key=lambda change: change.invoke.index)
-    later = [read for read in finals if did_operation_succeed_before_other_began(last, read)]
+    later = [read for read in finals if succeeded_before(last, read)]
     others = [change for change in changes if change is not last]
-    if (
-        last.f != "write"
-        or not later
-        or not all(did_operation_succeed_before_other_began(change, last) for change in others)
-    ):
+    if last.f != "write" or not later or not all(succeeded_before(change, last) for change in others):
         return []
-    read = find_final_read_proving_data_loss(
+    read = find_proving_read(
         later, lambda final: make_hashable(final.value) == make_hashable(last.invoke.value)
     )
     if read is None:
@@ -183,7 +177,7 @@ def _find_last_write_missing_from_final_reads(
             where=place,
             sentence=(
                 f"process {last.process} successfully wrote {quote_value(last.invoke.value)} last{after}, but the final "
-                f"read by process {read.process}{format_replica_name_suffix_for_read(read)} returned {quote_value(read.value)}"
+                f"read by process {read.process}{replica_suffix(read)} returned {quote_value(read.value)}"
             ),
             operations=(*([] if earlier is None else [earlier]), last, read),
             value=last.invoke.value,
@@ -202,7 +196,7 @@ def _find_first_delete_after_writes(
     return deletes[place] if place < len(deletes) else None
 
 
-def _find_read_showing_deleted_value_as_absent(
+def _find_absent_read(
     delete: Operation, read: Operation, reads: Sequence[Operation], having: set[int]
 ) -> Operation | None:
     """Return a read that showed the deleted value as absent, between the delete and the later `read` that
@@ -213,6 +207,6 @@ def _find_read_showing_deleted_value_as_absent(
     for other in islice(reads, place, None):
         if other.invoke.index >= read.invoke.index:
             return None
-        if other.invoke.index not in having and did_operation_succeed_before_other_began(other, read):
+        if other.invoke.index not in having and succeeded_before(other, read):
             return other
     return None

@@ -26,9 +26,9 @@ from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .forgotten_offsets import find_offset_regressions
-from .log.observations import Observations, Partition, collect_reads_and_writes_by_partition
+from .log.observations import Observations, Partition, collect_observations
 from .log.operations import OPERATIONS
-from .violations import Violation, build_checker_result_from_violations, quote_value
+from .violations import Violation, quote_value, result_from_violations
 
 NS_PER_MS = 1_000_000
 
@@ -54,7 +54,7 @@ class Processor:
         self.given.setdefault((partition, make_hashable(value)), []).append(operation)
         self.offsets.setdefault((partition, make_hashable(value)), []).append(offset)
 
-    def advance_consumed_offset_in_partition(self, partition: str, offset: int, operation: Operation) -> None:
+    def advance_consumed(self, partition: str, offset: int, operation: Operation) -> None:
         if offset >= self.position.get(partition, (0, operation))[0]:
             self.position[partition] = (offset, operation)
 
@@ -67,10 +67,8 @@ class DeliveryChecker(Checker):
     operations = OPERATIONS
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_reads_and_writes_by_partition(
-            history, str(context.config.get("isolation.level", "read_committed"))
-        )
-        processors = collect_consumer_groups_and_sink_database(history.operations)
+        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
+        processors = collect_destinations(history.operations)
         found: list[Violation] = []
         doubts: list[str] = []
         out_of: dict[tuple[str, str], tuple[int, str]] = {}
@@ -90,7 +88,7 @@ class DeliveryChecker(Checker):
                 0,
                 f"0 records were processed by {len(processors)} groups or databases, so record delivery was not tested",
             )
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "delivery",
             history,
             context,
@@ -101,7 +99,7 @@ class DeliveryChecker(Checker):
         )
 
 
-def collect_consumer_groups_and_sink_database(operations: Iterable[Operation]) -> list[Processor]:
+def collect_destinations(operations: Iterable[Operation]) -> list[Processor]:
     """Return the consumer groups sorted by name, followed by the database if it was used.
 
     The database's position ignores `sink` operations that completed after its rows were last read.
@@ -122,13 +120,13 @@ def collect_consumer_groups_and_sink_database(operations: Iterable[Operation]) -
             reader = groups.setdefault(str(group), Processor(f"group {group}", once=False))
             for partition, offset, value in completion.value or ():
                 reader.remember_received_record(str(partition), int(offset), value, operation)
-                reader.advance_consumed_offset_in_partition(str(partition), int(offset) + 1, operation)
+                reader.advance_consumed(str(partition), int(offset) + 1, operation)
             groups_of[operation.process] = reader
         elif operation.f == "sink" and completion.type == "ok":
             if looks and completion.index > looks[-1]:
                 continue
             for partition, offset in completion.extra.get("position") or ():
-                database.advance_consumed_offset_in_partition(str(partition), int(offset), operation)
+                database.advance_consumed(str(partition), int(offset), operation)
         elif operation.f == "rows" and completion.type == "ok":
             database.given, database.offsets = {}, {}
             for partition, offset, value in completion.value or ():
@@ -282,12 +280,12 @@ def _compute_delivery_metrics(operations: Iterable[Operation], processors: list[
     return {
         "processed": {p.name: sum(map(len, p.given.values())) for p in processors},
         "repeated": {p.name: sum(len(takes) - 1 for takes in p.given.values()) for p in processors},
-        "most_lag": _compute_max_lag_by_consumer_group(every),
-        "send_p95_ms": _measure_send_latency_in_each_half_of_run(every),
+        "most_lag": _max_lag_by_group(every),
+        "send_p95_ms": _latency_by_half(every),
     }
 
 
-def _compute_max_lag_by_consumer_group(operations: list[Operation]) -> dict[str, int]:
+def _max_lag_by_group(operations: list[Operation]) -> dict[str, int]:
     """Return each group's maximum lag: the number of acknowledged records that it had not yet received at
     a poll.
     """
@@ -312,7 +310,7 @@ def _compute_max_lag_by_consumer_group(operations: list[Operation]) -> dict[str,
     return dict(sorted(most.items()))
 
 
-def _measure_send_latency_in_each_half_of_run(operations: list[Operation]) -> dict[str, float | None]:
+def _latency_by_half(operations: list[Operation]) -> dict[str, float | None]:
     """Return the p95 send latency of each half of the run. Backpressure from consumers makes the second
     half slower.
     """

@@ -21,10 +21,10 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_successful_operations,
 )
 
@@ -43,22 +43,18 @@ class DivergenceChecker(Checker):
         }
         found: list[Violation] = []
         for key, asked in last.items():
-            found += _find_disagreement_between_replicas_of_key(
-                key, asked, None if copies is None else int(copies)
-            )
+            found += _find_disagreement(key, asked, None if copies is None else int(copies))
         doubt = (
             None
             if last
             else f"no replica was queried in {len(history.operations)} operations, so the replicas could not be compared"
         )
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "divergence", history, context, found, doubt=doubt, measures={"keys": len(last)}
         )
 
 
-def _find_disagreement_between_replicas_of_key(
-    key: Any, asked: Operation, copies: int | None
-) -> list[Violation]:
+def _find_disagreement(key: Any, asked: Operation, copies: int | None) -> list[Violation]:
     held = {str(node): value for node, value in sorted((asked.value or {}).items())}
     holders = [node for node, value in held.items() if value is not None]
     by_value: dict[Any, list[str]] = {}
@@ -66,7 +62,7 @@ def _find_disagreement_between_replicas_of_key(
         by_value.setdefault(make_hashable(value), []).append(node)
     found: list[Violation] = []
     if len(by_value) > 1:
-        different = _find_fields_that_differ_between_replicas(list(held.values()))
+        different = _differing_fields(list(held.values()))
         sides = "; ".join(
             f"{', '.join(nodes)}: {_format_replica_value(held[nodes[0]], different)}"
             for nodes in by_value.values()
@@ -93,7 +89,7 @@ def _find_disagreement_between_replicas_of_key(
     return found
 
 
-def _find_fields_that_differ_between_replicas(held: list[Any]) -> list[str]:
+def _differing_fields(held: list[Any]) -> list[str]:
     """Return the fields in which structured replica values differ, shortest value first."""
     told = [one for one in held if one is not None]
     if not all(isinstance(one, Mapping) for one in told):

@@ -18,14 +18,14 @@ from ..harness.api.history.pairs import make_hashable
 from .violations import (
     Violation,
     describe_key,
-    did_operation_succeed_before_other_began,
-    find_final_read_proving_data_loss,
-    format_replica_name_suffix_for_read,
+    find_proving_read,
     get_returned_list,
     group_operations_by_key,
     quote_value,
+    replica_suffix,
     select_operations_not_failed,
     select_successful_operations,
+    succeeded_before,
 )
 
 OPERATIONS: Final = {
@@ -69,9 +69,7 @@ class SetHistory:
         """Return one of the set's final reads (`finals`) that proves that the set, or one of its replicas,
         lacks `element`.
         """
-        return find_final_read_proving_data_loss(
-            finals, lambda read: self.does_read_contain_element(read, element)
-        )
+        return find_proving_read(finals, lambda read: self.does_read_contain_element(read, element))
 
     def find_lost_elements(self, name: str) -> list[Violation]:
         """Find lost elements: those whose add was acknowledged and that were never removed, but that the
@@ -79,7 +77,7 @@ class SetHistory:
         """
         found: list[Violation] = []
         for element, add in self.acknowledged.items():
-            later = [read for read in self.finals if did_operation_succeed_before_other_began(add, read)]
+            later = [read for read in self.finals if succeeded_before(add, read)]
             lacking = self.find_final_read_missing_element(element, later)
             if element in self.removes or lacking is None:
                 continue
@@ -91,7 +89,7 @@ class SetHistory:
                     where=self.where,
                     sentence=(
                         f"{quote_value(element)}, whose add by process {add.process} was acknowledged, is absent from the "
-                        f"final read{format_replica_name_suffix_for_read(lacking)}{earlier}"
+                        f"final read{replica_suffix(lacking)}{earlier}"
                     ),
                     operations=(add, *([] if seen is None else [seen]), lacking),
                     value=element,
@@ -99,7 +97,7 @@ class SetHistory:
             )
         return found
 
-    def find_elements_that_reappeared_after_removal(self) -> list[Violation]:
+    def find_resurrected(self) -> list[Violation]:
         """Find elements that reappeared: a successful remove followed all their adds, yet the last final
         read (at any replica) contains them.
         """
@@ -117,8 +115,8 @@ class SetHistory:
                     r
                     for r in removes
                     if r.outcome == "ok"
-                    and did_operation_succeed_before_other_began(r, last)
-                    and all(did_operation_succeed_before_other_began(a, r) for a in adds)
+                    and succeeded_before(r, last)
+                    and all(succeeded_before(a, r) for a in adds)
                 ),
                 None,
             )
@@ -129,7 +127,7 @@ class SetHistory:
                     name="resurrected-element",
                     where=self.where,
                     sentence=(
-                        f"the final read by process {last.process}{format_replica_name_suffix_for_read(last)} has {quote_value(element)}, although process "
+                        f"the final read by process {last.process}{replica_suffix(last)} has {quote_value(element)}, although process "
                         f"{remove.process} had removed it and it was not added again"
                     ),
                     operations=(adds[-1], remove, last),
@@ -138,12 +136,12 @@ class SetHistory:
             )
         return found
 
-    def describe_disagreement_between_final_reads(self) -> str | None:
+    def describe_disagreement(self) -> str | None:
         """Describe a disagreement between final reads, which suggests a lagging replica. Return None if
         they agree.
         """
         for element, add in self.acknowledged.items() if len(self.finals) > 1 else ():
-            later = [read for read in self.finals if did_operation_succeed_before_other_began(add, read)]
+            later = [read for read in self.finals if succeeded_before(add, read)]
             without = [read for read in later if not self.does_read_contain_element(read, element)]
             if without and len(without) < len(later) and element not in self.removes:
                 return (
@@ -231,7 +229,7 @@ def does_any_set_lack_final_read(sets: Sequence[SetHistory]) -> bool:
     set followed.
     """
     return any(
-        not any(did_operation_succeed_before_other_began(add, read) for read in s.finals)
+        not any(succeeded_before(add, read) for read in s.finals)
         for s in sets
         for add in s.acknowledged.values()
     )
@@ -249,7 +247,7 @@ def find_inconclusive_reason(sets: Sequence[SetHistory], adds: int) -> str | Non
         1
         for s in sets
         for add in s.acknowledged.values()
-        if not any(did_operation_succeed_before_other_began(add, read) for read in s.finals)
+        if not any(succeeded_before(add, read) for read in s.finals)
     )
     return describe_adds_after_final_read(late)
 

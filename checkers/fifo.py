@@ -22,12 +22,12 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
-    did_operation_succeed_before_other_began,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
+    succeeded_before,
 )
 
 
@@ -53,12 +53,12 @@ class FifoChecker(Checker):
         found: list[Violation] = []
         judged = 0
         for (partition, _), lane in lanes.items():
-            judged += _count_dequeues_whose_order_can_be_checked([take for _, take in lane])
+            judged += _count_checkable([take for _, take in lane])
             found += _find_out_of_order_dequeues(partition, lane)
         doubt = None
         if not judged:
             doubt = f"the order was not tested: no two of the {len(takes)} dequeued elements have the same producer and partition and non-overlapping dequeues"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "fifo",
             history,
             context,
@@ -80,7 +80,7 @@ def _get_partition_name(put: Operation) -> str:
     return describe_key(put.invoke.key, "queue") if partition is None else str(partition)
 
 
-def _count_dequeues_whose_order_can_be_checked(takes: Sequence[Operation]) -> int:
+def _count_checkable(takes: Sequence[Operation]) -> int:
     """Count the dequeues whose FIFO order can be checked. A dequeue counts if it does not overlap in time
     with the dequeue of some earlier-enqueued element.
     """
@@ -104,7 +104,7 @@ def _find_out_of_order_dequeues(partition: str, lane: list[tuple[Operation, Oper
     found: list[Violation] = []
     latest: tuple[Operation, Operation] | None = None
     for put, take in lane:
-        if latest is not None and did_operation_succeed_before_other_began(take, latest[1]):
+        if latest is not None and succeeded_before(take, latest[1]):
             first, late = latest
             found.append(
                 Violation(

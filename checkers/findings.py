@@ -17,7 +17,7 @@ from ..harness.api.results import Anomaly
 from ..harness.histories.fault_intervals import Outage
 from ..harness.histories.timeline import (
     RankedEntry,
-    build_timeline_from_most_important_entries,
+    build_short_timeline,
     find_active_faults,
 )
 
@@ -92,7 +92,7 @@ def group_findings_into_anomalies(
                 affected=len(group),
                 out_of=None if whole is None else whole[0],
                 faults=find_active_faults(faults, told.start, told.end),
-                story=build_timeline_from_most_important_entries(told.beats),
+                story=build_short_timeline(told.beats),
                 allowed=name in allowed,
                 cause=first.cause,
                 data={**told.data, "instances": instances},

@@ -56,15 +56,11 @@ def find_offset_regressions(operations: Iterable[Operation]) -> list[Violation]:
     return [
         violation
         for partition, offset, operation in fetches
-        if (
-            violation := _check_fetched_offset_against_commits(
-                partition, offset, operation, commits.get(partition, ()), untold
-            )
-        )
+        if (violation := _check_fetch(partition, offset, operation, commits.get(partition, ()), untold))
     ]
 
 
-def _check_fetched_offset_against_commits(
+def _check_fetch(
     partition: str, offset: int, fetch: Operation, commits: Iterable[_Commit], untold: Iterable[Operation]
 ) -> Violation | None:
     asked = fetch.invoke.index

@@ -26,7 +26,7 @@ from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .log.operations import OPERATIONS
-from .violations import Violation, build_checker_result_from_violations, quote_value
+from .violations import Violation, quote_value, result_from_violations
 
 
 class RecordDeliveries(msgspec.Struct, frozen=True):
@@ -48,14 +48,14 @@ class RecordDeliveries(msgspec.Struct, frozen=True):
         return min((poll for poll, _ in self.polls), key=_get_history_index_of_completion)
 
     @property
-    def history_index_of_first_poll_start(self) -> int:
+    def first_poll_start(self) -> int:
         return self.first_invoked_poll.invoke.index
 
     @property
-    def history_index_of_first_poll_completion(self) -> int:
+    def first_poll_index(self) -> int:
         return _get_history_index_of_completion(self.first_completed_poll)
 
-    def was_record_first_delivered_by_poll(self, poll: Operation) -> bool:
+    def was_first_delivery(self, poll: Operation) -> bool:
         """Return True if every other poll that returned the record began after `poll` had ended."""
         return all(
             other is poll or other.invoke.index > _get_history_index_of_completion(poll)
@@ -71,7 +71,7 @@ class IndeterminatePolls:
         self._starts = [o.invoke.index for o in polls]
         self._ends = list(accumulate((_get_poll_end_index_or_infinity(o) for o in polls), max))
 
-    def may_have_processed_record_before_index(self, send: Operation, before: int) -> bool:
+    def may_precede(self, send: Operation, before: int) -> bool:
         """Return True if one of these polls may have processed the record of `send` before history index
         `before`.
         """
@@ -98,7 +98,7 @@ class KeyedOrderChecker(Checker):
     operations = OPERATIONS
 
     def check(self, history: History, context: CheckContext) -> Result:
-        processed = map_values_to_polls_that_returned_them(history.operations)
+        processed = polls_by_value(history.operations)
         sends = group_sends_by_key(history.operations)
         unsure = IndeterminatePolls(history.operations)
         grown = [o for o in history.operations if o.f == "grow" and o.outcome == "ok"]
@@ -109,11 +109,8 @@ class KeyedOrderChecker(Checker):
             seen = [(o, processed[v]) for o in of_key if (v := make_hashable(o.invoke.value)) in processed]
             spread += len({processing.partition for _, processing in seen}) > 1
             out_of["key-order-violation", f"key {key}"] = len(seen), "processed records"
-            of_key_found = find_records_processed_out_of_order(key, seen, unsure)
-            found += [
-                _attach_add_partition_operations_to_violation(violation, grown)
-                for violation in of_key_found.found
-            ]
+            of_key_found = find_misordered_records(key, seen, unsure)
+            found += [_attach_repartitioning(violation, grown) for violation in of_key_found.found]
             judged += of_key_found.judged
             doubtful += of_key_found.doubtful
         doubt = None
@@ -125,7 +122,7 @@ class KeyedOrderChecker(Checker):
                 f"{doubtful} records were processed before one that was sent earlier, unless a poll with unknown outcome had "
                 "already processed the earlier record"
             )
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "keyed-order",
             history,
             context,
@@ -154,7 +151,7 @@ def group_sends_by_key(operations: Iterable[Operation]) -> dict[str, list[Operat
     return found
 
 
-def map_values_to_polls_that_returned_them(operations: Sequence[Operation]) -> dict[Any, RecordDeliveries]:
+def polls_by_value(operations: Sequence[Operation]) -> dict[Any, RecordDeliveries]:
     """Map each polled value to the polls that returned it."""
     found: dict[Any, RecordDeliveries] = {}
     for operation in operations:
@@ -176,7 +173,7 @@ def _get_poll_end_index_or_infinity(poll: Operation) -> float:
     return float("inf") if poll.completion is None else poll.completion.index
 
 
-def find_records_processed_out_of_order(
+def find_misordered_records(
     key: str, seen: Sequence[tuple[Operation, RecordDeliveries]], unsure: IndeterminatePolls
 ) -> Inversions:
     """Find the records that were processed before a record that was sent earlier.
@@ -192,11 +189,9 @@ def find_records_processed_out_of_order(
     done = 0
 
     def record_out_of_order_pair(first: Sent, second: Sent, poll: Operation | None) -> None:
-        if unsure.may_have_processed_record_before_index(
+        if unsure.may_precede(
             first[0],
-            second[1].history_index_of_first_poll_completion
-            if poll is None
-            else _get_history_index_of_completion(poll),
+            second[1].first_poll_index if poll is None else _get_history_index_of_completion(poll),
         ):
             result.doubtful += 1
         else:
@@ -205,33 +200,24 @@ def find_records_processed_out_of_order(
     for send, processing in sorted(seen, key=lambda pair: pair[0].invoke.index):
         while done < len(by_end) and _get_history_index_of_completion(by_end[done][0]) < send.invoke.index:
             earlier = by_end[done]
-            if (
-                latest is None
-                or earlier[1].history_index_of_first_poll_start > latest[1].history_index_of_first_poll_start
-            ):
+            if latest is None or earlier[1].first_poll_start > latest[1].first_poll_start:
                 latest = earlier
             for poll, place in earlier[1].polls:
                 last = in_poll.get(poll.invoke.index)
-                if earlier[1].was_record_first_delivered_by_poll(poll) and (last is None or place > last[0]):
+                if earlier[1].was_first_delivery(poll) and (last is None or place > last[0]):
                     in_poll[poll.invoke.index] = place, earlier
             first_end = (
-                earlier[1].history_index_of_first_poll_completion
+                earlier[1].first_poll_index
                 if first_end is None
-                else min(first_end, earlier[1].history_index_of_first_poll_completion)
+                else min(first_end, earlier[1].first_poll_index)
             )
             done += 1
-        if (
-            latest is not None
-            and processing.history_index_of_first_poll_completion
-            < latest[1].history_index_of_first_poll_start
-        ):
+        if latest is not None and processing.first_poll_index < latest[1].first_poll_start:
             result.judged += 1
             record_out_of_order_pair(latest, (send, processing), None)
             continue
         together = any(poll.invoke.index in in_poll for poll, _ in processing.polls)
-        result.judged += together or (
-            first_end is not None and first_end < processing.history_index_of_first_poll_start
-        )
+        result.judged += together or (first_end is not None and first_end < processing.first_poll_start)
         for poll, place in processing.polls:
             beside = in_poll.get(poll.invoke.index)
             if beside is not None and place < beside[0]:
@@ -240,9 +226,7 @@ def find_records_processed_out_of_order(
     return result
 
 
-def _attach_add_partition_operations_to_violation(
-    violation: Violation, grown: Sequence[Operation]
-) -> Violation:
+def _attach_repartitioning(violation: Violation, grown: Sequence[Operation]) -> Violation:
     """Add to an ordering `violation` the operations that added partitions (`grow`) between its two sends.
     Adding partitions can move a key to another partition.
     """

@@ -64,7 +64,7 @@ class LeaseDuration(msgspec.Struct, frozen=True):
     def expiry_time(self, granted: Moment) -> Moment:
         return ((granted >> EVENT_BITS) + self.ns) << EVENT_BITS if self.ns else FOR_EVER
 
-    def get_time_until_which_lease_was_held(self, lease: Lease) -> Moment:
+    def lease_held_until(self, lease: Lease) -> Moment:
         """Return the moment until which `lease` was definitely held."""
         return min(lease.until, self.expiry_time(lease.asked))
 
@@ -73,7 +73,7 @@ class LeaseDuration(msgspec.Struct, frozen=True):
         grant of the lease `later` was acknowledged.
         """
         return (
-            self.get_time_until_which_lease_was_held(one) > later.told < self.expiry_time(later.asked)
+            self.lease_held_until(one) > later.told < self.expiry_time(later.asked)
             and one.process != later.process
         )
 
@@ -100,19 +100,17 @@ class LeaseSearch:
                 yield longest, lease
             else:
                 fitting.append(lease)
-            if longest is None or self._term.get_time_until_which_lease_was_held(
-                lease
-            ) > self._term.get_time_until_which_lease_was_held(longest):
+            if longest is None or self._term.lease_held_until(lease) > self._term.lease_held_until(longest):
                 longest = lease
         if self._term.ns:
-            for piece in self._split_leases_at_times_when_lock_is_free(fitting):
-                for found in self._search_lock_grant_orders_with_growing_beam_width(piece):
+            for piece in self._split_at_free_times(fitting):
+                for found in self._search_grant_orders(piece):
                     yield found
                     self._found += 1
                     if self._found >= MAX_CONTRADICTIONS:
                         return
 
-    def _split_leases_at_times_when_lock_is_free(self, leases: list[Lease]) -> Iterator[list[Lease]]:
+    def _split_at_free_times(self, leases: list[Lease]) -> Iterator[list[Lease]]:
         """Split `leases` at the points where, in every order, the lock is free and no request is pending."""
         piece: list[Lease] = []
         busy = NEVER_HELD
@@ -125,9 +123,7 @@ class LeaseSearch:
         if piece:
             yield piece
 
-    def _search_lock_grant_orders_with_growing_beam_width(
-        self, piece: list[Lease]
-    ) -> Iterator[tuple[Lease, ...]]:
+    def _search_grant_orders(self, piece: list[Lease]) -> Iterator[tuple[Lease, ...]]:
         refuted: set[Moment] = set()
         furthest = NEVER_HELD
         for width in (FEW, MANY, ALL):
@@ -147,14 +143,12 @@ class LeaseSearch:
         """
         orders = _CandidateOrders(self._term, width, self._effort)
         told: list[Lease] = []
-        for lease, answered in _sort_lock_requests_and_responses_by_time(
-            one for one in piece if one.asked not in refuted
-        ):
+        for lease, answered in _sort_lock_events(one for one in piece if one.asked not in refuted):
             if not answered:
                 orders.add_pending_lock_request(lease)
                 continue
             try:
-                fits = orders.try_extend_orders_with_lease_grant(lease)
+                fits = orders.try_extend_orders(lease)
             except _BudgetExhausted:
                 return lease
             if fits:
@@ -175,43 +169,43 @@ class LeaseSearch:
         conflicts with it. Return None if no conflict is found.
         """
         size = 1
-        while self._may_leases_have_valid_grant_order([*told[-size:], last]):
+        while self._may_have_grant_order([*told[-size:], last]):
             if size >= len(told):
                 return None
             size *= 2
         rest, found = told[-size:], [last]
-        while rest and len(found) < MAX_MINIMIZED_LEASES and self._may_leases_have_valid_grant_order(found):
+        while rest and len(found) < MAX_MINIMIZED_LEASES and self._may_have_grant_order(found):
             # Find the shortest suffix that is still contradictory. Its first lease is part of the
             # contradiction.
             at = bisect_left(
                 range(1, len(rest)),
                 True,
-                key=lambda start: self._may_leases_have_valid_grant_order([*found, *rest[start:]]),
+                key=lambda start: self._may_have_grant_order([*found, *rest[start:]]),
             )
             found.append(rest[at])
             rest = rest[at + 1 :]
         return tuple(
             sorted(
-                [*found, *rest] if self._may_leases_have_valid_grant_order(found) else found,
+                [*found, *rest] if self._may_have_grant_order(found) else found,
                 key=lambda one: one.told,
             )
         )
 
-    def _may_leases_have_valid_grant_order(self, leases: Sequence[Lease]) -> bool:
+    def _may_have_grant_order(self, leases: Sequence[Lease]) -> bool:
         """Return False if a short search proves that `leases` have no valid order, and True otherwise."""
         orders = _CandidateOrders(self._term, ALL, _SearchBudget(PROOF_ORDERS))
         try:
-            for lease, answered in _sort_lock_requests_and_responses_by_time(leases):
+            for lease, answered in _sort_lock_events(leases):
                 if not answered:
                     orders.add_pending_lock_request(lease)
-                elif not orders.try_extend_orders_with_lease_grant(lease):
+                elif not orders.try_extend_orders(lease):
                     return False
         except _BudgetExhausted:
             pass
         return True
 
 
-def _sort_lock_requests_and_responses_by_time(leases: Iterable[Lease]) -> list[tuple[Lease, bool]]:
+def _sort_lock_events(leases: Iterable[Lease]) -> list[tuple[Lease, bool]]:
     """Return (lease, is_response) for the request and the response of each lease, in time order."""
     every = [event for one in leases for event in ((one.asked, one, False), (one.told, one, True))]
     return [(one, answered) for _, one, answered in sorted(every, key=lambda event: event[0])]
@@ -252,16 +246,12 @@ class _CandidateOrders:
     def add_pending_lock_request(self, lease: Lease) -> None:
         self._open[lease.asked] = lease
 
-    def try_extend_orders_with_lease_grant(self, lease: Lease) -> bool:
+    def try_extend_orders(self, lease: Lease) -> bool:
         """Extend the candidate orders with the grant of `lease`. Return False, and drop the lease, if no
         order allows the grant before its response arrived.
         """
         del self._open[lease.asked]
-        before = [
-            one
-            for one in self._open.values()
-            if self._term.get_time_until_which_lease_was_held(one) <= lease.told
-        ]
+        before = [one for one in self._open.values() if self._term.lease_held_until(one) <= lease.told]
         best = dict(self._free)
         ahead = deque(best)
         granted: dict[Order, Moment] = {}
@@ -274,11 +264,11 @@ class _CandidateOrders:
             done, last = order
             free = best[order]
             if lease.asked in done:
-                _store_grant_order_if_it_frees_lock_sooner(granted, (done - {lease.asked}, last), free)
+                _keep_earliest_release(granted, (done - {lease.asked}, last), free)
                 continue
             start = lease.asked if lease.process == last else max(lease.asked, free)
             if start <= lease.told:
-                _store_grant_order_if_it_frees_lock_sooner(
+                _keep_earliest_release(
                     granted, (done, lease.process), self._earliest_release_time(lease, start)
                 )
             for one in before:
@@ -289,9 +279,7 @@ class _CandidateOrders:
                     continue
                 if len(best) >= 2 * self._width:
                     self.complete = False
-                elif _store_grant_order_if_it_frees_lock_sooner(
-                    best, further := (done | {one.asked}, one.process), end
-                ):
+                elif _keep_earliest_release(best, further := (done | {one.asked}, one.process), end):
                     ahead.append(further)
         if len(granted) > self._width:
             self.complete = False
@@ -303,9 +291,7 @@ class _CandidateOrders:
         return min(max(start, lease.until), self._term.expiry_time(start))
 
 
-def _store_grant_order_if_it_frees_lock_sooner(
-    orders: dict[Order, Moment], order: Order, free: Moment
-) -> bool:
+def _keep_earliest_release(orders: dict[Order, Moment], order: Order, free: Moment) -> bool:
     """Store a candidate order of lock grants and return True. Return False instead if an equivalent stored
     order frees the lock at least as early.
     """

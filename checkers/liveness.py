@@ -21,7 +21,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
 from ..harness.histories.fault_intervals import get_last_fault_end_time
-from .violations import Violation, build_checker_result_from_violations, deduplicate_operations
+from .violations import Violation, deduplicate_operations, result_from_violations
 
 WRITING = frozenset({"send", "transfer", "txn", "put", "enqueue"})
 NS_PER_MS = 1_000_000
@@ -36,7 +36,7 @@ class LivenessChecker(Checker):
 
     def check(self, history: History, context: CheckContext) -> Result:
         since = get_last_fault_end_time(history)
-        patience_ns = int(_get_producer_recovery_grace_period_ms(context.config) * NS_PER_MS)
+        patience_ns = int(_recovery_grace_ms(context.config) * NS_PER_MS)
         attempts: dict[str, list[Operation]] = {}
         for operation in history.operations:
             if operation.f in WRITING and since is not None and operation.start >= since:
@@ -56,7 +56,7 @@ class LivenessChecker(Checker):
             doubt = f"0 of {tried} writes attempted after the last fault succeeded, so producer liveness is unknown"
         if since is None:
             doubt = "at least 1 fault never ended, so producer liveness after the faults is unknown"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "liveness",
             history,
             context,
@@ -71,7 +71,7 @@ class LivenessChecker(Checker):
         )
 
 
-def _get_producer_recovery_grace_period_ms(config: Mapping[str, object]) -> float:
+def _recovery_grace_ms(config: Mapping[str, object]) -> float:
     """Return how long a producer may stay blocked after the faults, waiting for a transaction or a batch
     to time out.
     """

@@ -32,19 +32,19 @@ from ..harness.api.history.successors import SUCCESSOR_OF, get_original_process_
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
 from ..harness.histories.fencing import extract_fencing_token
-from ..harness.histories.normalize.conventions import LOCKING, reject_values_ambiguous_between_lock_and_holder
-from ..harness.histories.normalize.rejections import check_ok_lock_acquisitions_for_signs_of_rejection
+from ..harness.histories.normalize.conventions import LOCKING, reject_ambiguous_locks
+from ..harness.histories.normalize.rejections import check_lock_rejections
 from .leases import EVENT_BITS, FOR_EVER, Lease, LeaseDuration, LeaseSearch, Moment
-from .lock_values import AUTO, HOLDER, LOCK_VALUE, check_lock_history_that_has_no_keys, get_lock_value_setting
+from .lock_values import AUTO, HOLDER, LOCK_VALUE, check_keyless_history, get_lock_value_setting
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
     describe_key,
-    did_operation_succeed_before_other_began,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_successful_operations,
+    succeeded_before,
 )
 
 NS_PER_MS = 1_000_000
@@ -76,30 +76,22 @@ class LockChecker(Checker):
 
     def check(self, history: History, context: CheckContext) -> Result:
         if not context.foreign:
-            return self._check_history_with_given_lock_value_interpretation(AUTO, history, context)
+            return self._check_reading(AUTO, history, context)
         stated = get_lock_value_setting(context)
         locking = [o for o in history.operations if o.f in LOCKING]
         if stated != AUTO or any(o.invoke.key is not None for o in locking):
-            return self._check_history_with_given_lock_value_interpretation(stated, history, context)
-        return check_lock_history_that_has_no_keys(
-            lambda meaning: self._check_history_with_given_lock_value_interpretation(
-                meaning, history, context
-            ),
+            return self._check_reading(stated, history, context)
+        return check_keyless_history(
+            lambda meaning: self._check_reading(meaning, history, context),
             [(o.process, o.invoke.value) for o in locking if o.f == "acquire"],
             {o.process for o in locking if o.outcome == "info"},
         )
 
-    def _check_history_with_given_lock_value_interpretation(
-        self, meaning: str, history: History, context: CheckContext
-    ) -> Result:
+    def _check_reading(self, meaning: str, history: History, context: CheckContext) -> Result:
         """Check the lock history, interpreting each operation's value as `meaning` specifies: as the
         lock's holder or as its name (see `lock_values`).
         """
-        history = (
-            history
-            if meaning == AUTO
-            else _convert_operation_values_to_lock_names_or_holders(history, meaning)
-        )
+        history = history if meaning == AUTO else _interpret_values(history, meaning)
         found: list[Violation] = []
         last_done: dict[Process, Op | None] = {}
         for operation in history.operations:
@@ -117,20 +109,16 @@ class LockChecker(Checker):
                 _make_two_holders_violation(key, those, term)
                 for those in judge.find_mutual_exclusion_violations(leases)
             ]
-            found += _find_fencing_tokens_granted_out_of_order(
-                key, operations
-            ) + _find_accepted_stale_fencing_tokens(key, operations)
+            found += _find_token_regressions(key, operations) + _find_stale_tokens(key, operations)
         acquired = select_successful_operations(every, "acquire")
         if context.foreign and any(v.name == "two-holders" for v in found):
-            check_ok_lock_acquisitions_for_signs_of_rejection(
-                (o.invoke.index, o.f, o.value) for o in acquired
-            )
+            check_lock_rejections((o.invoke.index, o.f, o.value) for o in acquired)
         if (
             context.foreign
             and meaning == AUTO
             and any(v.name == "two-holders" and v.where == "the lock" for v in found)
         ):
-            reject_values_ambiguous_between_lock_and_holder((o.process, o.invoke.value) for o in acquired)
+            reject_ambiguous_locks((o.process, o.invoke.value) for o in acquired)
         doubt = None
         if judge.undecided:
             doubt = (
@@ -139,7 +127,7 @@ class LockChecker(Checker):
             )
         elif len(acquired) < 2:
             doubt = f"mutual exclusion was not tested: the lock was acquired {len(acquired)} times in {len(every)} operations"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "lock",
             history,
             context,
@@ -150,7 +138,7 @@ class LockChecker(Checker):
         )
 
 
-def _convert_operation_values_to_lock_names_or_holders(history: History, meaning: str) -> History:
+def _interpret_values(history: History, meaning: str) -> History:
     """Rewrite each lock operation according to what its value means: a lock name becomes the operation's
     key, and a holder becomes its client.
     """
@@ -250,7 +238,7 @@ def _make_two_holders_violation(key: Any, leases: Sequence[Lease], term: LeaseDu
     )
 
 
-def _find_fencing_tokens_granted_out_of_order(key: Any, operations: list[Operation]) -> list[Violation]:
+def _find_token_regressions(key: Any, operations: list[Operation]) -> list[Violation]:
     acquires = [(o, _get_fencing_token(o)) for o in select_successful_operations(operations, "acquire")]
     if len(acquires) > 2 and all(token == get_original_process_id(o.invoke) for o, token in acquires):
         return []  # The returned values are holder ids, not tokens.
@@ -265,11 +253,11 @@ def _find_fencing_tokens_granted_out_of_order(key: Any, operations: list[Operati
             operations=(earlier, later),
             value=token,
         )
-        for (earlier, greatest), (later, token) in _find_nonincreasing_fencing_token_pairs(acquires)
+        for (earlier, greatest), (later, token) in _nonincreasing_pairs(acquires)
     ]
 
 
-def _find_accepted_stale_fencing_tokens(key: Any, operations: list[Operation]) -> list[Violation]:
+def _find_stale_tokens(key: Any, operations: list[Operation]) -> list[Violation]:
     uses = [
         (o, extract_fencing_token(o.invoke.value)) for o in select_successful_operations(operations, "use")
     ]
@@ -284,7 +272,7 @@ def _find_accepted_stale_fencing_tokens(key: Any, operations: list[Operation]) -
             operations=(earlier, later),
             value=token,
         )
-        for (earlier, greatest), (later, token) in _find_nonincreasing_fencing_token_pairs(uses)
+        for (earlier, greatest), (later, token) in _nonincreasing_pairs(uses)
         if token < greatest
     ]
 
@@ -292,7 +280,7 @@ def _find_accepted_stale_fencing_tokens(key: Any, operations: list[Operation]) -
 Tokened = tuple[Operation, Any]
 
 
-def _find_nonincreasing_fencing_token_pairs(operations: list[Tokened]) -> Iterator[tuple[Tokened, Tokened]]:
+def _nonincreasing_pairs(operations: list[Tokened]) -> Iterator[tuple[Tokened, Tokened]]:
     """Yield (earlier, later) pairs of lock operations whose fencing tokens failed to increase: `earlier`
     completed before `later` began, but its token is at least as high.
     """
@@ -301,7 +289,7 @@ def _find_nonincreasing_fencing_token_pairs(operations: list[Tokened]) -> Iterat
     greatest: Tokened | None = None
     place = 0
     for operation, token in numbered:
-        while place < len(ended) and did_operation_succeed_before_other_began(ended[place][0], operation):
+        while place < len(ended) and succeeded_before(ended[place][0], operation):
             if greatest is None or ended[place][1] > greatest[1]:
                 greatest = ended[place]
             place += 1

@@ -34,7 +34,7 @@ def get_lock_value_setting(context: CheckContext) -> str:
     return str(LOCK_VALUE.parse(context.config.get(LOCK_VALUE.name, AUTO)))
 
 
-def check_lock_history_that_has_no_keys(
+def check_keyless_history(
     check: Callable[[str], Result], acquired: Sequence[tuple[Process, Any]], gone: Collection[Process]
 ) -> Result:
     """Check a lock history whose values may be either holders or lock names, by running `check` with each
@@ -46,12 +46,12 @@ def check_lock_history_that_has_no_keys(
         return check(AUTO)
     as_names, as_holders = check(NAME), check(HOLDER)
     if as_names.verdict is as_holders.verdict:
-        return _add_note_that_values_are_lock_names(as_names) if as_names.anomalies else as_names
+        return _note_lock_names(as_names) if as_names.anomalies else as_names
     if Verdict.INVALID not in (as_names.verdict, as_holders.verdict):
         return next(result for result in (as_names, as_holders) if result.verdict is Verdict.UNKNOWN)
     # A process belongs to one holder, so one that uses several values is choosing among locks.
-    if as_holders.verdict is Verdict.INVALID and _did_any_process_pass_different_values_to_acquire(acquired):
-        return _add_note_that_values_are_lock_names(as_names)
+    if as_holders.verdict is Verdict.INVALID and _acquire_values_vary(acquired):
+        return _note_lock_names(as_names)
     one, other = sorted({repr(value) for _, value in acquired if isinstance(value, str | int)})[:2]
     broken = "holders of one lock" if as_holders.verdict is Verdict.INVALID else "names of locks"
     raise UserError(
@@ -60,12 +60,12 @@ def check_lock_history_that_has_no_keys(
     )
 
 
-def _did_any_process_pass_different_values_to_acquire(acquired: Sequence[tuple[Process, Any]]) -> bool:
+def _acquire_values_vary(acquired: Sequence[tuple[Process, Any]]) -> bool:
     pairs = {(process, value) for process, value in acquired if isinstance(value, str | int)}
     return len(pairs) > len({process for process, _ in pairs})
 
 
-def _add_note_that_values_are_lock_names(result: Result) -> Result:
+def _note_lock_names(result: Result) -> Result:
     assumed = "the values of 'acquire' are treated as names of locks; if they are holders, pass --set lock.value=holder"
     remarks = "; ".join(filter(None, (result.measures.get("told"), assumed)))
     return msgspec.structs.replace(result, measures={**result.measures, "told": remarks})

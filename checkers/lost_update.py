@@ -19,7 +19,7 @@ from .elements import (
     does_any_set_lack_final_read,
     find_inconclusive_reason,
 )
-from .violations import build_checker_result_from_violations, select_operations_not_failed
+from .violations import result_from_violations, select_operations_not_failed
 
 
 class LostUpdateChecker(Checker):
@@ -36,7 +36,7 @@ class LostUpdateChecker(Checker):
             for v in (*one.find_lost_elements("lost-update"), *one.find_unexpected_elements())
         ]
         acknowledged = sum(len(one.acknowledged) for one in sets)
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "lost-update",
             history,
             context,

@@ -24,7 +24,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
 from .log.operations import OPERATIONS
-from .violations import Violation, build_checker_result_from_violations
+from .violations import Violation, result_from_violations
 
 
 class EndOffsetResponse(msgspec.Struct, frozen=True):
@@ -63,7 +63,7 @@ class OffsetsChecker(Checker):
         doubt = None
         if not judged:
             doubt = f"{probes} end-offset requests got {count} responses with a leader epoch, but no two responses can be ordered, so nothing was checked"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "offsets",
             history,
             context,

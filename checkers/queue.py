@@ -37,18 +37,18 @@ from ..harness.api.history.tables import TableHistory, decode_scalars_to_python_
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
 from .tables.checker import TableChecker
-from .tables.queues import filter_out_elements_enqueued_and_dequeued_once
+from .tables.queues import drop_matched_elements
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
     describe_key,
-    did_operation_succeed_before_other_began,
     get_returned_list,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
+    succeeded_before,
 )
 
 OPERATIONS = ("enqueue", "dequeue", "receive", "ack", "drain")
@@ -80,7 +80,7 @@ class TotalQueueChecker(TableChecker):
     def check_operations(self, history: History, context: CheckContext) -> Result:
         every = [o for o in history.operations if o.f in OPERATIONS]
         if context.foreign:
-            every = _treat_dequeues_as_receives_if_history_has_acks(every)
+            every = _dequeues_to_receives(every)
         queues = (
             (_QueueHistory(key, operations, last_may_drain=context.foreign), 0)
             for key, operations in group_operations_by_key(every).items()
@@ -89,7 +89,7 @@ class TotalQueueChecker(TableChecker):
 
     def check_table(self, history: TableHistory, context: CheckContext) -> Result | None:
         table = history.table
-        screened = filter_out_elements_enqueued_and_dequeued_once(table)
+        screened = drop_matched_elements(table)
         if screened is None:
             return None
         rest = history.load_operations(screened.rows)
@@ -112,7 +112,7 @@ class TotalQueueChecker(TableChecker):
             history,
             context,
             queues,
-            int(table.build_row_mask_for_operation_names(*OPERATIONS).sum()),
+            int(table.mask_operations(*OPERATIONS).sum()),
             screened.recovered,
         )
 
@@ -154,7 +154,7 @@ class TotalQueueChecker(TableChecker):
         if not acknowledged:
             doubts = [f"none of {operations} operations was a successful enqueue"]
         measures = {"acknowledged": acknowledged, "taken": taken, "recovered": recovered}
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "total-queue",
             history,
             context,
@@ -166,7 +166,7 @@ class TotalQueueChecker(TableChecker):
         )
 
 
-def _treat_dequeues_as_receives_if_history_has_acks(every: list[Operation]) -> list[Operation]:
+def _dequeues_to_receives(every: list[Operation]) -> list[Operation]:
     """Treat `dequeue` operations as `receive` operations if the history has acknowledgements but no
     receives. In such a history, only the acknowledgement removes an element from the queue.
 
@@ -213,10 +213,10 @@ class _QueueHistory:
             make_hashable(o.invoke.value): o for o in operations if o.f == "enqueue" and o.outcome == "fail"
         }
         self.acknowledged = {v: o for v, o in self.puts.items() if o.outcome == "ok"}
-        self.acknowledgements = _group_operations_by_queue_element(o for o in puts if o.outcome == "ok")
-        self.begun = _map_elements_to_index_of_first_enqueue(puts)
-        self.given = _group_operations_by_queue_element(select_successful_operations(operations, "receive"))
-        self.takes = _group_operations_by_queue_element(
+        self.acknowledgements = _group_by_element(o for o in puts if o.outcome == "ok")
+        self.begun = _first_enqueues(puts)
+        self.given = _group_by_element(select_successful_operations(operations, "receive"))
+        self.takes = _group_by_element(
             select_successful_operations(operations, "dequeue", "drain", "ack"), drained
         )
         unknown = [
@@ -224,10 +224,7 @@ class _QueueHistory:
             for o in operations
             if o.f in ("dequeue", "drain") and o.outcome == "info" and o.invoke.value != []
         ]
-        if any(
-            o.f == "drain" and o.outcome == "ok" and _does_result_mean_queue_was_empty(o.value)
-            for o in operations
-        ):
+        if any(o.f == "drain" and o.outcome == "ok" and _means_empty(o.value) for o in operations):
             unknown = [
                 o for o in unknown if o.f != "drain" or o.completion is not None
             ]  # A drain's completion was recorded as a separate operation.
@@ -297,7 +294,7 @@ class _QueueHistory:
             if len(takes) != copies:
                 continue
             last = max(takes, key=_get_history_index_of_completion)
-            again = [o for o in given if did_operation_succeed_before_other_began(last, o)]
+            again = [o for o in given if succeeded_before(last, o)]
             if again:
                 found.append(
                     Violation(
@@ -321,8 +318,8 @@ class _QueueHistory:
             element: (put, drain)
             for element in self.puts
             if element not in self.maybe_taken
-            and (put := self._find_enqueue_without_matching_dequeue(element)) is not None
-            and (drain := self._find_queue_drain_expected_to_return_element(element, put)) is not None
+            and (put := self._find_unmatched_enqueue(element)) is not None
+            and (drain := self._find_expected_drain(element, put)) is not None
         }
         accounted = self.takes.keys() | missing.keys() | self.maybe_taken
         undrained = Counter(e in accounted for e in self.acknowledged)[False]
@@ -346,7 +343,7 @@ class _QueueHistory:
             for element, (put, drain) in missing.items()
         ], None
 
-    def _find_enqueue_without_matching_dequeue(self, element: Any) -> Operation | None:
+    def _find_unmatched_enqueue(self, element: Any) -> Operation | None:
         """Return the first enqueue of `element` without a matching dequeue. Each copy of an element must
         be dequeued.
         """
@@ -357,19 +354,15 @@ class _QueueHistory:
 
     def _count_missing_copies_of_element(self, element: Any, drain: Operation) -> int:
         left = self.acknowledgements.get(element, [])[len(self.takes.get(element, ())) :]
-        return max(1, sum(did_operation_succeed_before_other_began(put, drain) for put in left))
+        return max(1, sum(succeeded_before(put, drain) for put in left))
 
-    def _find_queue_drain_expected_to_return_element(self, element: Any, put: Operation) -> Operation | None:
+    def _find_expected_drain(self, element: Any, put: Operation) -> Operation | None:
         """Return the first `drain` operation (which empties the queue) that should have returned
         `element`, because it began after the element's enqueue and all its deliveries.
         """
         there = [*self.given.get(element, ()), *([put] if put.outcome == "ok" else [])]
         return next(
-            (
-                d
-                for d in self.drains
-                if there and all(did_operation_succeed_before_other_began(o, d) for o in there)
-            ),
+            (d for d in self.drains if there and all(succeeded_before(o, d) for o in there)),
             None,
         )
 
@@ -394,7 +387,7 @@ class _QueueHistory:
         )
 
 
-def _group_operations_by_queue_element(
+def _group_by_element(
     operations: Iterable[Operation], drained: Collection[Any] | None = None
 ) -> dict[Any, list[Operation]]:
     """Map each element to the operations that enqueued, delivered or took it, in order of completion."""
@@ -402,9 +395,7 @@ def _group_operations_by_queue_element(
     for operation in sorted(operations, key=_get_history_index_of_completion):
         elements = [operation.value]
         if operation.f == "drain":
-            elements = (
-                [] if _does_result_mean_queue_was_empty(operation.value) else [*get_returned_list(operation)]
-            )
+            elements = [] if _means_empty(operation.value) else [*get_returned_list(operation)]
             elements = elements if drained is None else [one for one in elements if one in drained]
         if operation.f in ("ack", "enqueue"):
             elements = [operation.invoke.value]
@@ -414,7 +405,7 @@ def _group_operations_by_queue_element(
     return found
 
 
-def _map_elements_to_index_of_first_enqueue(puts: Iterable[Operation]) -> dict[Any, int]:
+def _first_enqueues(puts: Iterable[Operation]) -> dict[Any, int]:
     """Map each element to the history index at which its first enqueue began."""
     begun: dict[Any, int] = {}
     for put in puts:
@@ -432,10 +423,10 @@ def _did_dequeue_find_queue_empty(taking: Operation) -> bool:
     if taking.outcome == "ok":
         return taking.value is None
     error = "" if taking.completion is None else str(taking.completion.error)
-    return taking.outcome == "fail" and _does_result_mean_queue_was_empty(error)
+    return taking.outcome == "fail" and _means_empty(error)
 
 
-def _does_result_mean_queue_was_empty(answer: Any) -> bool:
+def _means_empty(answer: Any) -> bool:
     return isinstance(answer, str) and any(word in answer for word in ("empty", "exhausted"))
 
 

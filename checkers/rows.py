@@ -18,11 +18,11 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
     describe_key,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
 )
@@ -48,9 +48,7 @@ class RowsChecker(Checker):
         elif not {make_hashable(o.invoke.key) for o in reads} & {make_hashable(o.invoke.key) for o in writes}:
             doubt = f"none of the keys of {len(writes)} written rows was read"
         measures = {"written": len(writes), "read": len(reads)}
-        return build_checker_result_from_violations(
-            "rows", history, context, found, doubt=doubt, measures=measures
-        )
+        return result_from_violations("rows", history, context, found, doubt=doubt, measures=measures)
 
 
 def _find_invalid_row_reads(key: Any, operations: list[Operation]) -> list[Violation]:

@@ -28,17 +28,17 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
-from ..harness.histories.normalize.type_mismatches import check_history_read_types_match_write_types
+from ..harness.histories.normalize.type_mismatches import check_read_types
 from .unwritten_reads import find_reads_of_unwritten_values
-from .value_order import Seen, ValueOrder, get_store_version_reported_by_operation
+from .value_order import Seen, ValueOrder, reported_version
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
-    did_operation_succeed_before_other_began,
-    find_keys_possibly_deleted_or_set_to_null,
+    find_nullable_keys,
     quote_value,
+    result_from_violations,
     select_successful_operations,
+    succeeded_before,
 )
 
 
@@ -58,11 +58,11 @@ class SessionsChecker(Checker):
 
     def check(self, history: History, context: CheckContext) -> Result:
         if context.foreign:
-            check_history_read_types_match_write_types(history, context.options.get("initial"))
+            check_read_types(history, context.options.get("initial"))
         every = [o for o in history.operations if o.f in ("write", "read", "final-read")]
-        order = ValueOrder(every, find_keys_possibly_deleted_or_set_to_null(history.operations))
+        order = ValueOrder(every, find_nullable_keys(history.operations))
         sessions = _group_operations_by_session(every)
-        found = _SessionScan(order, sessions).find_session_guarantee_violations()
+        found = _SessionScan(order, sessions).find_session_violations()
         if "linearizable" not in context.checkers:  # That checker reports these reads too.
             found += find_reads_of_unwritten_values(history.operations)
         written = select_successful_operations(every, "write")
@@ -77,9 +77,7 @@ class SessionsChecker(Checker):
         }:
             doubt = f"none of the keys of {len(written)} writes was read"
         measures = {"sessions": len(sessions), "writes": len(written), "reads": len(reads)}
-        return build_checker_result_from_violations(
-            "sessions", history, context, found, doubt=doubt, measures=measures
-        )
+        return result_from_violations("sessions", history, context, found, doubt=doubt, measures=measures)
 
 
 def get_session_id_of_operation(operation: Operation) -> Any:
@@ -104,7 +102,7 @@ class _KeyObservations:
         self._reads: list[Seen] = []
         self._last: dict[Any, tuple[int, Seen]] = {}
 
-    def find_reads_since_value_was_last_seen(self, value: Any) -> tuple[Seen, Iterator[Seen]] | None:
+    def reads_since_seen(self, value: Any) -> tuple[Seen, Iterator[Seen]] | None:
         """Return the session's last observation of `value` and its reads since then, or None if it never
         saw `value`.
         """
@@ -112,7 +110,7 @@ class _KeyObservations:
             return None
         place, first = self._last[value]
         later = islice(self._reads, place, None)
-        return first, (seen for seen in later if did_operation_succeed_before_other_began(first[0], seen[0]))
+        return first, (seen for seen in later if succeeded_before(first[0], seen[0]))
 
     def add_observation(self, seen: Seen) -> None:
         if seen[0].f != "write":
@@ -133,8 +131,7 @@ class _SessionScan:
                     name = session, make_hashable(operation.invoke.key)
                     self.reads_of.setdefault(name, []).append((operation, make_hashable(operation.value)))
         self.latest_written = {
-            name: self._list_newest_value_seen_after_each_read(name[1], seen)
-            for name, seen in self.reads_of.items()
+            name: self._newest_after_reads(name[1], seen) for name, seen in self.reads_of.items()
         }
         self.author: dict[tuple[Any, Any], Operation] = {
             (make_hashable(o.invoke.key), make_hashable(o.invoke.value)): o
@@ -143,7 +140,7 @@ class _SessionScan:
             if o.f == "write"
         }
 
-    def _list_newest_value_seen_after_each_read(self, key: Any, reads: list[Seen]) -> list[Seen]:
+    def _newest_after_reads(self, key: Any, reads: list[Seen]) -> list[Seen]:
         """For each prefix of a session's `reads`, return the read that saw the newest value. A value is
         newer if its write began later.
 
@@ -158,7 +155,7 @@ class _SessionScan:
             last = max(last, start)
         return found
 
-    def find_session_guarantee_violations(self) -> list[Violation]:
+    def find_session_violations(self) -> list[Violation]:
         return [
             v
             for session, operations in self.sessions.items()
@@ -171,13 +168,11 @@ class _SessionScan:
         followed: dict[Any, tuple[Operation, Operation]] = {}
         turns: dict[Any, _KeyObservations] = {}
         found: list[Violation] = []
-        for operation, has_ended in _sort_invocations_and_completions_in_history_order(operations):
+        for operation, has_ended in _ordered_events(operations):
             key, value = make_hashable(operation.invoke.key), make_hashable(operation.value)
             now: Seen = (operation, value)
             if has_ended:
-                _update_newest_values_seen_by_session(
-                    written if operation.f == "write" else read, key, now, self.order
-                )
+                _update_newest(written if operation.f == "write" else read, key, now, self.order)
                 if self.order.find_only_write_of_value(key, value):
                     turns.setdefault(key, _KeyObservations()).add_observation(now)
                 author = self.author.get((key, value))
@@ -196,22 +191,14 @@ class _SessionScan:
             own = self._find_newer_value_already_seen(key, now, written.get(key, []))
             seen = self._find_newer_value_already_seen(key, now, read.get(key, []))
             if own is not None:
-                found.append(
-                    _make_violation_for_read_of_older_value(
-                        "ryw-violation", key, now, own, "after its own write of"
-                    )
-                )
+                found.append(_stale_read_violation("ryw-violation", key, now, own, "after its own write of"))
             if seen is not None:
-                found.append(
-                    _make_violation_for_read_of_older_value(
-                        "nonmonotonic-read", key, now, seen, "after it had read"
-                    )
-                )
+                found.append(_stale_read_violation("nonmonotonic-read", key, now, seen, "after it had read"))
             if own is None and seen is None:
-                turn = turns[key].find_reads_since_value_was_last_seen(value) if key in turns else None
-                found += self._check_writes_follow_reads(
-                    key, now, followed
-                ) or self._check_for_return_to_earlier_value(key, now, turn)
+                turn = turns[key].reads_since_seen(value) if key in turns else None
+                found += self._check_writes_follow_reads(key, now, followed) or self._check_reversion(
+                    key, now, turn
+                )
         return found
 
     def _find_newer_value_already_seen(self, key: Any, now: Seen, known: list[Seen]) -> Seen | None:
@@ -220,9 +207,9 @@ class _SessionScan:
         )
 
     def _check_monotonic_writes(self, key: Any, now: Seen, earlier: list[Seen]) -> list[Violation]:
-        mine = get_store_version_reported_by_operation(now[0])
+        mine = reported_version(now[0])
         for seen in earlier:
-            theirs = get_store_version_reported_by_operation(seen[0])
+            theirs = reported_version(seen[0])
             if mine is not None and theirs is not None and mine < theirs:
                 sentence = (
                     f"process {now[0].process} wrote {quote_value(seen[1])} and then {quote_value(now[1])}, but "
@@ -239,7 +226,7 @@ class _SessionScan:
                 ]
         return []
 
-    def _check_for_return_to_earlier_value(
+    def _check_reversion(
         self, key: Any, now: Seen, turn: tuple[Seen, Iterator[Seen]] | None
     ) -> list[Violation]:
         """Report a session that saw value A of a key, then B, then A again. This applies only if each
@@ -297,7 +284,7 @@ class _SessionScan:
         return []
 
 
-def _sort_invocations_and_completions_in_history_order(
+def _ordered_events(
     operations: list[Operation],
 ) -> list[tuple[Operation, bool]]:
     """Return (operation, is_completion) for each event in history order, since a session's operations may
@@ -313,9 +300,7 @@ def _get_history_index_of_completion(operation: Operation) -> int:
     return operation.completion.index
 
 
-def _update_newest_values_seen_by_session(
-    known: dict[Any, list[Seen]], key: Any, now: Seen, order: ValueOrder
-) -> None:
+def _update_newest(known: dict[Any, list[Seen]], key: Any, now: Seen, order: ValueOrder) -> None:
     """Add the observation `now` to the newest values of `key` that a session has seen, and drop the values
     that are definitely older.
     """
@@ -327,9 +312,7 @@ def _update_newest_values_seen_by_session(
     known[key] = [*kept, now]
 
 
-def _make_violation_for_read_of_older_value(
-    name: str, key: Any, now: Seen, known: Seen, when: str
-) -> Violation:
+def _stale_read_violation(name: str, key: Any, now: Seen, known: Seen, when: str) -> Violation:
     return Violation(
         name=name,
         where=describe_key(key, "register"),

@@ -35,11 +35,11 @@ from .tables.checker import TableChecker
 from .tables.sets import SetTable, build_set_table, has_final_reads
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
     describe_key,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
 )
 
@@ -64,14 +64,12 @@ class SetChecker(TableChecker):
             for s in sets
             for v in (
                 *s.find_lost_elements("lost-write"),
-                *_find_unexpected_duplicate_and_resurrected_elements(s),
+                *_find_extra_elements(s),
             )
         ]
         doubt = find_inconclusive_reason(sets, _count_set_add_operations(history))
         if doubt is None and context.foreign:
-            doubt = next(
-                filter(None, (one.describe_disagreement_between_final_reads() for one in sets)), None
-            )
+            doubt = next(filter(None, (one.describe_disagreement() for one in sets)), None)
         return _build_set_checker_result("set", history, context, _count_adds_and_reads(sets), found, doubt)
 
     def check_table(self, history: TableHistory, context: CheckContext) -> Result | None:
@@ -79,17 +77,11 @@ class SetChecker(TableChecker):
         late = None if whole is None else whole.count_adds_after_final_read()
         if whole is None or late is None:
             return None
-        missed, _ = whole.mask_elements_missing_from_later_reads(whole.acknowledged_at, whole.is_final)
-        sets = _load_operations_on_possibly_anomalous_elements(
-            history, whole, missed | whole.mask_removed_elements_in_final_read()
-        )
-        found = [
-            v
-            for s in sets
-            for v in (*s.find_lost_elements("lost-write"), *s.find_elements_that_reappeared_after_removal())
-        ]
+        missed, _ = whole.mask_missed(whole.acknowledged_at, whole.is_final)
+        sets = _load_suspects(history, whole, missed | whole.mask_resurrected())
+        found = [v for s in sets for v in (*s.find_lost_elements("lost-write"), *s.find_resurrected())]
         doubt = describe_adds_after_final_read(late) or next(
-            filter(None, (s.describe_disagreement_between_final_reads() for s in sets)), None
+            filter(None, (s.describe_disagreement() for s in sets)), None
         )
         return _build_set_checker_result(
             "set", history, context, _count_adds_and_reads_in_table(whole), found, doubt
@@ -115,8 +107,8 @@ class SetFullChecker(TableChecker):
             v
             for s in sets
             for v in (
-                *_find_unexpected_duplicate_and_resurrected_elements(s),
-                *_classify_outcomes_of_elements_never_removed(s, outcomes),
+                *_find_extra_elements(s),
+                *_classify_outcomes(s, outcomes),
             )
         ]
         counts = _count_adds_and_reads(sets)
@@ -129,17 +121,15 @@ class SetFullChecker(TableChecker):
         whole = build_set_table(history.table)
         if whole is None:
             return None
-        missed, others = whole.find_missed_elements_and_count_other_outcomes()
+        missed, others = whole.classify_elements()
         outcomes = dict.fromkeys(_OUTCOMES, 0) | others
-        sets = _load_operations_on_possibly_anomalous_elements(
-            history, whole, missed | whole.mask_removed_elements_in_final_read()
-        )
+        sets = _load_suspects(history, whole, missed | whole.mask_resurrected())
         found = [
             v
             for s in sets
             for v in (
-                *s.find_elements_that_reappeared_after_removal(),
-                *_classify_outcomes_of_elements_never_removed(s, outcomes),
+                *s.find_resurrected(),
+                *_classify_outcomes(s, outcomes),
             )
         ]
         counts = _count_adds_and_reads_in_table(whole)
@@ -165,9 +155,7 @@ def _count_adds_and_reads(sets: list[SetHistory]) -> _Counts:
 
 def _count_adds_and_reads_in_table(whole: SetTable) -> _Counts:
     keys = whole.table.keys
-    counts = np.bincount(
-        whole.index.key[whole.mask_of_elements_with_acknowledged_add], minlength=len(keys)
-    ).tolist()
+    counts = np.bincount(whole.index.key[whole.mask_acknowledged], minlength=len(keys)).tolist()
     return _Counts(
         [(describe_key(key, "set"), n) for key, n in zip(keys, counts, strict=True)],
         len(whole.reads),
@@ -175,16 +163,12 @@ def _count_adds_and_reads_in_table(whole: SetTable) -> _Counts:
     )
 
 
-def _load_operations_on_possibly_anomalous_elements(
-    history: TableHistory, whole: SetTable, suspects: Flags
-) -> list[SetHistory]:
+def _load_suspects(history: TableHistory, whole: SetTable, suspects: Flags) -> list[SetHistory]:
     """Load the operations on the set elements that may be part of an anomaly (`suspects`). Return one
     `SetHistory` for each set that has such elements.
     """
     table = history.table
-    by_key = group_operations_by_key(
-        history.load_operations(whole.select_rows_for_possibly_anomalous_elements(suspects))
-    )
+    by_key = group_operations_by_key(history.load_operations(whole.select_suspect_rows(suspects)))
     return [
         SetHistory(key, by_key[key], last_is_final=not has_final_reads(table), excerpt=True)
         for key in (table.list_keys_of_operations(*OPERATIONS.values()) if by_key else ())
@@ -192,9 +176,7 @@ def _load_operations_on_possibly_anomalous_elements(
     ]
 
 
-def _classify_outcomes_of_elements_never_removed(
-    one: SetHistory, outcomes: dict[str, int]
-) -> list[Violation]:
+def _classify_outcomes(one: SetHistory, outcomes: dict[str, int]) -> list[Violation]:
     """Classify each set element that was never removed, count the classes in `outcomes`, and return the
     violations found.
     """
@@ -215,12 +197,8 @@ def _describe_unread_elements(counts: _Counts, outcomes: Mapping[str, int]) -> s
     return None
 
 
-def _find_unexpected_duplicate_and_resurrected_elements(one: SetHistory) -> list[Violation]:
-    return (
-        one.find_unexpected_elements()
-        + one.find_duplicate_elements_in_reads()
-        + one.find_elements_that_reappeared_after_removal()
-    )
+def _find_extra_elements(one: SetHistory) -> list[Violation]:
+    return one.find_unexpected_elements() + one.find_duplicate_elements_in_reads() + one.find_resurrected()
 
 
 def _collect_set_histories(history: History, context: CheckContext) -> list[SetHistory]:
@@ -242,7 +220,7 @@ def _build_set_checker_result(
     outcomes: Mapping[str, int] | None = None,
 ) -> Result:
     measures = {"acknowledged": sum(count for _, count in counts.acknowledged), "reads": counts.reads}
-    return build_checker_result_from_violations(
+    return result_from_violations(
         checker,
         history,
         context,
@@ -265,7 +243,7 @@ def _classify_element_outcome(one: SetHistory, element: Any) -> tuple[str, Viola
     # Replicas may disagree for good about an add that was never acknowledged.
     reads = one.reads if add is not None else [read for read in one.reads if read.final_at is None]
     having = [read for read in reads if one.does_read_contain_element(read, element)]
-    known = _find_history_index_where_element_first_known_to_exist(add, having)
+    known = _first_known_index(add, having)
     if known is None:
         return "unknown", None
     place = bisect_left(reads, known, key=lambda read: read.invoke.index)
@@ -280,18 +258,14 @@ def _classify_element_outcome(one: SetHistory, element: Any) -> tuple[str, Viola
     writer = one.adds[element][0] if add is None else add
     seen = having[0] if having else None
     if back is None:
-        return "lost", _make_violation_for_element_missing_from_read(one, element, writer, last, seen, None)
+        return "lost", _missing_violation(one, element, writer, last, seen, None)
     if add is not None and last.final_at is not None:
-        return "lost", _make_violation_for_element_missing_from_read(one, element, writer, last, seen, None)
+        return "lost", _missing_violation(one, element, writer, last, seen, None)
     again = next(read for read in having if _get_history_index_of_completion(read) > without[0].invoke.index)
-    return "stale", _make_violation_for_element_missing_from_read(
-        one, element, writer, without[0], seen, again
-    )
+    return "stale", _missing_violation(one, element, writer, without[0], seen, again)
 
 
-def _find_history_index_where_element_first_known_to_exist(
-    add: Operation | None, having: list[Operation]
-) -> int | None:
+def _first_known_index(add: Operation | None, having: list[Operation]) -> int | None:
     ends = [_get_history_index_of_completion(read) for read in having]
     return min([*ends, *([] if add is None else [_get_history_index_of_completion(add)])], default=None)
 
@@ -301,7 +275,7 @@ def _get_history_index_of_completion(operation: Operation) -> int:
     return operation.completion.index
 
 
-def _make_violation_for_element_missing_from_read(
+def _missing_violation(
     one: SetHistory,
     element: Any,
     add: Operation,

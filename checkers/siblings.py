@@ -26,14 +26,14 @@ from ..harness.api.settings import Scope
 from .antichains import largest_antichain_size
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
-    did_operation_succeed_before_other_began,
     find_writes_not_followed_by_read,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_operations_not_failed,
     select_successful_operations,
+    succeeded_before,
 )
 
 
@@ -64,7 +64,7 @@ class SiblingsChecker(Checker):
                 len(select_successful_operations(operations, "put")),
                 "acknowledged puts",
             )
-            found += cart.find_overwritten_values_returned_as_concurrent()
+            found += cart.find_stale_siblings()
             most = max([most, *(len(get.value or ()) for get in cart.gets)])
         acknowledged = select_successful_operations(every, "put")
         finals = select_successful_operations(every, "final-get")
@@ -76,7 +76,7 @@ class SiblingsChecker(Checker):
             place = describe_key(late[0].invoke.key, "cart")
             doubt = f"some writes could not be verified: there is no final get after {len(late)} acknowledged puts (the first is to {place})"
         measures = {"acknowledged": len(acknowledged), "final_gets": len(finals), "most_siblings": most}
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "siblings",
             history,
             context,
@@ -119,7 +119,7 @@ class _KeyHistory:
                 bits |= 1 << place | (self.past[place] if place < len(self.past) else 0)
         return bits
 
-    def does_value_causally_precede_other(self, one: Any, other: Any) -> bool:
+    def causally_precedes(self, one: Any, other: Any) -> bool:
         """Return True if `one` is in the causal past of `other`."""
         a, b = self.place.get(one), self.place.get(other)
         return a is not None and b is not None and bool(self.past[b] >> a & 1)
@@ -128,7 +128,7 @@ class _KeyHistory:
         found: list[Violation] = []
         told: set[Any] = set()
         for get in self.gets:
-            for value in _get_concurrent_values_returned_by_read(get):
+            for value in _read_siblings(get):
                 assert get.completion is not None
                 put = self.puts.get(value)
                 if value in told or (put is not None and put.invoke.index < get.completion.index):
@@ -155,14 +155,10 @@ class _KeyHistory:
         for get in self.gets:
             if get.f != "final-get" and not quorum:
                 continue
-            siblings = _get_concurrent_values_returned_by_read(get)
+            siblings = _read_siblings(get)
             covered = self.compute_causal_past_bitmask(siblings)
             for value, put in self.puts.items():
-                if (
-                    covered >> self.place[value] & 1
-                    or value in told
-                    or not did_operation_succeed_before_other_began(put, get)
-                ):
+                if covered >> self.place[value] & 1 or value in told or not succeeded_before(put, get):
                     continue
                 told.add(value)
                 sentence = (
@@ -172,14 +168,14 @@ class _KeyHistory:
                 found.append(self._make_violation_for_key("sibling-lost", sentence, (put, get), value))
         return found
 
-    def find_overwritten_values_returned_as_concurrent(self) -> list[Violation]:
+    def find_stale_siblings(self) -> list[Violation]:
         """Report the first get that returns two values as concurrent (siblings), although one of them
         causally supersedes the other.
         """
         for get in self.gets:
-            siblings = _get_concurrent_values_returned_by_read(get)
+            siblings = _read_siblings(get)
             shadowed = next(
-                ((a, b) for a in siblings for b in siblings if self.does_value_causally_precede_other(a, b)),
+                ((a, b) for a in siblings for b in siblings if self.causally_precedes(a, b)),
                 None,
             )
             if shadowed is None:
@@ -200,6 +196,6 @@ class _KeyHistory:
         return Violation(name=name, where=self.where, sentence=sentence, operations=operations, value=value)
 
 
-def _get_concurrent_values_returned_by_read(get: Operation) -> tuple[Any, ...]:
+def _read_siblings(get: Operation) -> tuple[Any, ...]:
     """Return the distinct values that `get` returned, in order."""
     return tuple(dict.fromkeys(make_hashable(value) for value in get.value or ()))

@@ -24,14 +24,14 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .keyed_order import (
     IndeterminatePolls,
-    find_records_processed_out_of_order,
+    find_misordered_records,
     group_sends_by_key,
-    map_values_to_polls_that_returned_them,
+    polls_by_value,
 )
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
+    result_from_violations,
     select_successful_operations,
 )
 
@@ -44,25 +44,23 @@ class SkewChecker(Checker):
         sends = [o for o in history.operations if o.f == "send" and "record_key" in o.invoke.extra]
         acknowledged = [o for o in sends if o.outcome == "ok"]
         totals = [o for o in history.operations if o.f == "total" and o.outcome == "ok"]
-        found = [
-            violation for total in totals for violation in _find_wrong_record_counts_per_key(total, sends)
-        ]
+        found = [violation for total in totals for violation in _find_wrong_counts(total, sends)]
         doubt = None
         if not acknowledged:
             doubt = f"none of {len(sends)} keyed sends was acknowledged, so the record counts per key could not be checked"
         elif not totals:
             doubt = f"no total was reported for {len(acknowledged)} acknowledged sends, so the record counts per key could not be checked"
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "skew",
             history,
             context,
             found,
             doubt=doubt,
-            measures=_compute_partition_imbalance_metrics(history.operations, acknowledged),
+            measures=_imbalance_metrics(history.operations, acknowledged),
         )
 
 
-def _find_wrong_record_counts_per_key(total: Operation, sends: Sequence[Operation]) -> list[Violation]:
+def _find_wrong_counts(total: Operation, sends: Sequence[Operation]) -> list[Violation]:
     assert total.completion is not None
     least: Counter[str] = Counter()
     most: Counter[str] = Counter()
@@ -95,9 +93,7 @@ def _find_wrong_record_counts_per_key(total: Operation, sends: Sequence[Operatio
     return found
 
 
-def _compute_partition_imbalance_metrics(
-    operations: Sequence[Operation], acknowledged: Sequence[Operation]
-) -> dict[str, Any]:
+def _imbalance_metrics(operations: Sequence[Operation], acknowledged: Sequence[Operation]) -> dict[str, Any]:
     records = Counter(str(o.invoke.key) for o in acknowledged)
     read_back = {str(o.invoke.key) for o in operations if o.f == "final-read"}
     names = sorted(records.keys() | read_back, key=_partition_sort_key)
@@ -144,11 +140,11 @@ def _count_reordered_records(operations: Sequence[Operation]) -> tuple[int, int]
     """Return the number of records whose order within their key is known, and how many of them were out of
     order.
     """
-    processed, unsure = map_values_to_polls_that_returned_them(operations), IndeterminatePolls(operations)
+    processed, unsure = polls_by_value(operations), IndeterminatePolls(operations)
     judged = inverted = 0
     for key, of_key in group_sends_by_key(operations).items():
         seen = [(o, processed[v]) for o in of_key if (v := make_hashable(o.invoke.value)) in processed]
-        found = find_records_processed_out_of_order(key, seen, unsure)
+        found = find_misordered_records(key, seen, unsure)
         judged += found.judged
         inverted += len(found.found)
     return judged, inverted

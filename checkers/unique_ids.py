@@ -19,10 +19,10 @@ from .tables.checker import TableChecker
 from .tables.unique_ids import find_rows_with_duplicate_ids
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     describe_key,
     group_operations_by_key,
     quote_value,
+    result_from_violations,
     select_successful_operations,
 )
 
@@ -66,9 +66,7 @@ def _build_duplicate_ids_result(
     for key, operations in group_operations_by_key(generated).items():
         by_id: dict[Any, list[Operation]] = {}
         for operation in operations:
-            by_id.setdefault(make_hashable(_extract_generated_id_from_result(operation.value)), []).append(
-                operation
-            )
+            by_id.setdefault(make_hashable(_generated_id(operation.value)), []).append(operation)
         for name, several in by_id.items():
             if len(several) > 1:
                 who = " and ".join(f"process {o.process}" for o in several[:2])
@@ -87,12 +85,12 @@ def _build_duplicate_ids_result(
         if count < 2
         else None
     )
-    return build_checker_result_from_violations(
+    return result_from_violations(
         "unique-ids", history, context, found, doubt=doubt, measures={"generated": count}
     )
 
 
-def _extract_generated_id_from_result(answer: Any) -> Any:
+def _generated_id(answer: Any) -> Any:
     """Return the `id` field if the result is a record, whose other fields may differ. Otherwise return the
     result.
     """

@@ -8,7 +8,7 @@ from typing import Any
 
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
-from .violations import did_operation_succeed_before_other_began, select_operations_not_failed
+from .violations import select_operations_not_failed, succeeded_before
 
 Seen = tuple[Operation, Any]
 """A value, paired with the operation through which a session observed it: (operation, value)."""
@@ -43,19 +43,16 @@ class ValueOrder:
         first = self.find_only_write_of_value(key, one[1])
         if first is None or second is None:
             return False
-        if did_operation_succeed_before_other_began(
-            first, second
-        ) or did_operation_succeed_before_other_began(second, first):
-            return did_operation_succeed_before_other_began(first, second)
+        if succeeded_before(first, second) or succeeded_before(second, first):
+            return succeeded_before(first, second)
         versions = (
-            get_store_version_reported_by_operation(first) or get_store_version_reported_by_operation(one[0]),
-            get_store_version_reported_by_operation(second)
-            or get_store_version_reported_by_operation(other[0]),
+            reported_version(first) or reported_version(one[0]),
+            reported_version(second) or reported_version(other[0]),
         )
         return versions[0] is not None and versions[1] is not None and versions[0] < versions[1]
 
 
-def get_store_version_reported_by_operation(operation: Operation) -> tuple[Any, ...] | None:
+def reported_version(operation: Operation) -> tuple[Any, ...] | None:
     if operation.completion is None:
         return None
     found = operation.completion.extra.get("version")

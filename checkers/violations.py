@@ -38,7 +38,7 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     cause: Cause | None = None
 
 
-def build_checker_result_from_violations(
+def result_from_violations(
     checker: str,
     history: History,
     context: CheckContext,
@@ -94,9 +94,7 @@ def _convert_violation_to_finding(violation: Violation) -> Finding:
         partition=violation.where,
         ops=tuple(
             dict.fromkeys(
-                op.index
-                for operation in violation.operations
-                for op in get_invocation_and_completion_events(operation)
+                op.index for operation in violation.operations for op in operation_events(operation)
             )
         ),
         value=violation.value,
@@ -104,7 +102,7 @@ def _convert_violation_to_finding(violation: Violation) -> Finding:
     )
 
 
-def get_invocation_and_completion_events(operation: Operation) -> list[Op]:
+def operation_events(operation: Operation) -> list[Op]:
     return [operation.invoke] if operation.completion is None else [operation.invoke, operation.completion]
 
 
@@ -114,7 +112,7 @@ def _explain_violation(violation: Violation) -> Explanation:
         summary=f"{violation.where}: {violation.sentence}",
         beats=[RankedEntry(describe_operation(operation)) for operation in operations],
         start=min(o.start for o in operations),
-        end=max(get_invocation_and_completion_events(o)[-1].time for o in operations),
+        end=max(operation_events(o)[-1].time for o in operations),
     )
 
 
@@ -223,7 +221,7 @@ def select_operations_not_failed(operations: Iterable[Operation], *names: str) -
     return [o for o in operations if o.f in names and o.outcome != "fail"]
 
 
-def find_keys_possibly_deleted_or_set_to_null(operations: Iterable[Operation]) -> frozenset[Any]:
+def find_nullable_keys(operations: Iterable[Operation]) -> frozenset[Any]:
     """Return the keys that may have been deleted or overwritten with null."""
     return frozenset(
         make_hashable(o.invoke.key)
@@ -236,9 +234,7 @@ def select_successful_operations(operations: Iterable[Operation], *names: str) -
     return [o for o in operations if o.f in names and o.outcome == "ok"]
 
 
-def find_final_read_proving_data_loss(
-    finals: Sequence[Operation], shows: Callable[[Operation], bool]
-) -> Operation | None:
+def find_proving_read(finals: Sequence[Operation], shows: Callable[[Operation], bool]) -> Operation | None:
     """Return a final read that proves that data was lost, or None. `shows` is a predicate that is true for
     a read that contains the expected data.
 
@@ -252,7 +248,7 @@ def find_final_read_proving_data_loss(
     return next((reads[-1] for reads in groups if reads and not any(map(shows, reads))), None)
 
 
-def format_replica_name_suffix_for_read(read: Operation) -> str:
+def replica_suffix(read: Operation) -> str:
     """Return a phrase such as ` at n2` for a final read that was repeated at a replica, or an empty string."""
     return "" if read.final_at is None else f" at {read.final_at}"
 
@@ -279,6 +275,6 @@ def deduplicate_operations(operations: Iterable[Operation]) -> tuple[Operation, 
     return tuple({operation.invoke.index: operation for operation in operations}.values())
 
 
-def did_operation_succeed_before_other_began(one: Operation, other: Operation) -> bool:
+def succeeded_before(one: Operation, other: Operation) -> bool:
     """Return True if `one` succeeded before `other` began, according to history order and not timestamps."""
     return one.outcome == "ok" and one.completion is not None and one.completion.index < other.invoke.index

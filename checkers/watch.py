@@ -30,11 +30,11 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
-    build_checker_result_from_violations,
     deduplicate_operations,
-    format_replica_name_suffix_for_read,
     get_returned_list,
     quote_value,
+    replica_suffix,
+    result_from_violations,
 )
 
 WHERE = "the watched keys"
@@ -68,7 +68,7 @@ class _Batch(NamedTuple):
 
     @property
     def watcher(self) -> str:
-        return f"process {self.operation.process}{format_replica_name_suffix_for_read(self.operation)}"
+        return f"process {self.operation.process}{replica_suffix(self.operation)}"
 
 
 Witnesses = Mapping[_Change, Operation]
@@ -107,7 +107,7 @@ class WatchChecker(Checker):
         last = max((change.revision for change, _ in acknowledged), default=0)
         stalled = _describe_stalled_final_watch(batches)
         thin = _describe_missing_coverage(batches, len(acknowledged), last)
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "watch",
             history,
             context,

@@ -13,7 +13,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 
 class AdminActions(Nemesis):
@@ -27,9 +27,7 @@ class AdminActions(Nemesis):
     ) -> Schedule:
         selector = Aim(topology, rng, config).any_data_node_selector
         action = Fault(at_ms=0, kind=self.kind, selector=selector, duration_ms=200)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: [action], quiet_ms=Range(2_000, 3_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, lambda: [action], quiet_ms=Range(2_000, 3_000))
 
 
 class Compact(AdminActions):

@@ -13,7 +13,7 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 OFFSETS_MS = (50, 500, 5_000, 60_000, 3_600_000)
 
@@ -27,7 +27,7 @@ class ClockSkew(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_clock_skew_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
 
@@ -41,15 +41,15 @@ class ClockScatter(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: [_draw_fault_that_desynchronizes_node_clocks(aim)],
+            lambda: [_draw_scatter(aim)],
             quiet_ms=Range(500, 2_000),
         )
 
 
-def _draw_fault_that_desynchronizes_node_clocks(aim: Aim) -> Fault:
+def _draw_scatter(aim: Aim) -> Fault:
     """Draw a clock fault that makes the nodes' clocks disagree with each other."""
     params: dict[str, Any]
     match choose_weighted_random_value(aim.rng, ((3, "scatter"), (2, "sawtooth"))):

@@ -16,7 +16,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import PROGRAM, Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 ALL_DOWN_MS = Range(300, 1_000)
 SERVING_MS = Range(2_000, 4_000)
@@ -32,9 +32,7 @@ class ClusterRestart(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: _draw_episode(aim), quiet_ms=Range(3_000, 5_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, lambda: _draw_episode(aim), quiet_ms=Range(3_000, 5_000))
 
 
 def _draw_episode(aim: Aim) -> list[Fault]:
@@ -43,10 +41,10 @@ def _draw_episode(aim: Aim) -> list[Fault]:
         leader = aim.choose_selector_for_random_leader()
         faults.append(Fault(at_ms=at_ms, kind="kill", selector=leader, duration_ms=aim.session_timeout_ms))
         at_ms += aim.session_timeout_ms + aim.rng.randint(1_500, 2_500)
-    return faults + _draw_restarts_with_changing_majorities(aim, at_ms)
+    return faults + _draw_restarts(aim, at_ms)
 
 
-def _draw_restarts_with_changing_majorities(aim: Aim, at_ms: int) -> list[Fault]:
+def _draw_restarts(aim: Aim, at_ms: int) -> list[Fault]:
     servers = [node.name for node in aim.topology.founders if node.role != PROGRAM]
     minorities = _draw_rotating_minorities(aim, aim.rng.randint(2, 3))
     outages_ms = [ALL_DOWN_MS.draw_random_value(aim.rng) for _ in minorities]

@@ -17,7 +17,7 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 WATCH_MS = Range(3_000, 6_000)
 """How long a node runs with the damage before chaos repairs it, if it has exited."""
@@ -50,7 +50,7 @@ class _Corruption(Nemesis):
             node, duration_ms = rng.choice(minority), WATCH_MS.draw_random_value(rng)
             return [Fault(at_ms=0, kind=self.kind, selector=node, duration_ms=duration_ms, params=params)]
 
-        return schedule_fault_groups_until_time_limit(time_limit_ms, rng, draw_fault, quiet_ms=QUIET_MS)
+        return schedule_episodes(time_limit_ms, rng, draw_fault, quiet_ms=QUIET_MS)
 
     def _draw_params(self, rng: random.Random) -> dict[str, Any]:
         return {"graceful": rng.choice((False, True))}

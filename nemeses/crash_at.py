@@ -15,7 +15,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 
 class CrashAt(Nemesis):
@@ -27,15 +27,15 @@ class CrashAt(Nemesis):
     ) -> Schedule:
         """Return the fault schedule. If the system declares no steps, nodes are killed at random times."""
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: _draw_kill_then_crash_at_protocol_step(aim),
+            lambda: _draw_kill_then_crash(aim),
             quiet_ms=Range(500, 2_500),
         )
 
 
-def _draw_kill_then_crash_at_protocol_step(aim: Aim) -> list[Fault]:
+def _draw_kill_then_crash(aim: Aim) -> list[Fault]:
     """Draw two faults: a node kill, and a crash that fires when a node reaches a protocol step. The kill
     is needed because many steps occur only during elections and recovery.
     """

@@ -12,7 +12,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from ..harness.faults.actions import ActionSet, list_actions
-from .rhythm import get_time_range_allowed_for_faults
+from .rhythm import allowed_time_range
 
 MIN_GAP_MS = 50
 MEAN_GAPS_MS = (1_200, 2_000, 3_000)
@@ -39,7 +39,7 @@ class Dense(Nemesis):
         ]
         chosen, gap_ms = ActionSet(actions, {}, rng), rng.choice(MEAN_GAPS_MS)
         faults: list[Fault] = []
-        allowed = get_time_range_allowed_for_faults(time_limit_ms)
+        allowed = allowed_time_range(time_limit_ms)
         at_ms = allowed.low
         while at_ms < allowed.high:
             _, fault = chosen.choose_fault(at_ms)

@@ -16,7 +16,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import QUORUM_ROLE, Aim
 from .cuts import make_network_partition_fault
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 
 class DeposedController(Nemesis):
@@ -27,12 +27,12 @@ class DeposedController(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: _draw_controller_isolation_faults(aim), quiet_ms=Range(2_500, 5_000)
+        return schedule_episodes(
+            time_limit_ms, rng, lambda: _draw_isolation(aim), quiet_ms=Range(2_500, 5_000)
         )
 
 
-def _draw_controller_isolation_faults(aim: Aim) -> list[Fault]:
+def _draw_isolation(aim: Aim) -> list[Fault]:
     over_ms = aim.session_timeout_ms + aim.rng.randint(1_000, 6_000)
     if aim.active_controller_selector:
         others = f"{QUORUM_ROLE}s"

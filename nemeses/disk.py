@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 LATENCIES_MS = (10, 50, 100, 300, 1_000)
 MAX_CLUSTER_WIDE_LATENCY_MS = 300
@@ -29,7 +29,7 @@ class DiskFull(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_disk_full_fault(aim)], quiet_ms=Range(3_000, 6_000)
         )
 
@@ -42,7 +42,7 @@ class SlowDisk(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_slow_disk_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
 

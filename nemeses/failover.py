@@ -15,7 +15,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import PROMOTE, Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 
 class Failover(Nemesis):
@@ -29,7 +29,7 @@ class Failover(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: _draw_failover_faults(aim), quiet_ms=Range(3_000, 6_000)
         )
 

@@ -10,7 +10,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 LOSSES = (0.01, 0.05, 0.1, 0.3)
 MAX_CLUSTER_WIDE_LOSS = 0.05
@@ -28,7 +28,7 @@ class Flaky(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_flaky_link_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
 

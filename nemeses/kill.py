@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import OUTPUT, Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 STEPS = (
     "coordinator.prepare_commit.written",
@@ -41,7 +41,7 @@ class Kill(Nemesis):
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_kill_or_stop(aim)], lambda: _draw_random_process_kill_faults(aim)
         )
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
             script,
@@ -88,11 +88,11 @@ def _draw_random_process_kill_faults(aim: Aim) -> list[Fault]:
         case "isr-at-once":
             return [_make_kill_fault(aim.choose_selector_for_in_sync_replicas(), down_ms)]
         case "leader-ahead":
-            return _draw_leader_kill_while_followers_lag(aim, partition or "")
+            return _draw_lagging_kill(aim, partition or "")
         case "isr-staggered":
-            return _draw_kills_of_leader_then_in_sync_replicas(aim, partition or "", down_ms)
+            return _draw_isr_kills(aim, partition or "", down_ms)
         case _:
-            return [_make_fault_that_crashes_node_at_protocol_step(aim, aim.rng.choice(steps), down_ms)]
+            return [_crash_at_step(aim, aim.rng.choice(steps), down_ms)]
 
 
 def _make_kill_fault(selector: str, down_ms: int, *, at_ms: int = 0) -> Fault:
@@ -117,7 +117,7 @@ def _draw_app_kill_or_stop(aim: Aim) -> Fault:
     return Fault(at_ms=0, kind=kind, selector=whom, duration_ms=down_ms, params=moment)
 
 
-def _draw_leader_kill_while_followers_lag(aim: Aim, partition: str) -> list[Fault]:
+def _draw_lagging_kill(aim: Aim, partition: str) -> list[Fault]:
     """Return faults that pause a partition's followers, so that only the leader has the latest writes, and
     then kill the leader before its in-sync replica set (ISR) shrinks.
     """
@@ -129,7 +129,7 @@ def _draw_leader_kill_while_followers_lag(aim: Aim, partition: str) -> list[Faul
     ]
 
 
-def _draw_kills_of_leader_then_in_sync_replicas(aim: Aim, partition: str, down_ms: int) -> list[Fault]:
+def _draw_isr_kills(aim: Aim, partition: str, down_ms: int) -> list[Fault]:
     """Return faults that kill a partition's leader, and then kill the other in-sync replicas shortly
     before or after a new leader is elected.
     """
@@ -140,7 +140,7 @@ def _draw_kills_of_leader_then_in_sync_replicas(aim: Aim, partition: str, down_m
     ]
 
 
-def _make_fault_that_crashes_node_at_protocol_step(aim: Aim, step: str, armed_ms: int) -> Fault:
+def _crash_at_step(aim: Aim, step: str, armed_ms: int) -> Fault:
     return Fault(
         at_ms=0,
         kind="crash-at",

@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import MESSAGE_KINDS, Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 BEYOND_PERCENT = Range(105, 250)
 """The delay, as a percentage of the sender's timeout."""
@@ -31,7 +31,7 @@ class LateMessages(Nemesis):
     ) -> Schedule:
         """Return the fault schedule. If the system declares no message kinds, all messages are delayed."""
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_message_delay_fault(aim)], quiet_ms=Range(500, 4_000)
         )
 

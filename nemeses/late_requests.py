@@ -12,7 +12,7 @@ from ..harness.api.request_delay import REQUEST_DELAY
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 SETTING = "late.request"
 BEYOND_PERCENT = Range(110, 180)
@@ -44,6 +44,4 @@ class LateRequests(Nemesis):
                 Fault(at_ms=0, kind=REQUEST_DELAY, selector=selector, duration_ms=duration_ms, params=params)
             ]
 
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, draw_fault, quiet_ms=Range(2_000, 5_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, draw_fault, quiet_ms=Range(2_000, 5_000))

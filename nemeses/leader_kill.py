@@ -10,7 +10,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 
 class LeaderKill(Nemesis):
@@ -37,6 +37,4 @@ class LeaderKill(Nemesis):
                 )
             ]
 
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, draw_leader_kill, quiet_ms=Range(2_500, 5_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, draw_leader_kill, quiet_ms=Range(2_500, 5_000))

@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, get_time_range_allowed_for_faults, schedule_fault_groups_until_time_limit
+from .rhythm import Range, allowed_time_range, schedule_episodes
 
 
 class RollingRestart(Nemesis):
@@ -26,9 +26,7 @@ class RollingRestart(Nemesis):
     ) -> Schedule:
         nodes = Aim(topology, rng, config).all_data_nodes_selector
         restart = Fault(at_ms=0, kind="rolling-restart", selector=nodes, duration_ms=8_000)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: [restart], quiet_ms=Range(4_000, 10_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, lambda: [restart], quiet_ms=Range(4_000, 10_000))
 
 
 class Upgrade(Nemesis):
@@ -38,7 +36,7 @@ class Upgrade(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim, (first, last) = Aim(topology, rng, config), get_time_range_allowed_for_faults(time_limit_ms)
+        aim, (first, last) = Aim(topology, rng, config), allowed_time_range(time_limit_ms)
         pioneer = rng.choice(topology.with_role(aim.role_name_of_data_nodes)).name
         others = rng.randint(first + (last - first) // 4, first + (last - first) // 2)
         faults = [Fault(at_ms=first, kind="upgrade", selector=pioneer, duration_ms=others - first)]
@@ -67,6 +65,4 @@ class HandOver(Nemesis):
                 )
             ]
 
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, draw_leadership_transfer, quiet_ms=Range(500, 3_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, draw_leadership_transfer, quiet_ms=Range(500, 3_000))

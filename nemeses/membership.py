@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 
 class Membership(Nemesis):
@@ -25,7 +25,7 @@ class Membership(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_membership_change(aim)], quiet_ms=Range(2_000, 5_000)
         )
 

@@ -13,7 +13,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 AFTER_THE_RETURN_MS = Range(20, 800)
 """The delay from one node's restart to the next kill, which is too short for the node to catch up."""
@@ -27,15 +27,15 @@ class Overlapping(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: _draw_node_kills_with_overlapping_downtime(aim),
+            lambda: _draw_overlapping_kills(aim),
             quiet_ms=Range(1_500, 4_000),
         )
 
 
-def _draw_node_kills_with_overlapping_downtime(aim: Aim) -> list[Fault]:
+def _draw_overlapping_kills(aim: Aim) -> list[Fault]:
     nodes = [node.name for node in aim.topology.with_role(aim.role_name_of_data_nodes) if not node.spare]
     order = aim.rng.sample(nodes, min(len(nodes), aim.rng.choice((2, 3, 3))))
     falls: list[Fault] = []

@@ -21,7 +21,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from ..harness.app.endpoints import RELAY
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 TRANSACTION_COMPLETE = "group.transactional_offsets.pending"
 """The protocol step at which all of a transaction's data is written and its producer is about to commit."""
@@ -46,13 +46,13 @@ class Partition(Nemesis):
         aim = Aim(topology, rng, config)
         shapes = _iter_network_partition_builders(aim)
         script = (
-            (lambda: [_partition_network_of_existing_cluster(aim)])
+            (lambda: [_cut_existing_cluster(aim)])
             if aim.is_externally_managed_cluster
             else aim.alternate_app_faults_with_other_faults(
                 lambda: [_isolate_app_instance(aim)], lambda: [next(shapes)(aim)]
             )
         )
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
             script,
@@ -68,29 +68,29 @@ def _iter_network_partition_builders(aim: Aim) -> Iterator[Shape]:
     """Yield functions that each build one kind of network partition fault. Every second function targets
     the acknowledgements of client writes, so that most runs include at least two such faults.
     """
-    directed: list[Shape] = [_isolate_leader_from_nodes_but_not_clients]
+    directed: list[Shape] = [_isolate_from_nodes]
     if aim.has_clients:
         directed += [_block_client_responses, _delay_client_requests]
     aim.rng.shuffle(directed)
     turns = itertools.cycle(directed)
     if aim.rng.choice((False, False, True)):
-        yield _choose_random_network_partition_builder(aim)
+        yield _choose_shape(aim)
     while True:
         yield next(turns)
-        yield _choose_random_network_partition_builder(aim)
+        yield _choose_shape(aim)
 
 
-def _choose_random_network_partition_builder(aim: Aim) -> Shape:
+def _choose_shape(aim: Aim) -> Shape:
     return choose_weighted_random_value(
         aim.rng,
         (
             (3, _isolate_leader),
             (2, _isolate_coordinator),
             (2 if aim.active_controller_selector else 0, _isolate_controller),
-            (2 if aim.has_multiple_data_nodes else 0, _disconnect_leader_from_other_data_nodes),
+            (2 if aim.has_multiple_data_nodes else 0, _isolate_from_replicas),
             (2 if aim.has_multiple_data_nodes else 0, _split_nodes_into_halves),
-            (1 if aim.has_multiple_data_nodes else 0, _split_nodes_into_overlapping_majorities),
-            (1 if aim.has_multiple_data_nodes else 0, _split_nodes_into_halves_sharing_one_node),
+            (1 if aim.has_multiple_data_nodes else 0, _overlapping_majorities),
+            (1 if aim.has_multiple_data_nodes else 0, _bridged_halves),
             (2, _cut_links_in_one_direction),
             (1 if aim.has_clients else 0, _isolate_client),
         ),
@@ -126,7 +126,7 @@ def _draw_network_partition_fault(
     )
 
 
-def _isolate_leader_from_nodes_but_not_clients(aim: Aim) -> Fault:
+def _isolate_from_nodes(aim: Aim) -> Fault:
     """Cut the leader off from all other nodes but not from clients, so that it acknowledges writes that no
     follower will fetch.
     """
@@ -147,7 +147,7 @@ def _isolate_controller(aim: Aim) -> Fault:
     return _draw_network_partition_fault(aim, "controller")
 
 
-def _disconnect_leader_from_other_data_nodes(aim: Aim) -> Fault:
+def _isolate_from_replicas(aim: Aim) -> Fault:
     """Return a fault that disconnects a leader from the other data nodes but not from the controllers, so
     that the leader shrinks its in-sync replica set.
     """
@@ -158,14 +158,14 @@ def _split_nodes_into_halves(aim: Aim) -> Fault:
     return _draw_network_partition_fault(aim, "all", shape="halves", clients=aim.rng.choice((False, True)))
 
 
-def _split_nodes_into_overlapping_majorities(aim: Aim) -> Fault:
+def _overlapping_majorities(aim: Aim) -> Fault:
     """Partition the nodes so that each sees a majority, but no two see the same majority."""
     return _draw_network_partition_fault(
         aim, aim.rng.choice(("all", aim.all_data_nodes_selector)), shape="ring"
     )
 
 
-def _split_nodes_into_halves_sharing_one_node(aim: Aim) -> Fault:
+def _bridged_halves(aim: Aim) -> Fault:
     """Return a network partition fault that splits the nodes into two halves, with one "bridge" node that
     can reach both.
     """
@@ -214,7 +214,7 @@ def _isolate_client(aim: Aim) -> Fault:
     return _draw_network_partition_fault(aim, aim.any_client_selector)
 
 
-def _partition_network_of_existing_cluster(aim: Aim) -> Fault:
+def _cut_existing_cluster(aim: Aim) -> Fault:
     """Partition the brokers of an existing cluster for long enough to exceed typical production timeouts."""
     cut = _draw_network_partition_fault(
         aim,

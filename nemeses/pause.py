@@ -15,7 +15,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 
 class Pause(Nemesis):
@@ -29,7 +29,7 @@ class Pause(Nemesis):
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_pause(aim)], lambda: [_draw_node_pause(aim)]
         )
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
             script,

@@ -17,7 +17,7 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 CATCH_UP_MS = Range(7_000, 10_000)
 RESTARTED_MS = Range(2_000, 5_000)
@@ -35,7 +35,7 @@ class Power(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: _draw_single_node_power_loss(aim), quiet_ms=CATCH_UP_MS
         )
 
@@ -52,7 +52,7 @@ class PowerAll(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: _draw_cluster_wide_power_loss(aim), quiet_ms=RESTARTED_MS
         )
 
@@ -77,7 +77,7 @@ def _draw_single_node_power_loss(aim: Aim) -> list[Fault]:
         case "controller":
             return [_draw_power_loss_fault(aim, "controller", down_ms)]
         case _:
-            return _draw_power_loss_of_last_in_sync_replica(aim, partition or "", down_ms)
+            return _draw_last_replica_loss(aim, partition or "", down_ms)
 
 
 def _draw_cluster_wide_power_loss(aim: Aim) -> list[Fault]:
@@ -105,7 +105,7 @@ def _draw_power_loss_fault(aim: Aim, selector: str, down_ms: int, *, at_ms: int 
     )
 
 
-def _draw_power_loss_of_last_in_sync_replica(aim: Aim, partition: str, down_ms: int) -> list[Fault]:
+def _draw_last_replica_loss(aim: Aim, partition: str, down_ms: int) -> list[Fault]:
     """Cut the leader off from its peers until it is the only ISR member, then cut its power.
 
     The partition ends with the power loss, so that another replica can be elected if the configuration allows

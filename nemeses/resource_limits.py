@@ -14,7 +14,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 CORES = (0.02, 0.05, 0.1, 0.2)
 MORE_MB = (0, 1, 4)
@@ -28,7 +28,7 @@ class ScarceCpu(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_random_cpu_limit_fault(aim)], quiet_ms=Range(2_000, 5_000)
         )
 
@@ -41,7 +41,7 @@ class ScarceMemory(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_random_memory_limit_fault(aim)], quiet_ms=Range(3_000, 6_000)
         )
 

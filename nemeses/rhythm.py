@@ -31,13 +31,13 @@ class Range(NamedTuple):
         return rng.randint(self.low, max(self.low, self.high))
 
 
-def get_time_range_allowed_for_faults(time_limit_ms: int) -> Range:
+def allowed_time_range(time_limit_ms: int) -> Range:
     """Return the time range within a run, in milliseconds, during which faults may be active."""
     first = min(FIRST_FAULT_MS, time_limit_ms // 6)
     return Range(first, time_limit_ms - min(QUIET_END_MS, time_limit_ms // 4))
 
 
-def schedule_fault_groups_until_time_limit(
+def schedule_episodes(
     time_limit_ms: int,
     rng: random.Random,
     script: Callable[[], list[Fault]],
@@ -52,7 +52,7 @@ def schedule_fault_groups_until_time_limit(
     is always included. With `first_whole`, the first episode may extend to the end of the run instead of
     being compressed.
     """
-    start, end = get_time_range_allowed_for_faults(time_limit_ms)
+    start, end = allowed_time_range(time_limit_ms)
     faults: list[Fault] = []
     while True:
         start += rng.randint(0, min(500, time_limit_ms // 60))

@@ -13,7 +13,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import PROGRAM, NodeInfo, Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 
 class Scale(Nemesis):
@@ -27,15 +27,15 @@ class Scale(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: _draw_scale_up_down_or_restart_faults(aim),
+            lambda: _draw_scaling(aim),
             quiet_ms=Range(2_000, 5_000),
         )
 
 
-def _draw_scale_up_down_or_restart_faults(aim: Aim) -> list[Fault]:
+def _draw_scaling(aim: Aim) -> list[Fault]:
     """Draw the faults of one scaling change, such as adding or stopping an instance. About half of the
     changes last long enough for the work to be rebalanced.
     """

@@ -12,7 +12,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from ..harness.app.calls import SinkFailure
 from ..harness.app.endpoints import RECORDER
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 OUTAGE_MS = Range(3_000, 6_000)
 """Long enough to span several bursts of inputs, and to exhaust a few quick retries."""
@@ -39,6 +39,4 @@ class FailingSink(Nemesis):
                 Fault(at_ms=0, kind="sink-failure", selector=selector, duration_ms=duration_ms, params=params)
             ]
 
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, draw_outage, quiet_ms=Range(2_000, 4_000)
-        )
+        return schedule_episodes(time_limit_ms, rng, draw_outage, quiet_ms=Range(2_000, 4_000))

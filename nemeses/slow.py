@@ -15,7 +15,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import MESSAGE_KINDS, Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 LATENCIES_MS = (20, 50, 100, 200, 400, 800)
 MAX_CLUSTER_WIDE_LATENCY_MS = 200
@@ -30,7 +30,7 @@ class Slow(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_node_latency_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
 
@@ -64,7 +64,7 @@ class SlowLinks(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_link_latency_fault(aim)], quiet_ms=Range(1_000, 3_000)
         )
 
@@ -78,7 +78,7 @@ class SlowMessages(Nemesis):
     ) -> Schedule:
         """Return the fault schedule. If the system declares no message kinds, all messages are delayed."""
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_message_latency_fault(aim)], quiet_ms=Range(500, 2_000)
         )
 

@@ -16,7 +16,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
 from .cuts import make_network_partition_fault
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 ELECTION_MS = Range(200, 1_600)
 """The time from a leader's session expiry until its successor fails. The successor is elected by then but
@@ -38,39 +38,39 @@ class Succession(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: _draw_faults_for_consecutive_leader_failures(aim),
+            lambda: _draw_succession(aim),
             quiet_ms=Range(2_000, 4_000),
         )
 
 
-def _draw_faults_for_consecutive_leader_failures(aim: Aim) -> list[Fault]:
+def _draw_succession(aim: Aim) -> list[Fault]:
     partition = aim.choose_random_topic_partition()
     if partition is None or not aim.has_multiple_data_nodes:
-        return _draw_two_or_three_leader_failures(aim, aim.any_data_node_selector, 0)
+        return _draw_leader_failures(aim, aim.any_data_node_selector, 0)
     leader, followers = f"leader({partition})", f"followers({partition})"
     first_ms = aim.max_allowed_replica_lag_ms + aim.rng.randint(500, 3_000)
-    falls = _draw_two_or_three_leader_failures(aim, leader, first_ms)
+    falls = _draw_leader_failures(aim, leader, first_ms)
     over_ms = falls[-1].at_ms + ELECTION_MS.draw_random_value(aim.rng)
     unsettled = choose_weighted_random_value(
         aim.rng,
         (
             (3, [make_network_partition_fault(f"one-of({followers})", 0, over_ms, to=followers)]),
-            (2, _draw_repeated_follower_disconnects(aim, first_ms, over_ms)),
+            (2, _draw_disconnects(aim, first_ms, over_ms)),
             (
                 3 if aim.active_controller_selector else 0,
-                _draw_faults_that_hide_follower_rejoin_from_leader(aim, leader, first_ms, over_ms),
+                _draw_hidden_rejoin(aim, leader, first_ms, over_ms),
             ),
-            (2 if aim.active_controller_selector else 0, _draw_controller_split_brain_faults(aim, over_ms)),
+            (2 if aim.active_controller_selector else 0, _draw_split_brain(aim, over_ms)),
             (1, []),
         ),
     )
     return sorted([*unsettled, *falls], key=lambda fault: fault.at_ms)
 
 
-def _draw_two_or_three_leader_failures(aim: Aim, leader: str, first_ms: int) -> list[Fault]:
+def _draw_leader_failures(aim: Aim, leader: str, first_ms: int) -> list[Fault]:
     """Return faults that make two or three leaders fail in a row, each soon after it is elected."""
     falls, at_ms = [], first_ms
     for _ in range(aim.rng.choice((2, 2, 3))):
@@ -81,7 +81,7 @@ def _draw_two_or_three_leader_failures(aim: Aim, leader: str, first_ms: int) -> 
     return falls
 
 
-def _draw_repeated_follower_disconnects(aim: Aim, first_ms: int, over_ms: int) -> list[Fault]:
+def _draw_disconnects(aim: Aim, first_ms: int, over_ms: int) -> list[Fault]:
     """Return faults that disconnect a follower until it leaves the in-sync replica set (ISR), reconnect it
     just long enough to be proposed for the ISR, and disconnect it again.
     """
@@ -94,9 +94,7 @@ def _draw_repeated_follower_disconnects(aim: Aim, first_ms: int, over_ms: int) -
     ]
 
 
-def _draw_faults_that_hide_follower_rejoin_from_leader(
-    aim: Aim, leader: str, first_ms: int, over_ms: int
-) -> list[Fault]:
+def _draw_hidden_rejoin(aim: Aim, leader: str, first_ms: int, over_ms: int) -> list[Fault]:
     """Return faults that let a follower rejoin the in-sync replica set (ISR) and then disconnect it again,
     while the leader is kept from learning that the ISR has grown.
     """
@@ -112,7 +110,7 @@ def _draw_faults_that_hide_follower_rejoin_from_leader(
     ]
 
 
-def _draw_controller_split_brain_faults(aim: Aim, over_ms: int) -> list[Fault]:
+def _draw_split_brain(aim: Aim, over_ms: int) -> list[Fault]:
     """Draw faults that force the election of a new controller while a minority of the nodes can reach only
     the old one.
     """

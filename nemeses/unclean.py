@@ -15,7 +15,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 ELECTION_MS = 1_000
 
@@ -28,7 +28,7 @@ class Unclean(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: _draw_unclean_election_faults(aim), quiet_ms=Range(4_000, 7_000)
         )
 
@@ -44,12 +44,12 @@ def _draw_unclean_election_faults(aim: Aim) -> list[Fault]:
     death_ms = behind_ms + aim.rng.randint(1_000, 2_000)
     down_ms = until_elected_ms + aim.rng.randint(2_000, 4_000)
     return [
-        _draw_follower_pause_or_isolation(aim, f"one-of(followers({partition}))", death_ms + 300),
+        _draw_follower_fault(aim, f"one-of(followers({partition}))", death_ms + 300),
         Fault(at_ms=death_ms, kind="kill", selector=f"isr({partition})", duration_ms=down_ms),
     ]
 
 
-def _draw_follower_pause_or_isolation(aim: Aim, selector: str, duration_ms: int) -> Fault:
+def _draw_follower_fault(aim: Aim, selector: str, duration_ms: int) -> Fault:
     """Pause or isolate a follower, so that it falls out of the ISR."""
     if aim.rng.choice((True, False)):
         return Fault(at_ms=0, kind="pause", selector=selector, duration_ms=duration_ms)

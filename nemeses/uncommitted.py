@@ -16,7 +16,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import PROGRAM, Topology
 from .aim import OUTPUT, Aim
-from .rhythm import Range, schedule_fault_groups_until_time_limit
+from .rhythm import Range, schedule_episodes
 
 MISSED_MS = 12_000
 """The time that a group needs to evict an instance that another fault has paused, and to resume work."""
@@ -38,17 +38,15 @@ class Uncommitted(Nemesis):
         programs = [node.name for node in topology.with_role(PROGRAM) if not node.spare]
         user = rng.choice(programs or list(topology.clients) or [aim.any_data_node_selector])
         scripts = itertools.cycle(
-            (_draw_kill_while_app_writes_batch, _draw_faults_that_lose_offset_commits)
+            (_draw_mid_batch_kill, _draw_commit_loss)
             if aim.choose_app_step_that_triggers_fault(OUTPUT)
-            else (_draw_faults_that_lose_offset_commits,)
+            else (_draw_commit_loss,)
         )
         quiet_ms = Range(MISSED_MS if programs else 7_000, 15_000)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: next(scripts)(aim, user), quiet_ms=quiet_ms
-        )
+        return schedule_episodes(time_limit_ms, rng, lambda: next(scripts)(aim, user), quiet_ms=quiet_ms)
 
 
-def _draw_faults_that_lose_offset_commits(aim: Aim, user: str) -> list[Fault]:
+def _draw_commit_loss(aim: Aim, user: str) -> list[Fault]:
     """Draw faults that block the outgoing requests of the client or application selected by `user` and
     then kill it, so that its last commits are lost.
     """
@@ -72,7 +70,7 @@ def _draw_faults_that_lose_offset_commits(aim: Aim, user: str) -> list[Fault]:
     ]
 
 
-def _draw_kill_while_app_writes_batch(aim: Aim, user: str) -> list[Fault]:
+def _draw_mid_batch_kill(aim: Aim, user: str) -> list[Fault]:
     down_ms = aim.rng.randint(300, 2_000)
     return [
         Fault(

@@ -16,7 +16,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import QUORUM_ROLE, Aim
 from .cuts import make_network_partition_fault
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 BACK_MS = Range(300, 2_500)
 """The time from a deposed leader's return until its successor is deposed. The returning node may or may
@@ -32,12 +32,12 @@ class Wandering(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
-            time_limit_ms, rng, lambda: _draw_successive_leader_isolations(aim), quiet_ms=Range(1_000, 3_000)
+        return schedule_episodes(
+            time_limit_ms, rng, lambda: _draw_isolations(aim), quiet_ms=Range(1_000, 3_000)
         )
 
 
-def _draw_successive_leader_isolations(aim: Aim) -> list[Fault]:
+def _draw_isolations(aim: Aim) -> list[Fault]:
     """Return faults that isolate two or three leaders in a row. Sometimes another node is also
     disconnected, so that it cannot be elected.
     """

@@ -16,7 +16,7 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_fault_groups_until_time_limit
+from .rhythm import Range, choose_weighted_random_value, schedule_episodes
 
 CATCH_UP_MS = Range(7_000, 10_000)
 
@@ -30,7 +30,7 @@ class Wipe(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
-        return schedule_fault_groups_until_time_limit(
+        return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_disk_wipe_fault(aim)], quiet_ms=CATCH_UP_MS
         )
 

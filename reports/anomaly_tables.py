@@ -127,7 +127,7 @@ class InputTable(msgspec.Struct, frozen=True):
     """The number of committed outputs."""
 
 
-def build_table_of_replicas_holding_record(data: Any) -> ReplicaTable | None:
+def replica_table(data: Any) -> ReplicaTable | None:
     """Build the table that shows which replicas had a record over time. Return None if it would have fewer
     than 2 or more than `MAX_COLUMNS` columns.
     """
@@ -137,16 +137,11 @@ def build_table_of_replicas_holding_record(data: Any) -> ReplicaTable | None:
     times = sorted({told.time for row in found.rows for told in row.told})
     if not 1 < len(times) <= MAX_COLUMNS:
         return None
-    rows = [
-        ReplicaRow(
-            row.node, [_make_table_cell_showing_if_replica_has_record(row.told, time) for time in times]
-        )
-        for row in found.rows
-    ]
+    rows = [ReplicaRow(row.node, [_replica_cell(row.told, time) for time in times]) for row in found.rows]
     return ReplicaTable(found.partition, found.offset, [time // 1_000 for time in times], rows)
 
 
-def _make_table_cell_showing_if_replica_has_record(told: list[_ReplicaEvent], time: int) -> ReplicaCell:
+def _replica_cell(told: list[_ReplicaEvent], time: int) -> ReplicaCell:
     here = next((t for t in told if t.time == time), None)
     if here is None:
         return ReplicaCell("", "")
@@ -178,7 +173,7 @@ def build_replica_values_table(data: Any) -> ReplicaValuesTable | None:
     return ReplicaValuesTable(found.subject, found.nodes, rows)
 
 
-def build_table_of_transactions_that_processed_input(data: Any) -> InputTable | None:
+def transaction_table(data: Any) -> InputTable | None:
     found = _parse_anomaly_data_field(data, "inputs", _Inputs)
     if found is None:
         return None

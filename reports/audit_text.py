@@ -30,9 +30,7 @@ LEGEND = "Each table cell shows how many runs had the problem named in its colum
 WIDTH = 110
 
 
-def format_audit_inputs_and_assumptions(
-    configuration: Configuration | None, assumptions: Sequence[str]
-) -> str:
+def format_audit_inputs(configuration: Configuration | None, assumptions: Sequence[str]) -> str:
     """Return text that describes how the audited configuration files were read, the status of each
     setting, and the audit's assumptions.
     """
@@ -86,7 +84,7 @@ def format_audit_result_for_terminal(result: AuditResult, page: Path, *, colour:
     )
     lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
     for row in result.rows:
-        if details := list(_describe_outcome_of_failure_scenario(row)):
+        if details := list(_describe_scenario(row)):
             lines += ["", f"{row.failure}: {row.title}", *details]
     for fix in result.fixes:
         lines += [
@@ -190,7 +188,7 @@ def describe_unfixed(result: AuditResult) -> str:
     return f"No combination of the settings that chaos tries was verified to prevent the loss under {', '.join(result.unfixed)}."
 
 
-def _describe_outcome_of_failure_scenario(row: Row) -> Iterator[str]:
+def _describe_scenario(row: Row) -> Iterator[str]:
     lost = row.cells["lost"]
     if lost.state in ("found", "inconclusive"):
         yield from _wrap_text(

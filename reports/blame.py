@@ -36,7 +36,7 @@ def explain_invalid_verdict(
     return ""
 
 
-def describe_component_responsible_for_anomaly(anomaly: Mapping[str, Any]) -> str:
+def describe_blame(anomaly: Mapping[str, Any]) -> str:
     """Describe which component or setting is responsible for an anomaly. `anomaly` is a dictionary as
     stored in `result.json`.
     """

@@ -52,9 +52,9 @@ def format_campaign_summary(summary: Summary) -> str:
         found = ", ".join(f"{name} {n}" for name, n in sorted(tally.found.items()))
         lines.append(f"anomalies (runs): {found}")
         lines += _format_first_failed_run(summary.runs)
-        lines.append(_describe_clean_runs_needed_to_confirm_fix(tally))
+        lines.append(_describe_runs_to_confirm(tally))
     lines += _format_fault_and_load_summary(summary.runs)
-    lines += _format_system_states_reached_and_missed(tally.situations)
+    lines += _format_situations(tally.situations)
     if summary.verdict is Verdict.UNKNOWN and not tally.unknown:
         lines.append(f"unknown: {summary.reason}")
     return "\n".join(lines)
@@ -94,7 +94,7 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
     return [*told, f"  report     {run.dir}/report.html"] if run.dir else told
 
 
-def _describe_clean_runs_needed_to_confirm_fix(tally: Tally) -> str:
+def _describe_runs_to_confirm(tally: Tally) -> str:
     """Return a sentence that gives the number of clean runs needed to confirm a fix, based on the rarest
     anomaly found.
     """
@@ -102,7 +102,7 @@ def _describe_clean_runs_needed_to_confirm_fix(tally: Tally) -> str:
     return f"after a fix, {silent} runs without a failure confirm the fix with 95 % confidence"
 
 
-def _format_system_states_reached_and_missed(situations: Mapping[str, int]) -> list[str]:
+def _format_situations(situations: Mapping[str, int]) -> list[str]:
     lines: list[str] = []
     reached = {name: n for name, n in sorted(situations.items()) if n}
     never = [name for name, n in sorted(situations.items()) if not n]

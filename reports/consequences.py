@@ -22,7 +22,7 @@ def severity_sort_key(name: str, found: Anomalies) -> tuple[bool, tuple[int, int
     return all(anomaly.get("blame", "server") != "server" for anomaly in found), rank(name)
 
 
-def map_anomalies_to_causing_anomalies(found: Mapping[str, Anomalies]) -> dict[str, Consequence]:
+def map_to_causes(found: Mapping[str, Anomalies]) -> dict[str, Consequence]:
     """Find the anomalies that are only a consequence of another anomaly, and map the name of each to the
     anomaly that caused it.
 
@@ -31,8 +31,7 @@ def map_anomalies_to_causing_anomalies(found: Mapping[str, Anomalies]) -> dict[s
     told = {
         name: Consequence(SYMPTOM_OF[name], "the same records are gone")
         for name in found
-        if name in SYMPTOM_OF
-        and _does_cause_cover_all_affected_records(found[name], found.get(SYMPTOM_OF[name], ()))
+        if name in SYMPTOM_OF and _covers_all_records(found[name], found.get(SYMPTOM_OF[name], ()))
     }
     for name in found:
         if SUBSUMED_BY.get(name) in found:
@@ -44,14 +43,12 @@ def map_anomalies_to_causing_anomalies(found: Mapping[str, Anomalies]) -> dict[s
         for cause in worst_first:
             if cause == name or name in told:
                 break
-            if cause not in told and (
-                why := _describe_what_two_anomalies_have_in_common(found[name], found[cause])
-            ):
+            if cause not in told and (why := _describe_connection(found[name], found[cause])):
                 told[name] = Consequence(cause, why)
     return told
 
 
-def _does_cause_cover_all_affected_records(found: Anomalies, cause: Anomalies) -> bool:
+def _covers_all_records(found: Anomalies, cause: Anomalies) -> bool:
     """Return True if every record affected by the anomalies in `found` is also affected by the anomalies
     in `cause`.
     """
@@ -66,27 +63,25 @@ def _does_cause_cover_all_affected_records(found: Anomalies, cause: Anomalies) -
     return bool(mine) and mine <= theirs
 
 
-def _describe_what_two_anomalies_have_in_common(found: Anomalies, cause: Anomalies) -> str:
+def _describe_connection(found: Anomalies, cause: Anomalies) -> str:
     """Return a phrase that says what links the anomalies in `found` to those in `cause`: the same server
     error, operations or setting. Return an empty string if nothing does.
     """
-    if _do_all_anomalies_share_attribute_with_cause(found, cause, lambda anomaly: [anomaly.get("proof")]):
+    if _all_share_attribute(found, cause, lambda anomaly: [anomaly.get("proof")]):
         return "the same server error caused both"
-    if _do_all_anomalies_share_attribute_with_cause(
-        found, cause, _make_anomaly_key_from_location_and_last_operation
-    ):
+    if _all_share_attribute(found, cause, _anomaly_key):
         return "the same operations show both"
-    if _do_all_anomalies_share_attribute_with_cause(found, cause, _list_settings_that_caused_anomaly):
+    if _all_share_attribute(found, cause, _causing_settings):
         return "the same setting permits both"
     return ""
 
 
-def _do_all_anomalies_share_attribute_with_cause(found: Anomalies, cause: Anomalies, marks: Any) -> bool:
+def _all_share_attribute(found: Anomalies, cause: Anomalies, marks: Any) -> bool:
     theirs = {mark for anomaly in cause for mark in marks(anomaly) if mark}
     return all(any(mark in theirs for mark in marks(anomaly)) for anomaly in found)
 
 
-def _make_anomaly_key_from_location_and_last_operation(anomaly: Mapping[str, Any]) -> list[tuple[str, int]]:
+def _anomaly_key(anomaly: Mapping[str, Any]) -> list[tuple[str, int]]:
     """Return a key for comparing anomalies, made of the anomaly's location and its last operation. Earlier
     operations are left out because they may be unrelated.
     """
@@ -94,6 +89,6 @@ def _make_anomaly_key_from_location_and_last_operation(anomaly: Mapping[str, Any
     return [(str(anomaly.get("where")), max(indices))] if indices else []
 
 
-def _list_settings_that_caused_anomaly(anomaly: Mapping[str, Any]) -> list[str]:
+def _causing_settings(anomaly: Mapping[str, Any]) -> list[str]:
     choice = anomaly.get("permitted_by")
     return [str(choice.get("setting"))] if isinstance(choice, Mapping) else []

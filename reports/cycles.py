@@ -86,7 +86,7 @@ class CyclePicture(msgspec.Struct, frozen=True):
     sentences: list[str]
 
 
-def build_transaction_dependency_cycle_diagram(data: Any) -> CyclePicture | None:
+def build_cycle_diagram(data: Any) -> CyclePicture | None:
     """Lay out the cycle in an anomaly's `data`. Return None if there is no cycle or it is too long to
     draw.
     """
@@ -115,7 +115,7 @@ def _format_lines_of_transaction_box(transaction: _Transaction, keys: set[str]) 
     """
     told = [
         (
-            _format_transaction_read_or_write(op),
+            _format_access(op),
             len(op) > 1 and _format_key_or_value_for_diagram(op[1]) in keys,
         )
         for op in transaction.operations
@@ -127,7 +127,7 @@ def _format_lines_of_transaction_box(transaction: _Transaction, keys: set[str]) 
     return [*matter, *([(f"and {left} more", False)] if left else [])]
 
 
-def _format_transaction_read_or_write(op: Sequence[Any]) -> str:
+def _format_access(op: Sequence[Any]) -> str:
     kind, key = str(op[0]), _format_key_or_value_for_diagram(op[1]) if len(op) > 1 else ""
     value = truncate_text(_format_key_or_value_for_diagram(op[2]), 30) if len(op) > 2 else ""
     match kind:
@@ -198,7 +198,7 @@ def _position_dependency_arrow(edge: _Edge, boxes: Mapping[str, Box], count: int
     a, b = boxes[edge.source], boxes[edge.target]
     if a is b:
         return _make_curved_arrow(edge, (a.x + a.width * 0.3, a.y), (a.x + a.width * 0.7, a.y), -40)
-    start, end = _find_point_where_arrow_leaves_box(a, b), _find_point_where_arrow_leaves_box(b, a)
+    start, end = _arrow_exit_point(a, b), _arrow_exit_point(b, a)
     if count == 2:
         # Two edges between the same boxes: one bends up, the other down.
         side = -1 if a.x < b.x else 1
@@ -208,7 +208,7 @@ def _position_dependency_arrow(edge: _Edge, boxes: Mapping[str, Box], count: int
     return _make_curved_arrow(edge, start, end, 0)
 
 
-def _find_point_where_arrow_leaves_box(a: Box, b: Box) -> tuple[float, float]:
+def _arrow_exit_point(a: Box, b: Box) -> tuple[float, float]:
     """Return the point at which the line between the centres of `a` and `b` leaves box `a`."""
     ax, ay = a.x + a.width / 2, a.y + a.height / 2
     dx, dy = b.x + b.width / 2 - ax, b.y + b.height / 2 - ay

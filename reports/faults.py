@@ -52,7 +52,7 @@ def build_timeline_bars_for_faults(faults: Iterable[Op], end_us: int) -> list[Fa
         time = op.time // 1_000
         if op.f in undoing:
             if op.type == "invoke":
-                ended.update(_end_timeline_bars_of_healed_fault(active, position, op.f, time))
+                ended.update(_end_healed_bars(active, position, op.f, time))
             if (position, op.f) in ended:
                 band = ended[position, op.f]
                 band.events.append(op.index)
@@ -70,10 +70,10 @@ def build_timeline_bars_for_faults(faults: Iterable[Op], end_us: int) -> list[Fa
             active[key] = band
         elif key in active:
             active[key].events.append(op.index)
-            _update_timeline_bar_with_fault_result(active[key], op, value, time)
+            _apply_fault_result(active[key], op, value, time)
             if op.type == "fail":
                 active.pop(key).end = time
-    return _assign_fault_bars_to_timeline_rows(found)
+    return _assign_rows(found)
 
 
 def _start_timeline_bar_for_fault(
@@ -95,7 +95,7 @@ def _start_timeline_bar_for_fault(
     return band
 
 
-def _update_timeline_bar_with_fault_result(band: FaultBand, op: Op, value: dict[str, Any], time: int) -> None:
+def _apply_fault_result(band: FaultBand, op: Op, value: dict[str, Any], time: int) -> None:
     targets, links = value.get("targets"), value.get("links")
     band.targets = [str(t) for t in targets] if isinstance(targets, list) else []
     band.links = (
@@ -111,7 +111,7 @@ def _update_timeline_bar_with_fault_result(band: FaultBand, op: Op, value: dict[
     band.label = _format_fault_label(band, value)
 
 
-def _end_timeline_bars_of_healed_fault(
+def _end_healed_bars(
     active: dict[tuple[int, str], FaultBand], position: int, undo: str, time: int
 ) -> dict[tuple[int, str], FaultBand]:
     """End a fault's bar on the report's timeline when the fault is healed by the action `undo`. Return the
@@ -142,7 +142,7 @@ def _format_fault_label(band: FaultBand, value: dict[str, Any]) -> str:
     return " ".join(words)
 
 
-def _assign_fault_bars_to_timeline_rows(found: list[FaultBand]) -> list[FaultBand]:
+def _assign_rows(found: list[FaultBand]) -> list[FaultBand]:
     free_from: list[int] = []
     for band in sorted(found, key=lambda b: (b.start, b.fault)):
         row = next((r for r, free in enumerate(free_from) if free <= band.start), len(free_from))

@@ -7,7 +7,7 @@ from pathlib import Path
 from ..harness.api.results import Verdict
 from ..harness.run import store
 from ..harness.run.execute import Outcome
-from ..harness.run.setting_ablation import verify_suspected_settings_of_stored_run
+from ..harness.run.setting_ablation import verify_stored_suspects
 
 
 def try_write_report(folder: Path, weigh: Outcome | None = None) -> tuple[Path | None, tuple[str, ...]]:
@@ -19,7 +19,7 @@ def try_write_report(folder: Path, weigh: Outcome | None = None) -> tuple[Path |
     """
     try:
         if weigh is not None:
-            verify_suspected_settings_of_stored_run(weigh)
+            verify_stored_suspects(weigh)
         from .html import write_report as write
 
         path: Path = write(folder)
@@ -28,7 +28,7 @@ def try_write_report(folder: Path, weigh: Outcome | None = None) -> tuple[Path |
         return None, (f"the report could not be written: {type(error).__name__}: {error}",)
 
 
-def write_report_unless_verdict_is_valid(outcome: Outcome) -> tuple[str, ...]:
+def write_unless_valid(outcome: Outcome) -> tuple[str, ...]:
     """Write the HTML report of a run whose verdict is not `valid`, after testing whether a setting caused
     the run's anomalies. Return any error messages.
     """
@@ -43,12 +43,12 @@ def write_report_or_remove_valid_run(outcome: Outcome) -> tuple[str, ...]:
     """
     if outcome.folder is not None and outcome.result.verdict is Verdict.VALID:
         store.remove_run_directory(outcome.folder)
-    return write_report_unless_verdict_is_valid(outcome)
+    return write_unless_valid(outcome)
 
 
-def write_report_if_invalid_else_remove_run(outcome: Outcome) -> tuple[str, ...]:
+def report_or_remove(outcome: Outcome) -> tuple[str, ...]:
     """Write the report for an invalid run, and remove the directory of any other run."""
     if outcome.folder is not None and outcome.result.verdict is not Verdict.INVALID:
         store.remove_run_directory(outcome.folder)
         return ()
-    return write_report_unless_verdict_is_valid(outcome)
+    return write_unless_valid(outcome)

@@ -78,13 +78,13 @@ def _compute_consumer_lag_over_time(operations: Sequence[Operation]) -> dict[str
     done = [o for o in operations if o.completion is not None]
     for operation in sorted(done, key=lambda o: o.completion.index if o.completion else 0):
         assert operation.completion is not None
-        sent = list(_iter_end_offsets_of_acknowledged_send(operation))
+        sent = list(_iter_end_offsets(operation))
         for partition, end in sent:
             ends[partition] = max(ends.get(partition, 0), end)
         who = _get_consumer_name(operation)
         if who is not None:
             mine = stands.setdefault(who, {})
-            for partition, offset in _iter_offsets_delivered_to_consumer(operation):
+            for partition, offset in _iter_delivered_offsets(operation):
                 mine[partition] = max(mine.get(partition, 0), offset + 1)
         for name in stands if sent else [who] if who is not None else []:
             behind = sum(max(0, end - stands[name].get(p, 0)) for p, end in ends.items())
@@ -92,7 +92,7 @@ def _compute_consumer_lag_over_time(operations: Sequence[Operation]) -> dict[str
     return {name: of for name, of in found.items() if stands[name] and ends}
 
 
-def _iter_end_offsets_of_acknowledged_send(operation: Operation) -> Iterator[tuple[str, int]]:
+def _iter_end_offsets(operation: Operation) -> Iterator[tuple[str, int]]:
     assert operation.completion is not None
     if operation.f != "send" or operation.outcome != "ok":
         return
@@ -111,7 +111,7 @@ def _get_consumer_name(operation: Operation) -> str | None:
     return NAMES.get(operation.f)
 
 
-def _iter_offsets_delivered_to_consumer(operation: Operation) -> Iterator[tuple[str, int]]:
+def _iter_delivered_offsets(operation: Operation) -> Iterator[tuple[str, int]]:
     assert operation.completion is not None
     value: Any = operation.completion.value
     if operation.f == "transfer":

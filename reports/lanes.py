@@ -70,20 +70,18 @@ class _Lanes:
         return self.by_name[key]
 
 
-def build_timeline_rows_from_node_events(
+def build_lanes(
     said: Sequence[DescribedEvent], bands: Iterable[FaultBand], nodes: Sequence[str], end_us: int
 ) -> list[Lane]:
     made = _Lanes()
     for node in nodes:
         made.get_or_add_timeline_row("nodes", node)
-    _add_fault_periods_to_node_timeline_rows(made, bands, set(nodes))
-    drawn = _sample_events_to_show_on_timeline(
-        [each for each in said if not isinstance(each.meaning, Holds | Follows)]
-    )
+    _add_fault_periods(made, bands, set(nodes))
+    drawn = _sample_events([each for each in said if not isinstance(each.meaning, Holds | Follows)])
     for each in said:
         match each.meaning:
             case Holds() as held:
-                _add_timeline_segment_for_node_role_change(made, held, each.time // 1_000)
+                _add_role_segment(made, held, each.time // 1_000)
             case Follows():
                 continue
             case _:
@@ -95,7 +93,7 @@ def build_timeline_rows_from_node_events(
     return _sort_timeline_rows(made.by_name.values())
 
 
-def _sample_events_to_show_on_timeline(events: Sequence[DescribedEvent]) -> set[int]:
+def _sample_events(events: Sequence[DescribedEvent]) -> set[int]:
     """Choose at most `MAX_MARKS` node events to mark on the timeline, spread evenly over the run, and
     return their ids. Minor events are chosen only if the others do not reach that limit.
     """
@@ -107,7 +105,7 @@ def _sample_events_to_show_on_timeline(events: Sequence[DescribedEvent]) -> set[
     return chosen
 
 
-def _add_timeline_segment_for_node_role_change(made: _Lanes, held: Holds, time: int) -> None:
+def _add_role_segment(made: _Lanes, held: Holds, time: int) -> None:
     """Start a new timeline segment when a role, such as leader, moves to another node. Duplicate or
     outdated reports of a role change are ignored.
     """
@@ -141,9 +139,7 @@ def _close_open_timeline_segments(lane: Lane, end_us: int) -> None:
         lane.segments[-1].end = end_us
 
 
-def _add_fault_periods_to_node_timeline_rows(
-    made: _Lanes, bands: Iterable[FaultBand], nodes: set[str]
-) -> None:
+def _add_fault_periods(made: _Lanes, bands: Iterable[FaultBand], nodes: set[str]) -> None:
     """Add a segment to a node's timeline row for each period in which a fault stopped, paused or isolated
     that node.
     """

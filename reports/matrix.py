@@ -30,7 +30,7 @@ COLUMNS = (
 )
 
 
-def write_sweep_results_as_csv_and_html(folder: Path, answer: Sequence[str] = ()) -> Path:
+def write_matrix_files(folder: Path, answer: Sequence[str] = ()) -> Path:
     """Write `matrix.csv` and `matrix.html` in the sweep directory, and return the path of the HTML file.
 
     `answer` holds one conclusion per configuration, followed by an overall summary. Raise `OSError` on I/O
@@ -47,10 +47,7 @@ def write_sweep_results_as_csv_and_html(folder: Path, answer: Sequence[str] = ()
 def render_sweep_results_as_html(
     matrix: Mapping[str, Any], cells: list[Mapping[str, Any]], folder: Path, answer: Sequence[str] = ()
 ) -> str:
-    found = {
-        (cell["row"], cell["nemesis"]): _build_template_data_for_result_table_cell(cell, folder)
-        for cell in cells
-    }
+    found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
     style = "".join(
         (HERE / "templates" / name).read_text(encoding="utf-8") for name in ("style.css", "matrix.css")
     )
@@ -108,7 +105,7 @@ def _escape_csv_formula(name: str) -> str:
     return f"'{name}" if name.startswith(("=", "+", "-", "@")) else name
 
 
-def render_sweep_results_as_markdown_table(matrix: Mapping[str, Any], cells: list[Mapping[str, Any]]) -> str:
+def render_markdown_table(matrix: Mapping[str, Any], cells: list[Mapping[str, Any]]) -> str:
     """Return the matrix as a Markdown table, which is also readable in a terminal."""
     found = {(cell["row"], cell["nemesis"]): cell for cell in cells}
     lines = ["| configuration | " + " | ".join(matrix["nemeses"]) + " |"]
@@ -145,7 +142,7 @@ def _sort_anomaly_counts_by_severity(found: Mapping[str, int]) -> list[tuple[str
     return sorted(found.items(), key=lambda item: severity_sort_key(item[0]))
 
 
-def _build_template_data_for_result_table_cell(cell: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+def _cell_data(cell: Mapping[str, Any], folder: Path) -> dict[str, Any]:
     """Return the data that the HTML template needs for one cell of the sweep's result table. Links are
     relative, so that the sweep directory can be moved.
     """

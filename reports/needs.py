@@ -10,7 +10,7 @@ from typing import Any
 from ..harness.api.formatting import join_names_as_english_list
 
 
-def describe_faults_needed_to_reproduce_anomaly(result: Mapping[str, Any]) -> list[str]:
+def describe_needed_faults(result: Mapping[str, Any]) -> list[str]:
     """Return sentences about how often the anomaly occurs and which faults it requires, given the contents
     of `result.json`.
     """

@@ -69,15 +69,15 @@ class _RowBuilder(msgspec.Struct):
     def covers_offset(self, offset: int) -> bool:
         return any(start <= offset < end for start, end in self.reach)
 
-    def has_same_values_at_shared_offsets(self, other: Mapping[int, str]) -> bool:
+    def agree_on_overlap(self, other: Mapping[int, str]) -> bool:
         return all(self.here.get(offset, value) == value for offset, value in other.items())
 
 
-def is_successful_read_of_offset_range(operation: Operation) -> bool:
+def is_range_read(operation: Operation) -> bool:
     return operation.outcome == "ok" and _get_offset_range_of_read(operation) is not None
 
 
-def build_table_of_values_seen_at_offsets(
+def build_offset_table(
     proving: Sequence[Operation],
     sweeps: Sequence[Operation] = (),
     where: str | None = None,
@@ -89,7 +89,7 @@ def build_table_of_values_seen_at_offsets(
     `sweeps` are the run's range reads; those that cover the affected offsets are included. `where` is the
     anomaly's partition and `told` is the offset in its summary, if known.
     """
-    partition, focus = _find_offsets_affected_by_anomaly(
+    partition, focus = _affected_offsets(
         [list(iter_records_in_operation_result(o)) for o in proving[:MAX_OPS]], where, told
     )
     if partition is None or not focus:
@@ -99,7 +99,7 @@ def build_table_of_values_seen_at_offsets(
     passing = [o for o in sweeps if o.invoke.key == partition and o not in proving]
     lines = [
         line
-        for line in _merge_operations_into_offset_table_rows([*proving[:MAX_OPS], *passing], partition)
+        for line in _merge_into_rows([*proving[:MAX_OPS], *passing], partition)
         if any(o in line.here or line.covers_offset(o) for o in offsets)
     ]
     values = {o: {line.here[o] for line in lines if o in line.here} for o in offsets}
@@ -115,9 +115,7 @@ def build_table_of_values_seen_at_offsets(
     return Strip(partition, offsets, rows, sorted(focus & set(offsets))) if len(rows) > 1 else None
 
 
-def _merge_operations_into_offset_table_rows(
-    operations: Sequence[Operation], partition: str
-) -> list[_RowBuilder]:
+def _merge_into_rows(operations: Sequence[Operation], partition: str) -> list[_RowBuilder]:
     lines: list[_RowBuilder] = []
     for operation in operations:
         here = {
@@ -128,11 +126,7 @@ def _merge_operations_into_offset_table_rows(
         reach = [went or ((min(here), max(here) + 1) if not few else (0, 0))]
         process = str(operation.process)
         for line in lines:
-            if (
-                line.operation.f == operation.f
-                and line.few == few
-                and line.has_same_values_at_shared_offsets(here)
-            ):
+            if line.operation.f == operation.f and line.few == few and line.agree_on_overlap(here):
                 line.here.update(here)
                 line.reach += reach
                 line.processes.add(process)
@@ -188,7 +182,7 @@ def _get_offset_range_of_read(operation: Operation) -> tuple[int, int] | None:
     return (start, end) if isinstance(start, int) and isinstance(end, int) else None
 
 
-def _find_offsets_affected_by_anomaly(
+def _affected_offsets(
     found: Sequence[Sequence[ObservedRecord]], where: str | None, told: int | None
 ) -> tuple[str | None, set[int]]:
     """Return the partition and the offsets that an anomaly's offset table highlights. If the anomaly's

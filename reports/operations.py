@@ -115,7 +115,7 @@ def truncate_text(text: str, limit: int) -> str:
     return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
-def map_history_indices_to_operations(operations: Iterable[Operation]) -> dict[int, Operation]:
+def operations_by_index(operations: Iterable[Operation]) -> dict[int, Operation]:
     """Map the history index of each invocation and completion to its operation."""
     found: dict[int, Operation] = {}
     for operation in operations:

@@ -38,9 +38,7 @@ class Ownership(msgspec.Struct, frozen=True):
     """The number of partitions that are not shown."""
 
 
-def build_chart_of_unassigned_partition_periods(
-    results: Sequence[Mapping[str, Any]], end_us: int
-) -> Ownership | None:
+def build_ownership_chart(results: Sequence[Mapping[str, Any]], end_us: int) -> Ownership | None:
     """Lay out the chart of the periods in which partitions had no consumer. Return None if the `group`
     checker's metrics are missing or malformed.
     """

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.anomalies import get_anomaly_descriptions_of_checker
+from ..harness.api.anomalies import checker_anomalies
 from ..harness.api.errors import UserError
 from ..harness.api.events import ClientHost, DescribedEvent, Exited, describe_events, get_event_kind
 from ..harness.api.formatting import join_names_as_english_list
@@ -22,9 +22,9 @@ from .excerpt import MAX_OPERATIONS_SHOWN
 from .excerpt import select_history_around_anomalies as part_of
 from .faults import FaultBand, build_timeline_bars_for_faults
 from .lag import Lag, build_lag_chart
-from .lanes import Lane, build_timeline_rows_from_node_events
+from .lanes import Lane, build_lanes
 from .operations import OUTCOMES, Columns, encode_as_json_text, encode_operations_as_columns, truncate_text
-from .ownership import Ownership, build_chart_of_unassigned_partition_periods
+from .ownership import Ownership, build_ownership_chart
 from .remedies import find_advice_for_unknown_verdict
 from .run_directory import Run
 from .server_logs import LogExcerpt, select_log_excerpts
@@ -32,10 +32,10 @@ from .skew import Skew, build_partition_imbalance_chart
 from .tested import (
     describe_faults_reads_and_load,
     describe_server_failures,
-    find_reason_cluster_did_not_recover,
+    why_not_recovered,
 )
 from .witness import Group as Family
-from .witness import group_anomalies_by_name, index_operations_and_faults_for_anomalies
+from .witness import group_anomalies_by_name, index_evidence
 
 VERDICTS = ("valid", "invalid", "unknown")
 MAX_METRICS = 300
@@ -130,12 +130,12 @@ def build_report_template_data(run: Run) -> Page:
     drawn, excerpt = operations, run.excerpt
     if len(operations) > MAX_OPERATIONS_SHOWN and not excerpt:
         drawn, excerpt = (
-            part_of(run.history, _collect_history_indices_of_anomalies(anomalies)).operations,
+            part_of(run.history, _anomaly_indices(anomalies)).operations,
             True,
         )
     found = group_anomalies_by_name(
         anomalies,
-        index_operations_and_faults_for_anomalies(operations if anomalies else (), shown),
+        index_evidence(operations if anomalies else (), shown),
         _collect_anomaly_definitions(result),
     )
     violations = [g for g in found if not g.allowed]
@@ -150,20 +150,20 @@ def build_report_template_data(run: Run) -> Page:
         )
     if result.get("interrupted"):
         missing.insert(0, "the run was interrupted, so only the recorded part was checked")
-    situations = _collect_counts_of_system_states_reached(result, str(spec.get("system", "")))
-    changed, defaults = _split_changed_and_default_settings(spec)
+    situations = _situation_counts(result, str(spec.get("system", "")))
+    changed, defaults = _split_settings(spec)
     return Page(
         title=_format_report_title(spec) or run.name,
         verdict=verdict,
         headline="The cluster did not recover."
-        if verdict == "unknown" and find_reason_cluster_did_not_recover(result)
+        if verdict == "unknown" and why_not_recovered(result)
         else format_verdict_headline(
             verdict, violations, ops, _count_faults_that_took_effect(result, shown), of_a_run=bool(spec)
         ).removesuffix(".")
         + f"{describe_omitted_scenarios([result])}.",
         explanation=_explain_verdict(verdict, violations, result),
         missing=missing,
-        needs=needs.describe_faults_needed_to_reproduce_anomaly(result),
+        needs=needs.describe_needed_faults(result),
         remarks=[str(remark) for remark in result.get("remarks") or ()],
         tested=describe_faults_reads_and_load(result),
         checklist=build_checklist_rows(result),
@@ -171,7 +171,7 @@ def build_report_template_data(run: Run) -> Page:
         all_the_same=explain_invalid_verdict(
             str(result.get("promise") or ""),
             [a for a in anomalies if verdict == "invalid" and not a.get("allowed")],
-            guarantees_anything=_does_tested_configuration_have_guarantee(result),
+            guarantees_anything=_has_guarantee(result),
         ),
         command=str(result.get("repro") or "") or build_repro_command(spec),
         facts=_collect_run_metadata(run, ops, end),
@@ -191,14 +191,12 @@ def build_report_template_data(run: Run) -> Page:
         faults=shown,
         skew=build_partition_imbalance_chart(_get_checker_results(result)),
         lag=build_lag_chart(operations, shown, end),
-        ownership=build_chart_of_unassigned_partition_periods(_get_checker_results(result), end),
+        ownership=build_ownership_chart(_get_checker_results(result), end),
         data=Data(
             end=end,
             ops=encode_operations_as_columns(drawn),
             bands=shown,
-            lanes=build_timeline_rows_from_node_events(
-                _describe_node_events(run), shown, _list_server_nodes(run), end
-            ),
+            lanes=build_lanes(_describe_node_events(run), shown, _list_server_nodes(run), end),
             phases=_collect_run_phase_times(result),
             slots=_int_or_zero(spec.get("concurrency")),
             anomalies=[(w.number, [o.index for o in w.ops]) for g in found for w in g.witnesses],
@@ -295,7 +293,7 @@ def _format_report_title(spec: Mapping[str, Any]) -> str:
     return " · ".join(str(name) for name in named if name)
 
 
-def _collect_history_indices_of_anomalies(anomalies: Sequence[Mapping[str, Any]]) -> set[int]:
+def _anomaly_indices(anomalies: Sequence[Mapping[str, Any]]) -> set[int]:
     return {index for anomaly in anomalies for index in anomaly.get("ops") or () if isinstance(index, int)}
 
 
@@ -319,11 +317,11 @@ def _collect_anomaly_definitions(result: Mapping[str, Any]) -> dict[str, str]:
         named = {str(a.get("name")) for a in answer.get("anomalies") or () if isinstance(a, Mapping)}
         for name in sorted(named):
             if checker is not None and name in checker.anomalies:
-                found.setdefault(name, {})[get_anomaly_descriptions_of_checker(checker)[name]] = None
+                found.setdefault(name, {})[checker_anomalies(checker)[name]] = None
     return {name: "; or ".join(definitions) for name, definitions in found.items()}
 
 
-def _collect_counts_of_system_states_reached(result: Mapping[str, Any], system: str) -> list[Situation]:
+def _situation_counts(result: Mapping[str, Any], system: str) -> list[Situation]:
     given = result.get("situations")
     counts = {str(k): _int_or_zero(v) for k, v in given.items()} if isinstance(given, Mapping) else {}
     known = _load_optional_plugin("systems", system) if counts else None
@@ -403,7 +401,7 @@ def _format_metric(value: Any) -> str:
     return truncate_text(value if isinstance(value, str) else encode_as_json_text(value), 200)
 
 
-def _split_changed_and_default_settings(spec: Mapping[str, Any]) -> tuple[list[NamedValue], list[NamedValue]]:
+def _split_settings(spec: Mapping[str, Any]) -> tuple[list[NamedValue], list[NamedValue]]:
     config, given = spec.get("config"), spec.get("settings")
     config = config if isinstance(config, dict) else {}
     given = given if isinstance(given, dict) else {}
@@ -442,6 +440,6 @@ def _list_server_nodes(run: Run) -> list[str]:
     return sorted({e.node for e in run.events if e.kind != get_event_kind(ClientHost)})
 
 
-def _does_tested_configuration_have_guarantee(result: Mapping[str, Any]) -> bool:
+def _has_guarantee(result: Mapping[str, Any]) -> bool:
     """Return False if the tested configuration has no guarantee. Results of 0.1 and 0.2 store only its text."""
     return bool(result.get("guarantees_anything", not str(result.get("promise")).startswith("nothing")))

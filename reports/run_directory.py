@@ -44,9 +44,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     server_logs: tuple[LogLine, ...] = ()
 
 
-def build_report_input_from_check_result(
-    what: Path, folder: Path | None, history: History, result: RunResult
-) -> Run:
+def input_from_check(what: Path, folder: Path | None, history: History, result: RunResult) -> Run:
     """Build the report's input (a `Run`) from a check result that is still in memory. The checked history
     may come from a run directory or from a standalone file.
     """
@@ -64,10 +62,10 @@ def build_report_input_from_check_result(
             else select_history_around_anomalies(history, indices)
         )
     run = Run(name=what.resolve().name, result=told, history=history, excerpt=excerpt)
-    return run if history.end_ns >= STEP_NS else _assign_evenly_spaced_times_to_events(run)
+    return run if history.end_ns >= STEP_NS else _space_times_evenly(run)
 
 
-def _assign_evenly_spaced_times_to_events(run: Run) -> Run:
+def _space_times_evenly(run: Run) -> Run:
     """Give evenly spaced times to the events of a history that has no usable timestamps."""
     places = {op.index: place * STEP_NS for place, op in enumerate(run.history.ops)}
     ops = [msgspec.structs.replace(op, time=places[op.index]) for op in run.history.ops]

@@ -52,7 +52,7 @@ def build_partition_imbalance_chart(results: Sequence[Mapping[str, Any]]) -> Ske
             Bars(name, records, lag, _compute_bar_width(records, most), _compute_bar_width(lag, most_lag))
             for name, records, lag in read
         ],
-        sentence=_summarize_partition_imbalance_and_ordering(measures, most, mean),
+        sentence=_summarize_skew(measures, most, mean),
         mean_at=_compute_bar_width(mean, most),
     )
 
@@ -66,7 +66,7 @@ def _compute_bar_width(value: float, most: float) -> float:
     return max(0.5, round(100 * value / most, 2)) if value and most else 0.0
 
 
-def _summarize_partition_imbalance_and_ordering(measures: Mapping[str, Any], most: int, mean: float) -> str:
+def _summarize_skew(measures: Mapping[str, Any], most: int, mean: float) -> str:
     parts = [
         f"The fullest partition has {most / mean:.2f} times the mean."
         if mean

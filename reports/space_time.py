@@ -100,7 +100,7 @@ def build_space_time_diagram(
         lines=[Lifeline(place[name], name[0], name[1]) for name in names],
         bars=[
             *_build_diagram_bars_for_faults(active, place, times),
-            *_build_diagram_bars_for_operations(proving, place, times),
+            *_operation_bars(proving, place, times),
         ],
         arrows=arrows,
         dots=dots,
@@ -120,7 +120,7 @@ def convert_time_to_y_coordinate(time: int, times: Sequence[int]) -> float:
     return TOP + ROW * len(times)
 
 
-def _build_diagram_bars_for_operations(
+def _operation_bars(
     proving: Sequence[Operation], place: dict[tuple[str, bool], float], times: Sequence[int]
 ) -> list[Bar]:
     bars: list[Bar] = []

@@ -11,16 +11,16 @@ from pathlib import Path
 from typing import Any
 
 from ..harness.api.settings import format_setting_value as as_written
-from .blame import describe_component_responsible_for_anomaly
+from .blame import describe_blame
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
-from .needs import describe_faults_needed_to_reproduce_anomaly
+from .needs import describe_needed_faults
 from .page import build_repro_command
 from .remedies import find_advice_for_unknown_verdict
 from .tested import (
     describe_faults_reads_and_load,
     describe_server_failures,
-    find_reason_cluster_did_not_recover,
+    why_not_recovered,
 )
 
 COLOURS = {"valid": "\x1b[32m", "invalid": "\x1b[31m", "unknown": "\x1b[33m"}
@@ -44,7 +44,7 @@ def format_run_summary(
     """
     verdict = str(result.get("verdict", "unknown"))
     lines = {"valid": _format_summary_of_valid_run, "invalid": _format_summary_of_invalid_run}.get(
-        verdict, _format_summary_of_inconclusive_run
+        verdict, _format_inconclusive
     )(result, spec)
     lines[0] += describe_omitted_scenarios([result])
     if colour:
@@ -62,9 +62,7 @@ def format_run_summary(
     lines += map(_replace_control_characters, format_checklist(result))
     contracts = ((each.get("measures") or {}).get("contract_summary") for each in result.get("results") or ())
     lines += [f"  contract   {_replace_control_characters(each)}" for each in contracts if each]
-    lines += [
-        f"  {_replace_control_characters(told)}" for told in _collect_checker_and_system_remarks(result)
-    ]
+    lines += [f"  {_replace_control_characters(told)}" for told in _collect_remarks(result)]
     if drawn := result.get("drawn"):
         lines.append(
             f"  randomized {_replace_control_characters(', '.join(f'{name}={as_written(value)}' for name, value in drawn.items()))}"
@@ -86,9 +84,7 @@ def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, A
         ]
     if remark := result.get("reason"):
         lines.append(f"  weak evidence: {_replace_control_characters(str(remark))}")
-    allowed, names = _sort_anomalies_by_severity_and_count_them(
-        [a for a in _collect_anomalies(result) if a.get("allowed")]
-    )
+    allowed, names = _count_by_severity([a for a in _collect_anomalies(result) if a.get("allowed")])
     if allowed:
         lines.append(
             f"  allowed    {names}: {_replace_control_characters(str(allowed[0].get('summary', '')))}"
@@ -96,7 +92,7 @@ def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, A
     return lines
 
 
-def _sort_anomalies_by_severity_and_count_them(
+def _count_by_severity(
     anomalies: list[Mapping[str, Any]],
 ) -> tuple[list[Mapping[str, Any]], str]:
     """Return the anomalies sorted by severity, and a list of their counts such as `lost-write ×3,
@@ -110,21 +106,19 @@ def _sort_anomalies_by_severity_and_count_them(
 
 
 def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
-    worst, names = _sort_anomalies_by_severity_and_count_them(
-        [a for a in _collect_anomalies(result) if not a.get("allowed")]
-    )
+    worst, names = _count_by_severity([a for a in _collect_anomalies(result) if not a.get("allowed")])
     lines = [
         f"invalid: {names or 'a guarantee was violated'}, in {_describe_how_much_was_tested(result, spec)}"
     ]
-    if failure := find_reason_cluster_did_not_recover(result):
+    if failure := why_not_recovered(result):
         lines.append(f"  {_replace_control_characters(failure)}")
     if worst:
         lines += format_anomaly(worst[0])
         if any(worst[0].get(known) for known in ("permitted_by", "weighed", "proof")):
             lines.append(
-                f"  blame      {_replace_control_characters(str(worst[0].get('blame')))}: {_replace_control_characters(describe_component_responsible_for_anomaly(worst[0]))}"
+                f"  blame      {_replace_control_characters(str(worst[0].get('blame')))}: {_replace_control_characters(describe_blame(worst[0]))}"
             )
-        if needs := describe_faults_needed_to_reproduce_anomaly(result):
+        if needs := describe_needed_faults(result):
             lines.append(f"  needs      {_replace_control_characters('; '.join(needs))}")
         if remedy := worst[0].get("remedy"):
             lines.append(f"  change     {_replace_control_characters(str(remedy))}")
@@ -157,9 +151,9 @@ def _format_anomaly_timeline_steps(anomaly: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _format_summary_of_inconclusive_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
+def _format_inconclusive(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
     reason = str(result.get("reason") or "the run was not checked")
-    headline = find_reason_cluster_did_not_recover(result) or reason
+    headline = why_not_recovered(result) or reason
     others = reason.removeprefix(headline).removeprefix("; ")
     lines = [
         f"unknown: {_replace_control_characters(headline)}",
@@ -175,7 +169,7 @@ def _format_summary_of_inconclusive_run(result: Mapping[str, Any], spec: Mapping
     return [*lines, f"  reproduce  {_replace_control_characters(again)}"] if again else lines
 
 
-def _collect_checker_and_system_remarks(result: Mapping[str, Any]) -> list[str]:
+def _collect_remarks(result: Mapping[str, Any]) -> list[str]:
     """Return the informational notes that the checkers and the plugin of the system under test added to a
     run's result.
     """

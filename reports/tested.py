@@ -24,15 +24,11 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
     lines = [
         (
             "faults",
-            ", ".join(
-                _describe_faults_that_took_effect(kind, tally) for kind, tally in faults if tally.effective
-            ),
+            ", ".join(_describe_effective(kind, tally) for kind, tally in faults if tally.effective),
         ),
         (
             "untested",
-            "; ".join(
-                _describe_faults_that_had_no_effect(k, tally) for k, tally in faults if not tally.effective
-            ),
+            "; ".join(_describe_ineffective(k, tally) for k, tally in faults if not tally.effective),
         ),
         ("replicas", _describe_final_reads(tested)),
     ]
@@ -50,7 +46,7 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
     return [(label, text) for label, text in lines if text]
 
 
-def find_reason_cluster_did_not_recover(result: Mapping[str, Any]) -> str:
+def why_not_recovered(result: Mapping[str, Any]) -> str:
     """Return the message that explains why the cluster did not recover, or an empty string if the result
     has no such problem.
     """
@@ -60,12 +56,12 @@ def find_reason_cluster_did_not_recover(result: Mapping[str, Any]) -> str:
     )
 
 
-def _describe_faults_that_took_effect(kind: str, tally: FaultTally) -> str:
+def _describe_effective(kind: str, tally: FaultTally) -> str:
     targets = ", ".join(name if count == 1 else f"{name} ×{count}" for name, count in tally.targets.items())
     return f"{kind} ×{tally.effective} ({targets})"
 
 
-def _describe_faults_that_had_no_effect(kind: str, tally: FaultTally) -> str:
+def _describe_ineffective(kind: str, tally: FaultTally) -> str:
     if tally.fired:
         return f"{kind} had no known effect ({tally.fired} started)"
     return f"{kind} never fired ({tally.scheduled or 'none'} scheduled)"

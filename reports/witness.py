@@ -18,19 +18,19 @@ from .anomaly_tables import (
     ReplicaTable,
     ReplicaValuesTable,
     build_replica_values_table,
-    build_table_of_replicas_holding_record,
-    build_table_of_transactions_that_processed_input,
+    replica_table,
+    transaction_table,
 )
-from .blame import describe_component_responsible_for_anomaly
-from .consequences import Consequence, map_anomalies_to_causing_anomalies
+from .blame import describe_blame
+from .consequences import Consequence, map_to_causes
 from .consequences import severity_sort_key as urgency
-from .cycles import CyclePicture, build_transaction_dependency_cycle_diagram
+from .cycles import CyclePicture, build_cycle_diagram
 from .faults import FaultBand
-from .offsets import Strip, build_table_of_values_seen_at_offsets, is_successful_read_of_offset_range
+from .offsets import Strip, build_offset_table, is_range_read
 from .operations import (
     format_event_fields,
     format_operation_on_one_line,
-    map_history_indices_to_operations,
+    operations_by_index,
     truncate_text,
 )
 from .space_time import Diagram, build_space_time_diagram
@@ -136,14 +136,12 @@ class Evidence(msgspec.Struct, frozen=True):
     sweeps: Sequence[Operation]
 
 
-def index_operations_and_faults_for_anomalies(
-    operations: Sequence[Operation], bands: Sequence[FaultBand]
-) -> Evidence:
+def index_evidence(operations: Sequence[Operation], bands: Sequence[FaultBand]) -> Evidence:
     return Evidence(
-        map_history_indices_to_operations(operations),
+        operations_by_index(operations),
         {index: band for band in bands for index in band.events},
         min((band.start for band in bands if band.outcome == "ok" and band.targets), default=None),
-        [o for o in operations if is_successful_read_of_offset_range(o)],
+        [o for o in operations if is_range_read(o)],
     )
 
 
@@ -162,7 +160,7 @@ def group_anomalies_by_name(
     causes = {
         (allowed, name): one
         for allowed in (False, True)
-        for name, one in map_anomalies_to_causing_anomalies(
+        for name, one in map_to_causes(
             {n: found for (a, n), found in by_name.items() if a == allowed}
         ).items()
     }
@@ -200,9 +198,7 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
     proving = list({id(o): o for i in indices if (o := shown.operations.get(i)) is not None}.values())
     active = list({id(b): b for i in anomaly.get("faults", ()) if (b := shown.bands.get(i))}.values())
     data = anomaly.get("data")
-    story = _build_anomaly_timeline_steps(
-        anomaly.get("story", ()), proving, shown, _get_time_and_text_of_key_event_in_anomaly(data)
-    )
+    story = _build_anomaly_timeline_steps(anomaly.get("story", ()), proving, shown, _key_event(data))
     told = {s.op for s in story if s.op is not None}
     spoken_of = [
         o for o in proving if o.invoke.index in told or (o.completion and o.completion.index in told)
@@ -214,7 +210,7 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         name=str(anomaly.get("name", "?")),
         summary=str(anomaly.get("summary", "")),
         blame=str(anomaly.get("blame", "")),
-        blame_means=describe_component_responsible_for_anomaly(anomaly),
+        blame_means=describe_blame(anomaly),
         decisive="" if anomaly.get("proof") else next((step.text for step in story if step.decisive), ""),
         remedy=str(anomaly.get("remedy") or ""),
         where=where,
@@ -222,27 +218,25 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         out_of=_int_or_none(anomaly.get("out_of")),
         allowed=bool(anomaly.get("allowed")),
         faults=[b.label for b in active],
-        before_faults=_measure_time_from_anomaly_to_first_fault(story, spoken_of, shown.first_fault),
+        before_faults=_time_to_first_fault(story, spoken_of, shown.first_fault),
         story=story,
-        ops=[_build_template_data_for_operation(o) for o in proving[:MAX_OPS]],
+        ops=[_operation_data(o) for o in proving[:MAX_OPS]],
         more_ops=max(0, len(proving) - MAX_OPS),
         start=start,
         end=end,
         diagram=build_space_time_diagram(story, spoken_of, active),
-        strip=build_table_of_values_seen_at_offsets(
-            proving, shown.sweeps, where, _get_log_offset_of_first_anomaly_occurrence(data)
-        ),
-        replicas=build_table_of_replicas_holding_record(data),
-        inputs=build_table_of_transactions_that_processed_input(data),
+        strip=build_offset_table(proving, shown.sweeps, where, _first_anomaly_offset(data)),
+        replicas=replica_table(data),
+        inputs=transaction_table(data),
         copies=build_replica_values_table(data),
-        cycle=build_transaction_dependency_cycle_diagram(data),
+        cycle=build_cycle_diagram(data),
         data=truncate_text(msgspec.json.format(msgspec.json.encode(data), indent=2).decode(), 20_000)
         if data
         else None,
     )
 
 
-def _get_log_offset_of_first_anomaly_occurrence(data: Any) -> int | None:
+def _first_anomaly_offset(data: Any) -> int | None:
     """Return the log offset of an anomaly's first occurrence, which is the occurrence that the anomaly's
     summary describes.
     """
@@ -251,7 +245,7 @@ def _get_log_offset_of_first_anomaly_occurrence(data: Any) -> int | None:
     return _int_or_none(first.get("offset")) if isinstance(first, Mapping) else None
 
 
-def _measure_time_from_anomaly_to_first_fault(
+def _time_to_first_fault(
     story: Sequence[Step], proving: Sequence[Operation], first: int | None
 ) -> int | None:
     ends = [s.time for s in story] + [o.completion.time // 1_000 for o in proving if o.completion]
@@ -272,7 +266,7 @@ def _int_or_none(value: Any) -> int | None:
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def _build_template_data_for_operation(operation: Operation) -> WitnessOp:
+def _operation_data(operation: Operation) -> WitnessOp:
     invoke, completion = operation.invoke, operation.completion
     fields = [(f"invoke {name}", text) for name, text in format_event_fields(invoke)]
     if completion is not None:
@@ -289,7 +283,7 @@ def _build_template_data_for_operation(operation: Operation) -> WitnessOp:
     )
 
 
-def _get_time_and_text_of_key_event_in_anomaly(data: Any) -> tuple[int, str] | None:
+def _key_event(data: Any) -> tuple[int, str] | None:
     step = data.get("decisive") if isinstance(data, Mapping) else None
     return (
         ((_int_or_none(step.get("time")) or 0) // 1_000, str(step.get("text")))
@@ -306,7 +300,7 @@ def _build_anomaly_timeline_steps(
     """
     steps = [_parse_timeline_step(m, shown) for m in moments if isinstance(m, Mapping)]
     if not any(s.op is not None for s in steps):
-        steps += [_make_timeline_step_from_operation(operation) for operation in proving[: MAX_STEPS // 2]]
+        steps += [_operation_step(operation) for operation in proving[: MAX_STEPS // 2]]
     ordered = sorted(steps, key=lambda s: s.time)[:MAX_STEPS]
     return [
         msgspec.structs.replace(step, number=n, decisive=(step.time, step.text) == decisive)
@@ -336,7 +330,7 @@ def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Step:
     )
 
 
-def _make_timeline_step_from_operation(operation: Operation) -> Step:
+def _operation_step(operation: Operation) -> Step:
     invoke, completion = operation.invoke, operation.completion
     process = str(invoke.process)
     what = f"{invoke.f} {invoke.key}" if invoke.key is not None else invoke.f

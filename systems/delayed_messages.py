@@ -27,7 +27,7 @@ class DelayedMessages:
         """True if a fault affects this link, or delayed messages are still queued."""
         return bool(self.active or self.queues or self.pending_holds)
 
-    def queue_message_if_its_type_is_delayed(
+    def queue_if_delayed(
         self, kind: str, deliver: Callable[[], None], is_expected: Callable[[], bool] = lambda: True
     ) -> bool:
         """Delay a message if a fault holds or delays its type, or if earlier messages of that type are still
@@ -53,12 +53,12 @@ class DelayedMessages:
         loop.call_at(due, self._deliver_next_queued_message, kind)
         return True
 
-    async def wait_until_message_may_be_delivered(self, kind: str) -> None:
+    async def wait_until_deliverable(self, kind: str) -> None:
         """Wait until a message of this type may be delivered."""
         if not self.may_delay_messages:
             return
         due = asyncio.Event()
-        if self.queue_message_if_its_type_is_delayed(kind, due.set, lambda: not due.is_set()):
+        if self.queue_if_delayed(kind, due.set, lambda: not due.is_set()):
             try:
                 await due.wait()
             finally:

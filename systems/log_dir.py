@@ -80,8 +80,6 @@ class _LogDirEnvironment:
         return getattr(self._env, name)
 
 
-def wrap_environment_to_report_disk_failures(
-    env: NodeEnvironment, on_failure: Callable[[OSError], None]
-) -> NodeEnvironment:
+def with_failure_reports(env: NodeEnvironment, on_failure: Callable[[OSError], None]) -> NodeEnvironment:
     """Return a wrapper of the node environment `env` whose disk calls `on_failure` when a write fails."""
     return cast(NodeEnvironment, _LogDirEnvironment(env, LogDir(env.disk, on_failure)))

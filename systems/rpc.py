@@ -197,7 +197,7 @@ class _ClientConnection(_FrameProtocol):
         if (
             answers is not None
             and answers.may_delay_messages
-            and answers.queue_message_if_its_type_is_delayed(
+            and answers.queue_if_delayed(
                 get_message_kind(message),
                 lambda: self._deliver_response(correlation, message),
                 lambda: correlation in self.pending,
@@ -270,9 +270,7 @@ class Link:
                 connection = await asyncio.shield(self._start_connecting())
         return await self._send_request(connection, message, deadline)
 
-    def try_send_request_without_creating_task(
-        self, message: Any, *, timeout_ms: float
-    ) -> asyncio.Future[Any] | None:
+    def try_send_directly(self, message: Any, *, timeout_ms: float) -> asyncio.Future[Any] | None:
         """Send an RPC request and return a future of the response, without the overhead of an asyncio
         task. Return None if no connection is open.
         """
@@ -308,7 +306,7 @@ class Link:
         if (
             requests is not None
             and requests.may_delay_messages
-            and requests.queue_message_if_its_type_is_delayed(
+            and requests.queue_if_delayed(
                 get_message_kind(message),
                 lambda: connection.send(kind, correlation, message),
                 lambda: connection.is_open,

@@ -23,7 +23,7 @@ def build_contract_measures(known: Observations, warm_up: WarmUp) -> dict[str, A
         unused = sum(keys.isdisjoint(each.of) for each in known.outputs)
     ignored, total = unused + len(known.ignored), len(known.records) + len(known.ignored)
     parts = [known.contract.describe(), f"{ignored} of {total} output records ignored"]
-    if count := _count_inputs_with_only_a_tombstone(known):
+    if count := _count_tombstone_only(known):
         parts.append(
             f"{count} inputs have only a tombstone, which counts as their output (override with --set app.tombstones=false)"
         )
@@ -40,7 +40,7 @@ def build_contract_measures(known: Observations, warm_up: WarmUp) -> dict[str, A
     }
 
 
-def mark_anomalies_that_need_no_fault(
+def mark_fault_free(
     anomalies: Sequence[Anomaly], warm_up: WarmUp, known: Observations
 ) -> tuple[Anomaly, ...]:
     """Rewrite each anomaly that occurs in the warm-up, so that it shows an input with its outputs and blames
@@ -64,7 +64,7 @@ def mark_anomalies_that_need_no_fault(
     return tuple(rewrite(each) if each.name in early else each for each in anomalies)
 
 
-def _count_inputs_with_only_a_tombstone(known: Observations) -> int:
+def _count_tombstone_only(known: Observations) -> int:
     if not known.is_in_kafka or known.totals is not None or "expect" in known.contract.functions:
         return 0
     return len(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from ...harness.app.documents import parse_record_value_as_json_documents
+from ...harness.app.documents import parse_documents
 from .aggregates.totals import RELATIVE_TOLERANCE
 
 ABSOLUTE_TOLERANCE = 1e-12
@@ -16,7 +16,7 @@ MAX_EXCERPT_CHARS = 120
 
 def parse_output_value(text: str) -> Any:
     """Return the JSON document in an output, the text itself if it has none, or None for a tombstone."""
-    documents = parse_record_value_as_json_documents(text)
+    documents = parse_documents(text)
     return documents[0] if len(documents) == 1 else text or None
 
 

@@ -10,7 +10,7 @@ from ...harness.api.history.history import History
 from ...harness.api.topology import CLIENT_HOST_PREFIX
 from ...harness.app.client_activity import HARNESS, KINDS
 from ...harness.app.endpoints import RECORDER, RELAY
-from ...harness.run.fault_windows import find_time_spans_of_effective_faults
+from ...harness.run.fault_windows import effective_spans
 
 
 def explain_why_no_fault_reached_app(
@@ -21,7 +21,7 @@ def explain_why_no_fault_reached_app(
     A fault affects the application if it hits an instance, one of its connections or its sink, or if it stops
     or pauses a server that the application uses.
     """
-    effective = {window.fault for window in find_time_spans_of_effective_faults(history)}
+    effective = {window.fault for window in effective_spans(history)}
     begun = [op for op in history.faults if op.type == "ok" and op.f in fault_kinds()]
     direct, used = {*instances, RECORDER, RELAY}, _list_servers_used_by_app(context)
     for op in begun:

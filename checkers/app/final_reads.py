@@ -20,21 +20,21 @@ from ...harness.app.http_input import is_http_input
 from ...harness.app.input_ids import ID_PREFIX, find_input_ids_in_text
 from ...harness.app.matching import (
     OutputRecord,
-    build_extractor_of_distinct_input_ids,
     build_input_id_extractor,
     build_period_extractor,
     build_sum_or_count_extractor,
-    build_text_extractor_for_match_expression,
+    distinct_id_extractor,
+    text_extractor,
 )
-from ...harness.app.records import compute_amount_field_of_input_record
+from ...harness.app.records import input_amount
 from .aggregates.totals import Total
 from .aggregates.windows import Span, extract_time_window_identifier, parse_window_start_and_end
 from .expected_values import parse_output_value
 from .matching.attribution import match_output_records_to_inputs
-from .matching.torn_lines import strip_partially_written_line_prefixes
+from .matching.torn_lines import strip_torn_prefixes
 from .matching.total_keys import (
     extract_time_period_fields,
-    find_match_expressions_selecting_aggregation_key,
+    find_key_expressions,
     map_output_texts_to_input_keys,
 )
 from .redis_locks import ignore_lock_keys
@@ -143,7 +143,7 @@ class Observations:
         ours = self.sends if self.totals is None else self.due
         return any(id in ours for output in self.outputs for id in output.of)
 
-    def get_last_totals_snapshot_before_time(self, time: int) -> list[Total]:
+    def last_snapshot_before(self, time: int) -> list[Total]:
         """Return the per-key totals stored outside Kafka, as of the last snapshot taken before `time`."""
         before = bisect_left(self.followed, time, key=lambda each: each.end or 0)
         if before not in self.looks:
@@ -160,9 +160,7 @@ class Observations:
         """
         every = max(1, len(self.followed) // SAMPLED_SNAPSHOTS)
         return [
-            each
-            for look in self.followed[::every]
-            for each in self.get_last_totals_snapshot_before_time((look.end or 0) + 1)
+            each for look in self.followed[::every] for each in self.last_snapshot_before((look.end or 0) + 1)
         ]
 
     @property
@@ -193,7 +191,7 @@ def collect_inputs_and_outputs(
     outputs: dict[tuple[str, int], OutputRecord] = {}
     last: dict[str, Operation] = {}
     adds = build_sum_or_count_extractor(config)
-    match = build_extractor_of_distinct_input_ids(str(config.get("app.match", "")))
+    match = distinct_id_extractor(str(config.get("app.match", "")))
     operations = stored.operations
     if get_output_kind(config) is OutputKind.REDIS and not get_output_url_options(config):
         operations = ignore_lock_keys(operations, match)
@@ -262,13 +260,13 @@ def collect_inputs_and_outputs(
     torn: set[str] = set()
     if get_output_kind(config) is OutputKind.FILES:
         # The reader that tailed the file also saw the partial lines.
-        whole = strip_partially_written_line_prefixes(outputs)
+        whole = strip_torn_prefixes(outputs)
         torn = {id for place, line in outputs.items() if line != whole[place] for id in match(line)}
         outputs = whole
     known.records = outputs
     if known.contract.is_aggregation:
         what, numbers_in = adds or ("fold", _build_state_size_extractor(known.evaluation))
-        _collect_expected_and_actual_totals(known, outputs, config, what, numbers_in, included)
+        _collect_totals(known, outputs, config, what, numbers_in, included)
     else:
         _collect_outputs_per_input(known, config)
         if get_output_kind(config) is not OutputKind.TOPICS:
@@ -308,7 +306,7 @@ def _collect_outputs_per_input(known: Observations, config: Mapping[str, Any]) -
     known.contract = known.contract.infer(match="")
     if "expect" in known.contract.functions:
         # A selected field that lists an input twice holds a duplicate. Free text may just repeat the id.
-        build = build_input_id_extractor if expression else build_extractor_of_distinct_input_ids
+        build = build_input_id_extractor if expression else distinct_id_extractor
         named = build(expression)
         known.outputs = [
             Output(named(record), *place, record.value) for place, record in known.records.items()
@@ -350,7 +348,7 @@ def _count_time_windows_in_outputs(outputs: Records) -> int:
     return len({name for named in told.values() for name in named}) if stretches <= 2 * different else 0
 
 
-def _collect_expected_and_actual_totals(
+def _collect_totals(
     known: Observations,
     outputs: Records,
     config: Mapping[str, Any],
@@ -365,7 +363,7 @@ def _collect_expected_and_actual_totals(
     def get_input_amount(id: str) -> float:
         if what == "fold":
             return known.evaluation.amounts.get(id, 1)
-        return compute_amount_field_of_input_record(int(id.removeprefix(ID_PREFIX))) if what == "sum" else 1
+        return input_amount(int(id.removeprefix(ID_PREFIX))) if what == "sum" else 1
 
     for input in known.inputs:
         if input.id in known.worth:
@@ -381,15 +379,15 @@ def _collect_expected_and_actual_totals(
     places = [str(config.get("app.match") or "")]
     if not places[0]:
         counted = [record for record in outputs.values() if numbers_in(record)]
-        places = known.key_places = find_match_expressions_selecting_aggregation_key(counted, ours)
-    match = build_text_extractor_for_match_expression(places[0] if len(places) == 1 else "key")
+        places = known.key_places = find_key_expressions(counted, ours)
+    match = text_extractor(places[0] if len(places) == 1 else "key")
     known.contract = known.contract.infer(match=places[0] if len(places) == 1 else "key")
     is_declared, period_of = (
         _overrides_inferred_windows(known.contract),
         build_period_extractor(known.contract.per),
     )
 
-    def extract_totals_from_output_records(records: Records) -> list[Total]:
+    def extract_totals(records: Records) -> list[Total]:
         told = []
         for place, record in records.items():
             values, of = numbers_in(record), match(record)
@@ -431,7 +429,7 @@ def _collect_expected_and_actual_totals(
             for key, (place, offset, record, value, text) in zip(keys, told, strict=True)
         ]
 
-    known.said, known.totals = extract_totals_from_output_records, extract_totals_from_output_records(outputs)
+    known.said, known.totals = extract_totals, extract_totals(outputs)
     named: dict[tuple[str, int], list[str]] = {}
     for total in known.totals:
         named.setdefault((total.place, total.offset), []).append(total.key)

@@ -10,7 +10,7 @@ from ...harness.histories.timeline import RankedEntry
 from .explain.diagnosis import (
     Diagnosis,
     describe_offset_commit,
-    find_first_offset_commit_past_input,
+    first_commit_past,
     get_commit_effective_time,
     make_anomaly_timeline_entry,
 )
@@ -18,7 +18,7 @@ from .explain.diagnosis import (
 ADVICE = "use the same group id in every instance and across restarts"
 
 
-def diagnose_duplicate_from_two_consumer_groups(
+def diagnose_two_groups(
     input: Input, first: Wrote, second: Wrote, beats: Sequence[RankedEntry], program: ClientActivity
 ) -> Diagnosis | None:
     """Explain a duplicate caused by two consumer groups that both processed the whole input.
@@ -43,7 +43,7 @@ def diagnose_duplicate_from_two_consumer_groups(
     )
 
 
-def diagnose_duplicate_from_new_consumer_group(
+def diagnose_new_group(
     input: Input, read_ns: int, beats: Sequence[RankedEntry], program: ClientActivity
 ) -> Diagnosis | None:
     """Explain a duplicate caused by a new consumer group reading an input that another group had already
@@ -51,7 +51,7 @@ def diagnose_duplicate_from_new_consumer_group(
 
     Return None if no new group appeared, because the reason for the second read is then unknown.
     """
-    done = find_first_offset_commit_past_input(input, program)
+    done = first_commit_past(input, program)
     if done is None or get_commit_effective_time(done, program) >= read_ns:
         return None
     known = {commit.group for time, commit in program.effective_offset_commits if time < read_ns}

@@ -24,7 +24,7 @@ def measure_input_to_output_latency(known: Observations) -> dict[str, Any]:
         return {}
     waited = sorted(seen - sent for sent, seen in spans)
     half, longest = waited[len(waited) // 2] / 1e9, waited[-1] / 1e9
-    most, still = _measure_peak_backlog_and_longest_stall(spans)
+    most, still = _measure_backlog(spans)
     told = f"latency from input to output: maximum {longest:.1f} s, median {half:.1f} s"
     if still >= MIN_STALL_S:
         told += f"; up to {most} inputs were pending at once, and the output stalled for {still:.1f} s"
@@ -37,7 +37,7 @@ def measure_input_to_output_latency(known: Observations) -> dict[str, Any]:
     }
 
 
-def _measure_peak_backlog_and_longest_stall(spans: list[tuple[int, int]]) -> tuple[int, float]:
+def _measure_backlog(spans: list[tuple[int, int]]) -> tuple[int, float]:
     """Return the peak number of pending inputs, and the longest time in seconds with pending inputs but no
     output.
     """

@@ -17,25 +17,25 @@ from ...harness.app.by_topic import (
 )
 from ...harness.app.comparison import DOUBLED, LOST, Expectations, Finding, Output, check_delivery_guarantee
 from ...harness.app.endpoints import get_output_topics
-from ...harness.app.matching import is_first_to_last_match_expression
+from ...harness.app.matching import is_range_expression
 from .aggregates.folds import check_folded_states
 from .aggregates.open_windows import (
     describe_inputs_in_open_windows,
-    find_inputs_without_output_due_to_open_windows,
+    find_pending_inputs,
 )
 from .aggregates.restarted_lists import RestartedLists
 from .aggregates.total_checks import check_output_sums_and_counts
 from .aggregates.window_lists import infer_window_size_and_spacing
-from .aggregates.windows import infer_window_size_and_interval_from_spans
+from .aggregates.windows import infer_window_shape
 from .expected_outputs import check_expected_outputs, find_outputs_of_excluded_inputs
 from .final_reads import Observations
-from .matching.ambiguous_matches import keep_findings_common_to_match_expressions
+from .matching.ambiguous_matches import keep_common_findings
 from .matching.output_patterns import (
     VOLATILE_VALUES,
-    describe_input_with_unusual_outputs,
+    describe_unusual_input,
     suggest_outputs_per_input_option,
 )
-from .redis_keys import keep_anomalies_found_under_every_redis_key_pattern
+from .redis_keys import keep_common_anomalies
 
 
 def check_app_outputs_against_inputs(
@@ -60,14 +60,14 @@ def check_app_outputs_against_inputs(
         return check_expected_outputs(
             known.inputs, known.outputs, records, known.evaluation.expected, expected
         ), None
-    found, reason = _check_number_of_outputs_per_input(known, expected, config)
+    found, reason = _check_output_counts(known, expected, config)
     found, restarted = RestartedLists(known).review_losses(found, expected.promise)
     return found + find_outputs_of_excluded_inputs(
         known.excluded, known.inputs, known.outputs
     ), reason or restarted
 
 
-def _check_number_of_outputs_per_input(
+def _check_output_counts(
     known: Observations, expected: Expectations, config: Mapping[str, Any]
 ) -> tuple[list[Finding], str | None]:
     counts = parse_expected_outputs_per_input(config)
@@ -79,7 +79,7 @@ def _check_number_of_outputs_per_input(
 
     def find_delivery_anomalies(made: Sequence[Output]) -> list[Finding]:
         if windows is not None:
-            return windows.check_each_series_of_disjoint_windows(
+            return windows.check_window_series(
                 made, lambda inputs, there: check_delivery_guarantee(inputs, there, expected)
             )
         if len(counts) == 1:
@@ -92,13 +92,11 @@ def _check_number_of_outputs_per_input(
     by_reading = {"": find_delivery_anomalies(known.outputs)} | {
         way: find_delivery_anomalies(made) for way, made in known.readings.items()
     }
-    by_reading = _drop_match_expressions_that_report_extra_losses(by_reading, known)
-    common, way = keep_findings_common_to_match_expressions(by_reading)
+    by_reading = _drop_lossy_matches(by_reading, known)
+    common, way = keep_common_findings(by_reading)
     if known.unclear:
         return [each for each in common if each.name != LOST], known.unclear
-    common, keys = keep_anomalies_found_under_every_redis_key_pattern(
-        common, known.outputs, find_delivery_anomalies, config
-    )
+    common, keys = keep_common_anomalies(common, known.outputs, find_delivery_anomalies, config)
     if keys is not None:
         return common, keys
     if windows is not None:
@@ -108,27 +106,19 @@ def _check_number_of_outputs_per_input(
                 known.untold
             )
     lost = {finding.id for finding in common if finding.name == LOST}
-    untold, why = (
-        find_inputs_without_output_due_to_open_windows(known, lost)
-        if lost and windows is None
-        else ([], None)
-    )
+    untold, why = find_pending_inputs(known, lost) if lost and windows is None else ([], None)
     if untold:
         common = [finding for finding in common if finding.name != LOST]
         if why is not None:
             return common, why
         known.untold = untold
-    way = way or _find_match_expression_revealing_losses(by_reading, known)
-    if (idle := _find_input_topic_without_outputs(common, known)) is not None:
+    way = way or _find_revealing_match(by_reading, known)
+    if (idle := _find_unprocessed_topic(common, known)) is not None:
         return [each for each in common if each.name != LOST or _get_input_topic_of_finding(each) != idle], (
             f"no input of {idle} has an output: if the application uses that topic only for lookups, fill the topic yourself and leave it out "
             "of --input"
         )
-    grid = (
-        infer_window_size_and_interval_from_spans({*known.spans.values()})
-        if windows is None and counts == (1,)
-        else None
-    )
+    grid = infer_window_shape({*known.spans.values()}) if windows is None and counts == (1,) else None
     if (
         grid is not None
         and grid.max_windows_per_timestamp > 1
@@ -144,7 +134,7 @@ def _check_number_of_outputs_per_input(
         and (usual := suggest_outputs_per_input_option(known.inputs, known.outputs))
     ):
         return [finding for finding in common if finding.name != DOUBLED], usual
-    if way is not None and is_first_to_last_match_expression(way):
+    if way is not None and is_range_expression(way):
         return (
             common,
             "outputs seem to name only the first and the last input of a batch: if the batch includes the inputs between them, pass "
@@ -157,9 +147,7 @@ def _check_number_of_outputs_per_input(
         )
     if common or unwritten:
         return common, f"the application wrote nothing to {unwritten[0]}" if unwritten else None
-    if len(counts) == 1 and (
-        odd := describe_input_with_unusual_outputs(known.inputs, known.outputs, counts[0])
-    ):
+    if len(counts) == 1 and (odd := describe_unusual_input(known.inputs, known.outputs, counts[0])):
         return [], odd
     if 0 in counts:
         alike = [
@@ -182,7 +170,7 @@ def _check_number_of_outputs_per_input(
     return [], None
 
 
-def _find_input_topic_without_outputs(found: Sequence[Finding], known: Observations) -> str | None:
+def _find_unprocessed_topic(found: Sequence[Finding], known: Observations) -> str | None:
     """Return an input topic none of whose records has an output, provided that some other input topic has
     outputs.
     """
@@ -196,9 +184,7 @@ def _get_input_topic_of_finding(finding: Finding) -> str:
     return "" if finding.input is None else finding.input.place.rpartition("/")[0]
 
 
-def _drop_match_expressions_that_report_extra_losses(
-    found: dict[str, list[Finding]], known: Observations
-) -> dict[str, list[Finding]]:
+def _drop_lossy_matches(found: dict[str, list[Finding]], known: Observations) -> dict[str, list[Finding]]:
     """Drop the candidate `--match` expressions that would report additional inputs as lost.
 
     This applies only if no output mentions more than one input, in which case the mentioned input is taken to
@@ -214,9 +200,7 @@ def _drop_match_expressions_that_report_extra_losses(
     }
 
 
-def _find_match_expression_revealing_losses(
-    found: Mapping[str, Sequence[Finding]], known: Observations
-) -> str | None:
+def _find_revealing_match(found: Mapping[str, Sequence[Finding]], known: Observations) -> str | None:
     """Return a `--match` expression under which some inputs would be reported as lost, or None. Without
     it, a lost input goes unnoticed if another input's output happens to mention it.
 

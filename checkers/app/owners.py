@@ -58,7 +58,7 @@ class _OwnershipTracker:
             self.has[place] = member
         self.heard[member] = time
 
-    def unassign_partitions_of_departed_members(self, group: str, members: Collection[str]) -> None:
+    def unassign_departed(self, group: str, members: Collection[str]) -> None:
         """Mark the partitions of consumers that are no longer among the group's `members` as unassigned,
         starting at each such consumer's last request.
         """
@@ -70,18 +70,14 @@ class _OwnershipTracker:
         self.gaps[partition] = max(until - since, self.gaps.get(partition, 0))
 
 
-def measure_longest_time_without_partition_owner(
-    known: Observations, context: CheckContext
-) -> dict[str, Any]:
+def measure_unowned_time(known: Observations, context: CheckContext) -> dict[str, Any]:
     """Return metrics on the longest time that an input partition was not assigned to any consumer. The key
     `told` holds a summary sentence, or the reason why the time is unknown.
     """
     what = "how long partitions had no owner is unknown"
     if not context.config.get(CLIENT_REPORTS_SETTING):
         return {"told": f"{what}: these brokers do not report client activity"}
-    gaps = find_longest_unassigned_time_per_partition(
-        context.events, get_input_topics(context.config), known.over
-    )
+    gaps = longest_unassigned(context.events, get_input_topics(context.config), known.over)
     if not gaps:
         return {"told": f"{what}: no consumer group assigns them"}
     partition, longest = max(gaps.items(), key=lambda gap: gap[1])
@@ -93,9 +89,7 @@ def measure_longest_time_without_partition_owner(
     return {"unowned_most_s": round(longest / 1e9, 3), "told": told}
 
 
-def find_longest_unassigned_time_per_partition(
-    events: Iterable[NodeEvent], topics: Collection[str], until: int
-) -> dict[str, int]:
+def longest_unassigned(events: Iterable[NodeEvent], topics: Collection[str], until: int) -> dict[str, int]:
     """Return each partition's longest time without an owner after its first assignment, in nanoseconds.
 
     The result is empty if no assignments were reported. `until` is the end of the run.
@@ -110,7 +104,7 @@ def find_longest_unassigned_time_per_partition(
             ours = [each for each in partitions if each.rpartition("/")[0] in topics]
             owners.record_partition_assignment(event.time, told["group"], told["member"], ours)
         elif event.kind == GENERATION:
-            owners.unassign_partitions_of_departed_members(told["group"], told["members"])
+            owners.unassign_departed(told["group"], told["members"])
         elif event.kind in (HEARD, COMMITTED) and told["member"]:
             owners.heard[told["member"]] = event.time
     for (_, partition), since in owners.free.items():

@@ -16,7 +16,7 @@ from .matching.output_patterns import VOLATILE_VALUES
 _CHANGING = re.compile(rf"(?:{ID_PREFIX})?\d+", re.IGNORECASE)
 
 
-def keep_anomalies_found_under_every_redis_key_pattern(
+def keep_common_anomalies(
     found: Sequence[Finding],
     outputs: Sequence[Output],
     judge: Callable[[Sequence[Output]], list[Finding]],

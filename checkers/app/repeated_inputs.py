@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from ...harness.app.documents import parse_json_embedded_in_strings, parse_record_value_as_json_documents
+from ...harness.app.documents import parse_documents, parse_json_embedded_in_strings
 from ...harness.app.input_ids import ID_PREFIX, find_input_ids_in_text
 from ...harness.app.matching import Match, OutputRecord
 from .matching.output_patterns import VOLATILE_VALUES
@@ -33,9 +33,7 @@ def count_repeated_inputs_per_record(records: Sequence[OutputRecord], named: Mat
     """
     batches = any(len({*named(record)}) > 1 for record in records)
     alike = [
-        _count_repeated_input_ids(
-            record, named, _make_dedup_key_from_content if batches else _make_dedup_key_if_element_is_scalar
-        )
+        _count_repeated_input_ids(record, named, _make_dedup_key_from_content if batches else _scalar_key)
         for record in records
     ]
     if not batches:
@@ -48,13 +46,13 @@ def count_repeated_inputs_per_record(records: Sequence[OutputRecord], named: Mat
 
 def _count_repeated_input_ids(record: OutputRecord, named: Match, same: ElementIdentity) -> dict[str, int]:
     before = Counter(named(record))
-    if before.total() < 2 or (kept := _remove_repeated_lines_or_list_elements(record.value, same)) is None:
+    if before.total() < 2 or (kept := _drop_repeats(record.value, same)) is None:
         return {}
     after = Counter(named(msgspec.structs.replace(record, value=kept)))
     return {id: max(1, count // after[id] - 1) for id, count in before.items() if count > after[id] > 0}
 
 
-def _make_dedup_key_if_element_is_scalar(element: Any) -> Hashable:
+def _scalar_key(element: Any) -> Hashable:
     """Return the value used to compare a list element with the others when looking for repeats. Objects
     and lists never compare equal, because equal objects may be legitimate line items.
     """
@@ -71,34 +69,31 @@ def _make_dedup_key_from_input_ids(element: Any) -> Hashable:
     return tuple(find_input_ids_in_text(text)) or VOLATILE_VALUES.sub("", text)
 
 
-def _remove_repeated_lines_or_list_elements(text: str, same: ElementIdentity) -> str | None:
+def _drop_repeats(text: str, same: ElementIdentity) -> str | None:
     """Return the text without repeated list elements or lines, or None if it has no repeats."""
     found = [
-        parse_json_embedded_in_strings(document) for document in parse_record_value_as_json_documents(text)
+        parse_json_embedded_in_strings(document) for document in parse_documents(text)
     ] or parse_xml_document(text)
     if found:
-        kept = _remove_repeated_list_elements_from_json(found, same)
+        kept = _drop_json_repeats(found, same)
         return None if kept == found else "\n".join(json.dumps(each) for each in kept)
     lines = text.splitlines()
     kept = [_deduplicate_id_list(line) for line in dict.fromkeys(lines)]
     return None if kept == lines else "\n".join(kept)
 
 
-def _remove_repeated_list_elements_from_json(document: Any, same: ElementIdentity) -> Any:
+def _drop_json_repeats(document: Any, same: ElementIdentity) -> Any:
     if isinstance(document, dict):
         return (
             document
-            if _does_document_mention_exactly_one_input(document)
-            else {
-                name: _remove_repeated_list_elements_from_json(value, same)
-                for name, value in document.items()
-            }
+            if _mentions_one_input(document)
+            else {name: _drop_json_repeats(value, same) for name, value in document.items()}
         )
     if isinstance(document, list):
         first: dict[Hashable, Any] = {}
         for element in document:
             first.setdefault(same(element), element)
-        return [_remove_repeated_list_elements_from_json(element, same) for element in first.values()]
+        return [_drop_json_repeats(element, same) for element in first.values()]
     if isinstance(document, str) and _LISTED.fullmatch(document):
         return ",".join(dict.fromkeys(_BETWEEN.split(document)))
     return _deduplicate_id_list(document) if isinstance(document, str) else document
@@ -112,7 +107,7 @@ def _deduplicate_id_list(text: str) -> str:
     return ",".join(dict.fromkeys(words)) if len({*words}) > 1 else text
 
 
-def _does_document_mention_exactly_one_input(document: dict[str, Any]) -> bool:
+def _mentions_one_input(document: dict[str, Any]) -> bool:
     """Return True if the document mentions exactly one input and names it in a top-level string field."""
     return len({*find_input_ids_in_text(json.dumps(document))}) == 1 and any(
         isinstance(value, str) and find_input_ids_in_text(value) for value in document.values()

@@ -47,12 +47,12 @@ def find_stalls(
     if any(fault.end is None for fault in faults):
         return ()
     bound_ns = int(context.config.get("app.patience.ms", 0)) * 1_000_000
-    waiting = _group_waiting_inputs_by_partition(found, known, include_allowed=True)
+    waiting = _waiting_by_partition(found, known, include_allowed=True)
     if waiting and (exits := _find_exits_of_crash_loop(waiting, known, context.events, bound_ns)):
         return (_describe_crash_loop(waiting, exits, known, history),)
     if known.done is None:
         return ()
-    waiting = _group_waiting_inputs_by_partition(found, known, include_allowed=False)
+    waiting = _waiting_by_partition(found, known, include_allowed=False)
     return tuple(
         _describe_stalled_partition(inputs, known, faults, context, bound_ns)
         for inputs in waiting.values()
@@ -60,7 +60,7 @@ def find_stalls(
     )
 
 
-def _group_waiting_inputs_by_partition(
+def _waiting_by_partition(
     found: Sequence[Finding], known: Observations, *, include_allowed: bool
 ) -> dict[str, list[Input]]:
     """Return the inputs that are not committed and lack an output, in the order of their offsets."""

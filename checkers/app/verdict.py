@@ -26,19 +26,19 @@ from ...harness.app.endpoints import (
 from ...harness.app.http_input import is_http_input
 from ...harness.app.records import DEFAULT
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
-from ...harness.histories.timeline import RankedEntry, build_timeline_entries_for_faults
+from ...harness.histories.timeline import RankedEntry, fault_entries
 from ..findings import Explanation, group_findings_into_anomalies
 from ..findings import Finding as Instance
-from ..violations import get_invocation_and_completion_events
+from ..violations import operation_events
 from .aggregates.periods import list_takeovers
 from .aggregates.restarted_lists import RestartedLists
 from .checker import AppChecker
-from .contract_report import build_contract_measures, mark_anomalies_that_need_no_fault
-from .explain.causes import find_root_cause_common_to_consumer_groups, get_diagnosis_if_all_name_same_cause
-from .explain.context import collect_root_cause_facts_per_consumer_group
+from .contract_report import build_contract_measures, mark_fault_free
+from .explain.causes import common_diagnosis, find_common_cause
+from .explain.context import collect_group_facts
 from .explain.diagnosis import Diagnosis
 from .explain.early_responses import diagnose_lost_request
-from .explain.external_duplicates import diagnose_duplicate_output_outside_kafka
+from .explain.external_duplicates import diagnose_external_duplicate
 from .explain.external_totals import ExternalTotalsAnalyzer
 from .explain.failed_writes import IGNORED_HTTP_ERROR
 from .explain.idempotence import count_redelivered_inputs
@@ -49,7 +49,7 @@ from .fault_reach import explain_why_no_fault_reached_app
 from .final_reads import ANY, Observations, collect_inputs_and_outputs
 from .latency import measure_input_to_output_latency
 from .output_checks import check_app_outputs_against_inputs
-from .owners import CLIENT_REPORTS_SETTING, measure_longest_time_without_partition_owner
+from .owners import CLIENT_REPORTS_SETTING, measure_unowned_time
 from .requests import explain_unanswered_requests
 from .scenarios import count_findings_per_scenario
 from .stalls import find_stalls
@@ -80,9 +80,9 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     found, unclear = check_app_outputs_against_inputs(known, expected, config)
     warm_up = check_warm_up(found, known, history, program)
     found = [each for each in found if each.name not in warm_up.doubted]
-    going_on = _explain_why_output_was_not_fully_read(known)
+    going_on = _explain_partial_read(known)
     stalls = find_stalls(found, known, history, context)
-    found, behind = _drop_anomalies_that_later_output_could_resolve(found, known, going_on, expected.promise)
+    found, behind = _drop_provisional(found, known, going_on, expected.promise)
     early = {each.name for each in warm_up.failures if not each.allowed}
     anomalies = _build_anomalies_from_findings(
         [each for each in found if each.name not in early], known, program, history, context, faults
@@ -90,14 +90,14 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         [each for each in found if each.name in early], known, program, history, context, []
     )
     anomalies = count_findings_per_scenario(anomalies + stalls, found, known, program, history)
-    anomalies = mark_anomalies_that_need_no_fault(anomalies, warm_up, known)
+    anomalies = mark_fault_free(anomalies, warm_up, known)
     anomalies = warn_about_state_in_anomalies(anomalies, context.events)
     reason = None
     if not any(not anomaly.allowed for anomaly in anomalies):
         reason = _explain_vanished_outputs(known) if not known.unread else None
         reason = (
             reason
-            or _explain_why_outputs_cannot_be_checked(known, program, context)
+            or _explain_unchecked(known, program, context)
             or warm_up.reason
             or unclear
             or going_on
@@ -105,9 +105,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
             or (explain_unanswered_requests(known.sends, history) if is_http_input(config) else None)
         )
         reason = reason or explain_why_no_fault_reached_app(history, context, _list_app_nodes(context))
-        reason = reason or _warn_if_input_redelivery_was_not_tested(
-            known, program, history, context, expected.promise
-        )
+        reason = reason or _warn_if_no_redelivery(known, program, history, context, expected.promise)
     verdict = Verdict.UNKNOWN if reason else Verdict.VALID
     if any(not anomaly.allowed for anomaly in anomalies):
         verdict = Verdict.INVALID
@@ -123,19 +121,17 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     )
 
 
-def _explain_why_outputs_cannot_be_checked(
-    known: Observations, program: ClientActivity, context: CheckContext
-) -> str | None:
+def _explain_unchecked(known: Observations, program: ClientActivity, context: CheckContext) -> str | None:
     """Return the reason why the outputs cannot be checked at all, or None."""
     output = context.config.get("app.output", "its output")
     if not known.inputs:
         return "0 inputs were read back"
     if not known.outputs and known.unread:
-        return _explain_why_output_was_not_fully_read(known)
+        return _explain_partial_read(known)
     if not known.outputs and known.ignored:
         return f"the contract ignores all {len(known.ignored)} records in {output}: check its function decode"
     if not known.outputs:
-        missed = program.format_requested_nonexistent_topics(
+        missed = program.format_missing_topics(
             *get_input_topics(context.config), *get_output_topics(context.config)
         )
         asked = f"; it requested {missed}, which does not exist" if missed else ""
@@ -159,7 +155,7 @@ def _explain_why_outputs_cannot_be_checked(
     return None
 
 
-def _explain_why_output_was_not_fully_read(known: Observations) -> str | None:
+def _explain_partial_read(known: Observations) -> str | None:
     """Return a message if the application's output may not have been read completely, so that a missing
     record is not necessarily lost. Otherwise return None.
     """
@@ -184,7 +180,7 @@ def _explain_vanished_outputs(known: Observations) -> str | None:
     )
 
 
-def _drop_anomalies_that_later_output_could_resolve(
+def _drop_provisional(
     found: list[Finding], known: Observations, going_on: str | None, promise: DeliveryGuarantee
 ) -> tuple[list[Finding], str | None]:
     """Drop the anomalies that could still disappear if the application wrote more output. Return the
@@ -210,7 +206,7 @@ def _drop_anomalies_that_later_output_could_resolve(
     return found, f"{left}: the next consumer will write their outputs again"
 
 
-def _warn_if_input_redelivery_was_not_tested(
+def _warn_if_no_redelivery(
     known: Observations,
     program: ClientActivity,
     history: History,
@@ -225,7 +221,7 @@ def _warn_if_input_redelivery_was_not_tested(
     if not history.faults or promise is DeliveryGuarantee.AT_LEAST_ONCE:
         return None
     return (
-        count_redelivered_inputs(known, program).reason_duplicates_were_not_tested
+        count_redelivered_inputs(known, program).why_untested
         if _does_app_write_outside_kafka(context)
         else None
     )
@@ -268,7 +264,7 @@ def _build_anomalies_from_findings(
     ]
     topics = get_output_topics(context.config)
     gone = [] if known.unread else find_lost_writes(program, known.reads.keys(), topics)
-    views = collect_root_cause_facts_per_consumer_group(known, found, program, hits, away, gone, faults)
+    views = collect_group_facts(known, found, program, hits, away, gone, faults)
 
     outside = (
         [ExternalTotalsAnalyzer(known, view.program) for view in views]
@@ -284,32 +280,25 @@ def _build_anomalies_from_findings(
         if known.evaluation.folded and not known.evaluation.amounts:
             return None
         if known.totals is not None and outside:
-            return get_diagnosis_if_all_name_same_cause(
-                each.diagnose_wrong_total_of_key(finding.id) for each in outside
-            )
+            return common_diagnosis(each.diagnose_wrong_total_of_key(finding.id) for each in outside)
         if known.totals is not None:
-            return get_diagnosis_if_all_name_same_cause(
-                diagnose_wrong_total(finding, known, view.program) for view in views
-            )
+            return common_diagnosis(diagnose_wrong_total(finding, known, view.program) for view in views)
         if is_http_input(context.config) and finding.input is not None:
             send = known.sends[finding.input.id]
             return diagnose_lost_request(finding.input, send, views[0]) if finding.name == LOST else None
-        return find_root_cause_common_to_consumer_groups(finding, views)
+        return find_common_cause(finding, views)
 
     examples: dict[str, tuple[Finding, Diagnosis | None]] = {}
     for name in dict.fromkeys(finding.name for finding in found):
         alike = [finding for finding in found if finding.name == name]
-        examples[name] = _choose_finding_with_most_common_root_cause(
+        examples[name] = _choose_typical_finding(
             [(finding, find_root_cause_of_finding(finding)) for finding in _sample_findings(alike)]
         )
     first = [finding for finding, _ in examples.values()]
     examples = {
         name: (
             finding,
-            reason
-            or get_diagnosis_if_all_name_same_cause(
-                diagnose_duplicate_output_outside_kafka(finding, view) for view in views
-            ),
+            reason or common_diagnosis(diagnose_external_duplicate(finding, view) for view in views),
         )
         for name, (finding, reason) in examples.items()
     }
@@ -319,15 +308,13 @@ def _build_anomalies_from_findings(
             Instance(
                 name=finding.name,
                 partition=str(context.config.get("app.input", "the input")),
-                ops=_collect_history_indexes_of_evidence_for_finding(finding, known),
+                ops=_evidence_indexes(finding, known),
                 value=finding.id,
             )
             for finding in (*first, *(finding for finding in found if finding not in first))
         ],
         context,
-        explain=lambda instance, _: _build_anomaly_summary_and_timeline(
-            *examples[instance.name], known, faults, programs
-        ),
+        explain=lambda instance, _: _summary_and_timeline(*examples[instance.name], known, faults, programs),
         faults=faults,
         out_of=lambda _: (len(known.due), "keys") if known.due else (len(known.inputs), "inputs"),
         allowed=frozenset(finding.name for finding in found if finding.allowed),
@@ -340,7 +327,7 @@ def _sample_findings(findings: list[Finding]) -> list[Finding]:
     return findings[:: math.ceil(len(findings) / MOST_EXPLAINED)]
 
 
-def _choose_finding_with_most_common_root_cause(
+def _choose_typical_finding(
     explained: list[tuple[Finding, Diagnosis | None]],
 ) -> tuple[Finding, Diagnosis | None]:
     """Return the first finding with the most common root cause, so that a coincidence is not used as the
@@ -363,9 +350,7 @@ def _attach_root_cause_to_anomaly(anomaly: Anomaly, why: Diagnosis | None) -> An
     return msgspec.structs.replace(anomaly, cause=str(why.cause), remedy=why.advice)
 
 
-def _collect_history_indexes_of_evidence_for_finding(
-    finding: Finding, known: Observations
-) -> tuple[int, ...]:
+def _evidence_indexes(finding: Finding, known: Observations) -> tuple[int, ...]:
     """Return the history indexes of the operations that wrote the input and read its outputs."""
     concerned = [each.id for each in finding.swapped] if finding.swapped else [finding.id]
     writers = [known.sends[id] for id in concerned if id in known.sends]
@@ -373,15 +358,11 @@ def _collect_history_indexes_of_evidence_for_finding(
     places += [(total.place, total.offset) for total in known.totals or () if total.key == finding.id]
     readers = [known.reads[place] for place in places]
     return tuple(
-        dict.fromkeys(
-            op.index
-            for operation in (*writers, *readers)
-            for op in get_invocation_and_completion_events(operation)
-        )
+        dict.fromkeys(op.index for operation in (*writers, *readers) for op in operation_events(operation))
     )
 
 
-def _build_anomaly_summary_and_timeline(
+def _summary_and_timeline(
     finding: Finding, why: Diagnosis | None, known: Observations, faults: list[Outage], programs: list[str]
 ) -> Explanation:
     send = known.sends.get(finding.id)
@@ -395,7 +376,7 @@ def _build_anomaly_summary_and_timeline(
         )
     start = min((beat.moment.time for beat in beats), default=0)
     end = max((beat.moment.time for beat in beats), default=0)
-    beats += build_timeline_entries_for_faults(faults, start, end, concerned=programs, decisive=programs)
+    beats += fault_entries(faults, start, end, concerned=programs, decisive=programs)
     sentence = finding.sentence if why is None else f"{finding.sentence}: {why.sentence}"
     return Explanation(summary=sentence, beats=beats, start=start, end=end)
 
@@ -416,7 +397,7 @@ def _build_metrics_and_verdict_notes(
     """Return latency and ownership metrics, and the notes that are printed below the verdict."""
     late = measure_input_to_output_latency(known)
     reads_topics = not is_http_input(context.config)
-    owners = measure_longest_time_without_partition_owner(known, context) if late and reads_topics else {}
+    owners = measure_unowned_time(known, context) if late and reads_topics else {}
     ends = [event for event in context.events if event.kind == "program-ended"]
     sentences = [told for part in (late, owners) if (told := part.pop("told", ""))]
     if _does_app_write_outside_kafka(context) and (why := count_redelivered_inputs(known, program).summary):

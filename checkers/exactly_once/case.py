@@ -8,20 +8,20 @@ from typing import Any
 
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import MISSING_OUTPUTS
-from ...harness.histories.timeline import TELLING, RankedEntry, build_timeline_entries_for_faults
+from ...harness.histories.timeline import TELLING, RankedEntry, fault_entries
 from ..findings import Explanation, Finding
 from ..log.observations import Value, to_hashable
 from ..log.timeline import (
     ExplanationContext,
-    build_timeline_steps_for_partition_events,
     build_timeline_steps_for_send,
+    completion_step,
     format_completion_time,
-    make_timeline_step_at_operation_completion,
+    partition_steps,
 )
 from .coordination import (
     build_coordinator_timeline_steps,
-    find_transaction_coordinator_node,
-    select_coordinator_events_of_transaction,
+    coordinator_events,
+    find_coordinator_node,
 )
 from .outputs import Outputs
 from .transfers import Output, Transaction, Transfers, parse_output_record
@@ -49,9 +49,7 @@ class FindingContext:
     def get_operation_of_transaction(self, transaction: Transaction) -> Operation:
         return self.place.seen.operations[transaction.operation]
 
-    def find_transactions_that_read_input_record(
-        self, partition: str, offset: int, value: Value
-    ) -> list[Transaction]:
+    def find_readers(self, partition: str, offset: int, value: Value) -> list[Transaction]:
         """Return, in order, the transactions that reported reading this input record."""
         return [
             t
@@ -91,7 +89,7 @@ def describe_transaction_outcome(case: FindingContext, txn: str) -> str:
     return FATES[transaction.fate] + (f" at {format_completion_time(operation)}" if known else "")
 
 
-def build_timeline_steps_for_producing_input_record(case: FindingContext) -> list[RankedEntry]:
+def input_steps(case: FindingContext) -> list[RankedEntry]:
     """Return the timeline steps that show how the input record was produced."""
     value = case.finding.value
     writing = case.place.find_operation_that_wrote_value(case.finding.partition, value)
@@ -117,11 +115,9 @@ def build_transaction_timeline_steps(
         doing = f", which consumes {inputs} input{'' if inputs == 1 else 's'}"
     plan = invoke.extra.get("plan")
     made_to = f" (the workload makes it {plan})" if plan in PLANS else ""
-    events = select_coordinator_events_of_transaction(case.place.said, case.place.seen, operation)
+    events = coordinator_events(case.place.said, case.place.seen, operation)
     beats = [
-        make_timeline_step_at_operation_completion(
-            Operation(invoke, None), f"{who} begins transaction {name}{doing}{made_to}"
-        ),
+        completion_step(Operation(invoke, None), f"{who} begins transaction {name}{doing}{made_to}"),
         *build_coordinator_timeline_steps(events),
     ]
     why = "" if completion is None or completion.error is None else f" ({completion.error})"
@@ -132,12 +128,8 @@ def build_transaction_timeline_steps(
         "empty": f"{who} ends transaction {name}: there was nothing to read",
     }
     if completion is not None:
-        node = (
-            find_transaction_coordinator_node(events)
-            if transaction.fate in ("committed", "aborted")
-            else None
-        )
-        beats.append(make_timeline_step_at_operation_completion(operation, words[transaction.fate], node))
+        node = find_coordinator_node(events) if transaction.fate in ("committed", "aborted") else None
+        beats.append(completion_step(operation, words[transaction.fate], node))
     return beats
 
 
@@ -157,11 +149,11 @@ def build_anomaly_explanation(
     end = max(ends or [op.time for op in case.ops])
     beats = [
         *beats,
-        *build_timeline_entries_for_faults(case.place.faults, start, end),
+        *fault_entries(case.place.faults, start, end),
         *(
             RankedEntry(beat.moment, max(beat.weight, TELLING))
             for name in partitions
-            for beat in build_timeline_steps_for_partition_events(case.place, name, start, end)
+            for beat in partition_steps(case.place, name, start, end)
         ),
     ]
     return Explanation(summary=summary, beats=beats, start=start, end=end, data=dict(data or {}))

@@ -10,19 +10,19 @@ from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.results import Result, Verdict
 from ..findings import Finding
-from ..log.observations import Observations, collect_reads_and_writes_by_partition
+from ..log.observations import Observations, collect_observations
 from ..log.operations import OPERATIONS
 from .contributions import (
-    count_transactions_open_at_final_read,
+    count_open_transactions,
     count_unprocessed_inputs,
-    find_consumed_inputs_without_output,
-    find_inputs_with_several_committed_outputs,
+    find_duplicated_inputs,
+    find_skipped_inputs,
 )
 from .explain import explain_findings
 from .offsets import find_offset_regressions
 from .outputs import Outputs, collect_output_records
 from .transactions import find_dirty_reads, find_partly_visible_transactions
-from .transfers import Transfers, collect_transactions_and_offset_commits
+from .transfers import Transfers, collect_transfers
 
 ANOMALIES: Mapping[str, str] = {
     **get_anomaly_descriptions("eos-loss", "eos-duplicate", "torn-txn", "phantom-read", "offset-regression"),
@@ -38,11 +38,9 @@ class ExactlyOnceChecker(Checker):
     anomalies = ANOMALIES
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_reads_and_writes_by_partition(
-            history, str(context.config.get("isolation.level", "read_committed"))
-        )
+        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
         in_transaction = str(context.config.get("eos.offsets", "transaction")) == "transaction"
-        transfers = collect_transactions_and_offset_commits(seen, offsets_in_transaction=in_transaction)
+        transfers = collect_transfers(seen, offsets_in_transaction=in_transaction)
         outputs = collect_output_records(seen, transfers)
         findings = find_anomalies(seen, transfers, outputs)
         anomalies = explain_findings(seen, transfers, outputs, findings, context)
@@ -63,8 +61,8 @@ def find_anomalies(seen: Observations, transfers: Transfers, outputs: Outputs) -
     anomaly instance.
     """
     return [
-        *find_inputs_with_several_committed_outputs(seen, transfers, outputs),
-        *find_consumed_inputs_without_output(seen, transfers, outputs),
+        *find_duplicated_inputs(seen, transfers, outputs),
+        *find_skipped_inputs(seen, transfers, outputs),
         *find_partly_visible_transactions(seen, transfers, outputs),
         *find_dirty_reads(seen, transfers, outputs),
         *find_offset_regressions(seen, transfers),
@@ -90,7 +88,7 @@ def find_inconclusive_reason(seen: Observations, transfers: Transfers, outputs: 
         return f"{len(outputs.incomplete)} output partitions were not read to their end: {names}"
     if not outputs.at:
         return f"no output was read although {committed} transactions committed"
-    going_on = count_transactions_open_at_final_read(seen, transfers, outputs)
+    going_on = count_open_transactions(seen, transfers, outputs)
     if going_on:
         return f"{going_on} transactions were still in progress when the outputs were read back"
     if transfers.final_offsets is None:

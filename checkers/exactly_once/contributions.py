@@ -8,9 +8,7 @@ from .outputs import Outputs
 from .transfers import Input, Transfers, get_topic_of_partition
 
 
-def find_inputs_with_several_committed_outputs(
-    seen: Observations, transfers: Transfers, outputs: Outputs
-) -> list[Finding]:
+def find_duplicated_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
     """Find inputs that have more than one committed output.
 
     Under read_committed, every visible output counts as committed, whatever its client reported. Under
@@ -40,9 +38,7 @@ def find_inputs_with_several_committed_outputs(
     return findings
 
 
-def find_consumed_inputs_without_output(
-    seen: Observations, transfers: Transfers, outputs: Outputs
-) -> list[Finding]:
+def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
     """Find input records that have no output although the consumer group's committed offset marks them as
     processed.
 
@@ -51,15 +47,11 @@ def find_consumed_inputs_without_output(
     transaction, and must have begun after the transactions that consumed the input ended. Inputs at or above
     the committed offset are unprocessed, not lost.
     """
-    if (
-        transfers.final_offsets is None
-        or transfers.final_fetch is None
-        or not outputs.were_all_partitions_read_completely
-    ):
+    if transfers.final_offsets is None or transfers.final_fetch is None or not outputs.was_read_completely:
         return []
     findings: list[Finding] = []
     fetch = seen.history_indices_of_operation(transfers.final_fetch)[-1:]
-    passed = _map_input_records_to_consuming_operations(transfers)
+    passed = _consumers_by_input(transfers)
     for name, committed in sorted(transfers.final_offsets.items()):
         partition = seen.partitions.get(name)
         if partition is None or partition.final is None or committed is None:
@@ -67,7 +59,7 @@ def find_consumed_inputs_without_output(
         index = int(name.rpartition("/")[2])
         for offset, value in partition.final.values.items():
             source = Input(index, offset, format_value(value))
-            if offset >= committed or outputs.may_input_record_have_committed_output(source, transfers):
+            if offset >= committed or outputs.may_have_output(source, transfers):
                 continue
             rows = partition.writers.get(value, [])
             sent = seen.history_indices_of_operation(partition.writes.operation[rows[0]]) if rows else ()
@@ -88,7 +80,7 @@ def find_consumed_inputs_without_output(
     return findings
 
 
-def count_transactions_open_at_final_read(seen: Observations, transfers: Transfers, outputs: Outputs) -> int:
+def count_open_transactions(seen: Observations, transfers: Transfers, outputs: Outputs) -> int:
     """Count the transactions that were still in progress when the final reads of the outputs began."""
     return sum(
         t.fate in ("committed", "unknown") and seen.history_index_of_completion(t.operation) > outputs.since
@@ -111,7 +103,7 @@ def count_unprocessed_inputs(seen: Observations, transfers: Transfers) -> int:
     return rest
 
 
-def _map_input_records_to_consuming_operations(transfers: Transfers) -> dict[tuple[str, int, str], list[int]]:
+def _consumers_by_input(transfers: Transfers) -> dict[tuple[str, int, str], list[int]]:
     """Map each input record to the operations that consumed it, in order.
 
     The key includes the value because offsets are reused after a truncation.

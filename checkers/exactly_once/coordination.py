@@ -45,9 +45,7 @@ def _get_reported_transactional_id(transfer: Operation) -> str | None:
     return None
 
 
-def select_coordinator_events_of_transaction(
-    said: Sequence[DescribedEvent], seen: Observations, transfer: Operation
-) -> Transacted:
+def coordinator_events(said: Sequence[DescribedEvent], seen: Observations, transfer: Operation) -> Transacted:
     """Return the events that the transaction coordinator logged for one transaction, from its first commit
     or abort decision to its completion. Rejected requests are included.
 
@@ -101,7 +99,7 @@ def build_coordinator_timeline_steps(events: Transacted) -> list[RankedEntry]:
     ]
 
 
-def find_transaction_coordinator_node(events: Transacted) -> str | None:
+def find_coordinator_node(events: Transacted) -> str | None:
     """Return the node that decided to commit or abort the transaction. Return None unless exactly one node
     reported such a decision.
     """

@@ -14,8 +14,8 @@ from .explain_inputs import explain_duplicated_input, explain_lost_input
 from .explain_transactions import (
     explain_aborted_read,
     explain_offset_regression,
-    explain_partly_visible_transaction,
     explain_phantom_read,
+    explain_torn_transaction,
 )
 from .outputs import Outputs
 from .transfers import Transfers
@@ -23,7 +23,7 @@ from .transfers import Transfers
 EXPLANATIONS: Mapping[str, Callable[[FindingContext], Explanation]] = {
     "eos-duplicate": explain_duplicated_input,
     "eos-loss": explain_lost_input,
-    "torn-txn": explain_partly_visible_transaction,
+    "torn-txn": explain_torn_transaction,
     "aborted-read": explain_aborted_read,
     "phantom-read": explain_phantom_read,
     "offset-regression": explain_offset_regression,

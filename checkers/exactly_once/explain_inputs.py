@@ -11,18 +11,18 @@ from ...harness.api.formatting import format_seconds, format_value, join_names_a
 from ...harness.api.history.ops import Operation
 from ..findings import Explanation
 from ..log.timeline import (
-    build_timeline_step_for_final_read,
+    completion_step,
+    final_read_step,
     format_completion_time,
-    make_timeline_step_at_operation_completion,
 )
 from .case import (
     FindingContext,
     build_anomaly_explanation,
-    build_timeline_steps_for_producing_input_record,
     build_transaction_timeline_steps,
     collect_missing_outputs,
     describe_transaction_outcome,
     format_partition_and_offset,
+    input_steps,
 )
 from .transfers import Input, Transaction
 
@@ -30,7 +30,7 @@ from .transfers import Input, Transaction
 def explain_duplicated_input(case: FindingContext) -> Explanation:
     finding = case.finding
     copies = [(str(p), int(o), str(txn)) for p, o, txn in finding.detail["outputs"]]
-    copies.sort(key=lambda copy: _get_history_index_of_transaction_start(case, copy[2]))
+    copies.sort(key=lambda copy: _start_index(case, copy[2]))
     aborted = [txn for _, _, txn in copies if _was_transaction_aborted(case, txn)]
     told = [
         f"{p} offset {o} by transaction {txn} ({describe_transaction_outcome(case, txn)}{', and yet visible' if txn in aborted else ''})"
@@ -46,7 +46,7 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
             f"; process {operation.process} had started from the committed offset {start} of {finding.partition}, "
             f"fetched after {format_seconds(operation.start)}"
         )
-    beats = build_timeline_steps_for_producing_input_record(case)
+    beats = input_steps(case)
     for txn in dict.fromkeys(txn for _, _, txn in copies):
         transaction = case.transfers.transactions.get(txn)
         if transaction is not None:
@@ -54,14 +54,14 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
     if resumed is not None:
         operation, start = resumed
         text = f"process {operation.process} starts from the committed offset of {finding.partition}, {start}"
-        beats.append(make_timeline_step_at_operation_completion(Operation(operation.invoke, None), text))
+        beats.append(completion_step(Operation(operation.invoke, None), text))
     for partition in dict.fromkeys(partition for partition, _, _ in copies):
         here = [(offset, txn) for name, offset, txn in copies if name == partition]
         shown_as = join_names_as_english_list([f"{offset} (transaction {txn})" for offset, txn in here])
-        beats += build_timeline_step_for_final_read(
+        beats += final_read_step(
             case.place, partition, here[0][0], f"has an output of it at offset {shown_as}"
         )
-    return build_anomaly_explanation(case, summary, beats, data=_build_input_to_output_diagram_data(case))
+    return build_anomaly_explanation(case, summary, beats, data=_diagram_data(case))
 
 
 def _was_transaction_aborted(case: FindingContext, txn: str) -> bool:
@@ -72,7 +72,7 @@ def _was_transaction_aborted(case: FindingContext, txn: str) -> bool:
     return transaction is not None and transaction.fate == "aborted"
 
 
-def _get_history_index_of_transaction_start(case: FindingContext, txn: str) -> int:
+def _start_index(case: FindingContext, txn: str) -> int:
     """Return the history index at which `txn` began, or -1 if no client reported it, so that it sorts
     first.
     """
@@ -101,7 +101,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
     finding = case.finding
     assert finding.offset is not None
     committed = finding.detail["committed"]
-    taken = case.find_transactions_that_read_input_record(finding.partition, finding.offset, finding.value)
+    taken = case.find_readers(finding.partition, finding.offset, finding.value)
     tries = [
         f"transaction {t.name} of process {case.get_operation_of_transaction(t).process} ({describe_transaction_outcome(case, t.name)})"
         for t in taken
@@ -110,10 +110,10 @@ def explain_lost_input(case: FindingContext) -> Explanation:
         f"was consumed by {join_names_as_english_list(tries)}" if tries else _describe_unconsumed_input(case)
     )
     summary = f"{format_partition_and_offset(finding)}: {format_value(finding.value)} {who}, and has no committed output"
-    beats = build_timeline_steps_for_producing_input_record(case)
+    beats = input_steps(case)
     for transaction in taken[:2] + taken[2:][-1:]:
         beats += build_transaction_timeline_steps(case, transaction)
-    passed = _find_transaction_that_skipped_input(case, taken)
+    passed = _find_skipping_transaction(case, taken)
     if passed is None:
         summary += f", although the committed offset, {committed}, is past that record"
     else:
@@ -132,12 +132,10 @@ def explain_lost_input(case: FindingContext) -> Explanation:
             f"the group's committed offset of {finding.partition} is {committed}: offset {finding.offset} counts as processed, "
             "but has no committed output"
         )
-        beats.append(make_timeline_step_at_operation_completion(fetch, text))
+        beats.append(completion_step(fetch, text))
     source = Input(int(finding.partition.rpartition("/")[2]), finding.offset, str(finding.value))
     gone = collect_missing_outputs(case, taken, lambda output: output.source == source)
-    return build_anomaly_explanation(
-        case, summary, beats, data=_build_input_to_output_diagram_data(case) | gone
-    )
+    return build_anomaly_explanation(case, summary, beats, data=_diagram_data(case) | gone)
 
 
 def _describe_unconsumed_input(case: FindingContext) -> str:
@@ -152,9 +150,7 @@ def _describe_unconsumed_input(case: FindingContext) -> str:
     return "was not reported as consumed by any process"
 
 
-def _find_transaction_that_skipped_input(
-    case: FindingContext, taken: Sequence[Transaction]
-) -> Transaction | None:
+def _find_skipping_transaction(case: FindingContext, taken: Sequence[Transaction]) -> Transaction | None:
     """Return the first committed transaction that skipped the lost input record by reading only later
     offsets. Only transactions that began after those in `taken` are considered.
     """
@@ -169,14 +165,12 @@ def _find_transaction_that_skipped_input(
     return None
 
 
-def _build_input_to_output_diagram_data(case: FindingContext) -> dict[str, Any]:
+def _diagram_data(case: FindingContext) -> dict[str, Any]:
     """Return the report's diagram data: the input record, the transactions that consumed it, and their
     visible outputs.
     """
     finding = case.finding
-    taken = case.find_transactions_that_read_input_record(
-        finding.partition, finding.offset or 0, finding.value
-    )
+    taken = case.find_readers(finding.partition, finding.offset or 0, finding.value)
     outputs = [
         (case.outputs.at[p, o].txn, p, o)
         for source, places in case.outputs.by_source.items()

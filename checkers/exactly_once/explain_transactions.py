@@ -10,9 +10,9 @@ from ...harness.api.history.ops import Operation
 from ...harness.histories.timeline import RankedEntry
 from ..findings import Explanation
 from ..log.timeline import (
-    build_timeline_step_for_final_read,
+    completion_step,
+    final_read_step,
     format_completion_time,
-    make_timeline_step_at_operation_completion,
 )
 from .case import (
     FindingContext,
@@ -22,11 +22,11 @@ from .case import (
     describe_transaction_outcome,
     format_partition_and_offset,
 )
-from .coordination import build_coordinator_timeline_steps, select_coordinator_events_of_transaction
+from .coordination import build_coordinator_timeline_steps, coordinator_events
 from .transfers import Transaction
 
 
-def explain_partly_visible_transaction(case: FindingContext) -> Explanation:
+def explain_torn_transaction(case: FindingContext) -> Explanation:
     finding, detail = case.finding, case.finding.detail
     shown_parts = [str(part) for part in detail["shown"]]
     hidden = [str(part) for part in range(1, detail["of"] + 1) if part not in detail["shown"]]
@@ -39,12 +39,10 @@ def explain_partly_visible_transaction(case: FindingContext) -> Explanation:
     for partition, offset in detail["places"]:
         output = case.outputs.at[partition, offset]
         text = f"has output {output.part} of {output.of} of transaction {finding.value} at offset {offset}"
-        beats += build_timeline_step_for_final_read(case.place, partition, offset, text)
+        beats += final_read_step(case.place, partition, offset, text)
     seen_in = {partition for partition, _ in detail["places"]}
     for partition in _get_output_partitions(case, transaction) - seen_in:
-        beats += build_timeline_step_for_final_read(
-            case.place, partition, None, f"has no output of transaction {finding.value}"
-        )
+        beats += final_read_step(case.place, partition, None, f"has no output of transaction {finding.value}")
     gone = collect_missing_outputs(case, [transaction], lambda output: output.part not in detail["shown"])
     return build_anomaly_explanation(
         case, summary, beats, partitions=sorted(_get_output_partitions(case, transaction)), data=gone
@@ -85,7 +83,7 @@ def explain_phantom_read(case: FindingContext) -> Explanation:
 def _build_timeline_step_for_read(case: FindingContext) -> list[RankedEntry]:
     reading = case.place.find_operation_by_history_index(case.ops[-1].index)
     text = f"process {case.ops[-1].process} reads {format_value(case.finding.value)} at {format_partition_and_offset(case.finding)}"
-    return [] if reading is None else [make_timeline_step_at_operation_completion(reading, text)]
+    return [] if reading is None else [completion_step(reading, text)]
 
 
 def explain_offset_regression(case: FindingContext) -> Explanation:
@@ -107,18 +105,16 @@ def explain_offset_regression(case: FindingContext) -> Explanation:
         f"process {fetch.process} receives {finding.offset} as the committed offset of {finding.partition}"
     )
     beats = [
-        make_timeline_step_at_operation_completion(
+        completion_step(
             Operation(commit.invoke, None),
             f"process {commit.process} begins the transaction that commits the offset",
         ),
-        make_timeline_step_at_operation_completion(commit, told),
-        make_timeline_step_at_operation_completion(
+        completion_step(commit, told),
+        completion_step(
             Operation(fetch.invoke, None),
             f"process {fetch.process} starts and fetches the committed offset",
         ),
-        make_timeline_step_at_operation_completion(fetch, given),
+        completion_step(fetch, given),
     ]
-    beats += build_coordinator_timeline_steps(
-        select_coordinator_events_of_transaction(case.place.said, case.place.seen, commit)
-    )
+    beats += build_coordinator_timeline_steps(coordinator_events(case.place.said, case.place.seen, commit))
     return build_anomaly_explanation(case, summary, beats)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from ..log.observations import Observations, Partition, Value
-from ..log.version_order import list_record_values_in_offset_order
+from ..log.version_order import values_by_offset
 from .transfers import Input, Output, Transfers, get_topic_of_partition, parse_output_record
 
 Place = tuple[str, int]
@@ -35,7 +35,7 @@ class Outputs:
     """
 
     @property
-    def were_all_partitions_read_completely(self) -> bool:
+    def was_read_completely(self) -> bool:
         return bool(self.partitions) and not self.incomplete
 
     def is_output_record_committed(self, place: Place, transfers: Transfers) -> bool:
@@ -44,7 +44,7 @@ class Outputs:
         transaction = transfers.transactions.get(self.at[place].txn)
         return transaction is not None and transaction.fate == "committed"
 
-    def may_input_record_have_committed_output(self, source: Input, transfers: Transfers) -> bool:
+    def may_have_output(self, source: Input, transfers: Transfers) -> bool:
         """Return True if some output of the input `source` is committed or may be committed."""
         for place in self.by_source.get(source, ()):
             transaction = transfers.transactions.get(self.at[place].txn)
@@ -60,15 +60,11 @@ def collect_output_records(seen: Observations, transfers: Transfers) -> Outputs:
         if get_topic_of_partition(name) not in topics:
             continue
         outputs.partitions.append(name)
-        if (
-            partition.final is None
-            or partition.final.has_records_hidden_by_open_transactions
-            or partition.final.log_start
-        ):
+        if partition.final is None or partition.final.has_hidden_records or partition.final.log_start:
             outputs.incomplete.append(name)
             if partition.final is not None and partition.final.log_start:
                 outputs.removed[name] = partition.final.log_start
-        for offset, value in list_record_values_in_offset_order(partition).items():
+        for offset, value in values_by_offset(partition).items():
             _add_output_record_to_index(outputs, (name, offset), value)
     finals = (seen.partitions[name].final for name in outputs.partitions)
     outputs.since = min(

@@ -21,7 +21,7 @@ def find_partly_visible_transactions(
     isolate writes, so interleaving alone is not an anomaly. Transactions still in progress when the final
     reads began are skipped, because they may have committed between the reads of two partitions.
     """
-    if not outputs.were_all_partitions_read_completely or not outputs.read_committed:
+    if not outputs.was_read_completely or not outputs.read_committed:
         return []
     findings: list[Finding] = []
     for name, places in outputs.by_txn.items():
@@ -32,9 +32,7 @@ def find_partly_visible_transactions(
         transaction = transfers.transactions[name]
         if seen.history_index_of_completion(transaction.operation) > outputs.since:
             continue
-        proofs = dict.fromkeys(
-            _get_last_final_read_of_partition(seen, partition) for partition in outputs.partitions
-        )
+        proofs = dict.fromkeys(_last_final_read(seen, partition) for partition in outputs.partitions)
         findings.append(
             Finding(
                 name="torn-txn",
@@ -55,7 +53,7 @@ def find_partly_visible_transactions(
     return findings
 
 
-def _get_last_final_read_of_partition(seen: Observations, partition: str) -> int | None:
+def _last_final_read(seen: Observations, partition: str) -> int | None:
     final = seen.partitions[partition].final
     return None if final is None else final.operations[-1]
 
@@ -76,7 +74,7 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
                 continue
             found.add((name, str(value)))
             output = parse_output_record(value)
-            wrong, why = _classify_unexpected_output_record(seen, transfers, output)
+            wrong, why = _classify_unexpected(seen, transfers, output)
             if wrong is None:
                 continue
             transaction = None if output is None else transfers.transactions.get(output.txn)
@@ -94,7 +92,7 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
     return findings
 
 
-def _classify_unexpected_output_record(
+def _classify_unexpected(
     seen: Observations, transfers: Transfers, output: Output | None
 ) -> tuple[str | None, str]:
     if output is None:

@@ -98,7 +98,7 @@ class Transfers:
     """The topic that transactions read or, if none reported its inputs, the topic of the group's offsets."""
 
 
-def collect_transactions_and_offset_commits(seen: Observations, *, offsets_in_transaction: bool) -> Transfers:
+def collect_transfers(seen: Observations, *, offsets_in_transaction: bool) -> Transfers:
     """Collect the transactions, commits and offset fetches. Raise `UserError` if an operation is
     malformed.
     """
@@ -108,7 +108,7 @@ def collect_transactions_and_offset_commits(seen: Observations, *, offsets_in_tr
             continue
         try:
             if operation.f == "transfer":
-                _record_read_process_write_operation(found, position, operation, offsets_in_transaction)
+                _record_transfer(found, position, operation, offsets_in_transaction)
             else:
                 _record_final_offset_fetch(found, position, operation)
         except (TypeError, ValueError, KeyError, IndexError, AttributeError) as error:
@@ -119,7 +119,7 @@ def collect_transactions_and_offset_commits(seen: Observations, *, offsets_in_tr
     return found
 
 
-def _record_read_process_write_operation(
+def _record_transfer(
     found: Transfers, position: int, operation: Operation, offsets_in_transaction: bool
 ) -> None:
     completion = operation.completion
@@ -140,21 +140,19 @@ def _record_read_process_write_operation(
     for partition, _, _ in transaction.inputs:
         found.input_topic = found.input_topic or get_topic_of_partition(partition)
     found.transactions[name] = transaction
-    acknowledged = fate == "committed" and (
-        offsets_in_transaction or _were_offsets_committed_separately_after_transaction(operation)
-    )
+    acknowledged = fate == "committed" and (offsets_in_transaction or _committed_separately(operation))
     if acknowledged and completion is not None:
         found.commits.append(
             Commit(
                 position,
                 operation.invoke.index,
                 completion.index,
-                _compute_next_offset_to_read_per_input_partition(transaction),
+                _next_offsets(transaction),
             )
         )
 
 
-def _were_offsets_committed_separately_after_transaction(operation: Operation) -> bool:
+def _committed_separately(operation: Operation) -> bool:
     """Return True if the client process committed its consumer offsets in a separate step after the
     transaction, without crashing first.
     """
@@ -162,7 +160,7 @@ def _were_offsets_committed_separately_after_transaction(operation: Operation) -
     return "crashed" not in extra and "error_after" not in extra
 
 
-def _compute_next_offset_to_read_per_input_partition(transaction: Transaction) -> dict[str, int]:
+def _next_offsets(transaction: Transaction) -> dict[str, int]:
     offsets: dict[str, int] = {}
     for partition, offset, _ in transaction.inputs:
         offsets[partition] = max(offset + 1, offsets.get(partition, 0))

@@ -21,26 +21,26 @@ from ...harness.api.anomalies import Cause, get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.results import Result
-from ..log.observations import collect_reads_and_writes_by_partition
+from ..log.observations import collect_observations
 from ..log.operations import OPERATIONS
-from ..violations import build_checker_result_from_violations
+from ..violations import result_from_violations
 from .effects import (
-    count_records_below_log_start_offset,
+    count_expired,
     find_lost_records,
-    find_processed_records_never_sent,
     find_records_processed_twice,
+    find_unsent_records,
 )
 from .metrics import compute_group_metrics
 from .offsets import find_offset_regressions
 from .ownership import (
-    find_commits_accepted_from_replaced_static_members,
-    find_partitions_assigned_to_two_members,
-    find_records_processed_by_former_partition_owner,
+    find_double_owners,
     find_stale_generation_commits,
+    find_unfenced_commits,
+    find_zombie_processing,
 )
-from .positions import find_polls_that_skip_or_repeat_offsets
+from .positions import find_position_jumps
 from .progress import find_stuck_rebalance
-from .turns import collect_processed_records, parse_consume_operations_into_poll_cycles
+from .turns import collect_processed_records, parse_poll_cycles
 
 EXACTLY_ONCE_POLICIES = frozenset({"eos"})
 """Commit policies that do not allow duplicates."""
@@ -61,11 +61,9 @@ class GroupChecker(Checker):
     operations = OPERATIONS
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_reads_and_writes_by_partition(
-            history, str(context.config.get("isolation.level", "read_committed"))
-        )
+        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
         every, effects = (
-            parse_consume_operations_into_poll_cycles(history.operations),
+            parse_poll_cycles(history.operations),
             collect_processed_records(history.operations),
         )
         missing, doubts = find_lost_records(every, effects, seen)
@@ -75,17 +73,17 @@ class GroupChecker(Checker):
             *find_records_processed_twice(
                 every, effects, None if policy in EXACTLY_ONCE_POLICIES else Cause.AT_LEAST_ONCE
             ),
-            *find_processed_records_never_sent(effects, seen),
+            *find_unsent_records(effects, seen),
             *find_offset_regressions(every),
-            *find_partitions_assigned_to_two_members(every),
+            *find_double_owners(every),
             *find_stale_generation_commits(every),
-            *find_commits_accepted_from_replaced_static_members(every),
+            *find_unfenced_commits(every),
             *(
-                find_records_processed_by_former_partition_owner(every, effects)
+                find_zombie_processing(every, effects)
                 if context.config.get("group.lock", "none") != "none"
                 else ()
             ),
-            *find_polls_that_skip_or_repeat_offsets(every, seen),
+            *find_position_jumps(every, seen),
             *find_stuck_rebalance(every, history, context.config),
         ]
         ok = sum(turn.operation.outcome == "ok" for turn in every)
@@ -94,7 +92,7 @@ class GroupChecker(Checker):
                 0, f"0 records were delivered to members ({ok} of {len(every)} poll cycles succeeded)"
             )
         needs_once = bool(context.config.get("group.once", False))
-        return build_checker_result_from_violations(
+        return result_from_violations(
             "group",
             history,
             context,
@@ -103,7 +101,7 @@ class GroupChecker(Checker):
             measures=compute_group_metrics(every, effects),
             out_of={
                 (name, partition): (
-                    len(of.final.values) + count_records_below_log_start_offset(of),
+                    len(of.final.values) + count_expired(of),
                     "records",
                 )
                 for name in ("consume-lost", "consume-duplicate")

@@ -19,8 +19,8 @@ from .turns import (
     Effect,
     EffectStore,
     Turn,
-    did_operation_end_before_other_began,
-    find_operation_that_processed_record,
+    ended_before_start,
+    find_processing,
     group_poll_cycles_by_process,
 )
 
@@ -38,8 +38,8 @@ def find_lost_records(
     # Include the value: after a truncation, an offset may hold a different record than the processed one.
     done = {(e.partition, e.offset, e.value) for e in store.effects}
     # Ignore turns after the store was read, because their effects are not in it.
-    came_to = _find_highest_consumed_offset_per_partition(
-        [turn for turn in turns if did_operation_end_before_other_began(turn.operation, store.operation)]
+    came_to = _highest_consumed(
+        [turn for turn in turns if ended_before_start(turn.operation, store.operation)]
     )
     found: list[Violation] = []
     doubts: list[str] = []
@@ -64,7 +64,7 @@ def find_lost_records(
                 position,
                 store,
                 operation,
-                last=_find_last_poll_that_received_record(turns, name, offset, value),
+                last=_last_receiving_poll(turns, name, offset, value),
             )
             for offset, value in final.values.items()
             if offset < position and (name, offset, value) not in done
@@ -91,7 +91,7 @@ def find_lost_records(
     return found, doubts
 
 
-def count_records_below_log_start_offset(partition: Partition) -> int:
+def count_expired(partition: Partition) -> int:
     """Count the partition's acknowledged records that have been removed, because they lie below its log
     start offset.
     """
@@ -115,10 +115,10 @@ def find_records_processed_twice(
         Violation(
             name="consume-duplicate",
             where=partition,
-            sentence=f"{quote_value(format_value(effects[0].value))} at offset {offset} was processed {len(effects)} times{_format_process_ids_as_message_suffix(effects)}",
+            sentence=f"{quote_value(format_value(effects[0].value))} at offset {offset} was processed {len(effects)} times{_format_processes(effects)}",
             operations=deduplicate_operations(
                 (
-                    *(o for e in effects[:2] for o in find_operation_that_processed_record(members, e)),
+                    *(o for e in effects[:2] for o in find_processing(members, e)),
                     store.operation,
                 )
             ),
@@ -130,7 +130,7 @@ def find_records_processed_twice(
     ]
 
 
-def find_processed_records_never_sent(store: EffectStore, seen: Observations) -> list[Violation]:
+def find_unsent_records(store: EffectStore, seen: Observations) -> list[Violation]:
     if store.operation is None:
         return []
     return [
@@ -147,7 +147,7 @@ def find_processed_records_never_sent(store: EffectStore, seen: Observations) ->
     ]
 
 
-def _find_highest_consumed_offset_per_partition(turns: Sequence[Turn]) -> dict[str, tuple[int, Operation]]:
+def _highest_consumed(turns: Sequence[Turn]) -> dict[str, tuple[int, Operation]]:
     reached: dict[str, tuple[int, Operation]] = {}
     for turn in turns:
         for partition, offset in turn.position:
@@ -156,7 +156,7 @@ def _find_highest_consumed_offset_per_partition(turns: Sequence[Turn]) -> dict[s
     return reached
 
 
-def _find_last_poll_that_received_record(
+def _last_receiving_poll(
     turns: Sequence[Turn], partition: str, offset: int, value: Value
 ) -> Operation | None:
     """Return the last `consume` operation that received the record, or None if none did."""
@@ -196,6 +196,6 @@ def _make_lost_record_violation(
     )
 
 
-def _format_process_ids_as_message_suffix(effects: Sequence[Effect]) -> str:
+def _format_processes(effects: Sequence[Effect]) -> str:
     who = [str(effect.process) for effect in effects if effect.process is not None]
     return f", by processes {', '.join(who)}" if who else ""

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Any
 
 from .turns import EffectStore, Turn
-from .unowned_time import find_longest_periods_without_partition_owner, measure_time_without_partition_owner
+from .unowned_time import longest_unowned_periods, measure_unowned
 
 NS_PER_MS = 1_000_000
 
@@ -27,13 +27,13 @@ def compute_group_metrics(turns: Sequence[Turn], store: EffectStore) -> dict[str
         "idle_turns": sum(
             turn.operation.outcome == "ok" and turn.generation >= 0 and not turn.assigned for turn in turns
         ),
-        "without_a_reader": measure_time_between_record_deliveries(turns),
-        "without_an_owner": measure_time_without_partition_owner(turns),
-        "pauses_without_an_owner": find_longest_periods_without_partition_owner(turns),
+        "without_a_reader": measure_delivery_gaps(turns),
+        "without_an_owner": measure_unowned(turns),
+        "pauses_without_an_owner": longest_unowned_periods(turns),
     }
 
 
-def measure_time_between_record_deliveries(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:
+def measure_delivery_gaps(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:
     """Measure, per partition, the gaps between deliveries of records while the workload was running.
 
     Return the longest gap and the expected wait of a record that arrives at a random time, in milliseconds.

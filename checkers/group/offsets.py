@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from ...harness.api.anomalies import Cause
 from ..violations import Violation
-from .turns import Commit, ResumePoint, Turn, did_operation_end_before_other_began
+from .turns import Commit, ResumePoint, Turn, ended_before_start
 
 
 def find_offset_regressions(turns: Sequence[Turn]) -> list[Violation]:
@@ -22,11 +22,11 @@ def find_offset_regressions(turns: Sequence[Turn]) -> list[Violation]:
     found: list[Violation] = []
     partitions = dict.fromkeys(r.partition for turn in turns for r in turn.resumed)
     for partition in sorted(partitions):
-        found += _find_offset_regressions_in_partition(partition, turns)
+        found += _find_regressions(partition, turns)
     return found
 
 
-def _find_offset_regressions_in_partition(partition: str, turns: Sequence[Turn]) -> list[Violation]:
+def _find_regressions(partition: str, turns: Sequence[Turn]) -> list[Violation]:
     acknowledged = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "ok"]
     unknown = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "unknown"]
     untold = [t for t in turns if not t.told]
@@ -34,55 +34,46 @@ def _find_offset_regressions_in_partition(partition: str, turns: Sequence[Turn])
         (r for t in turns for r in t.resumed if r.partition == partition),
         key=lambda r: r.operation.invoke.index,
     )
-    acknowledged.sort(key=lambda c: _get_history_index_of_commit_completion(c))
+    acknowledged.sort(key=lambda c: _completion_index(c))
     found: list[Violation] = []
     place = 0
     bound: Commit | None = None
     for fetch in fetches:
         while (
             place < len(acknowledged)
-            and _get_history_index_of_commit_completion(acknowledged[place]) < fetch.operation.invoke.index
+            and _completion_index(acknowledged[place]) < fetch.operation.invoke.index
         ):
             if bound is None or acknowledged[place].offset > bound.offset:
                 bound = acknowledged[place]
             place += 1
         if bound is None or (fetch.committed is not None and fetch.committed >= bound.offset):
             continue
-        if not _may_fetched_offset_come_from_unconfirmed_commit(fetch, unknown, untold):
+        if not _may_be_unconfirmed(fetch, unknown, untold):
             found.append(
-                _make_offset_regression_violation(
-                    bound, fetch, _find_commit_that_moved_offset_backwards(acknowledged, bound, fetch)
-                )
+                _regression_violation(bound, fetch, _find_backward_commit(acknowledged, bound, fetch))
             )
         # Whatever the cause, the acknowledged commit is gone and the group continues from the fetched offset.
         bound = None
     return found
 
 
-def _get_history_index_of_commit_completion(commit: Commit) -> int:
+def _completion_index(commit: Commit) -> int:
     completion = commit.operation.completion
     assert completion is not None, "an acknowledged commit must belong to a completed operation"
     return completion.index
 
 
-def _may_fetched_offset_come_from_unconfirmed_commit(
-    fetch: ResumePoint, unknown: Sequence[Commit], untold: Sequence[Turn]
-) -> bool:
+def _may_be_unconfirmed(fetch: ResumePoint, unknown: Sequence[Commit], untold: Sequence[Turn]) -> bool:
     if fetch.committed is None:
         return False
     late = any(
-        commit.offset == fetch.committed
-        and not did_operation_end_before_other_began(fetch.operation, commit.operation)
+        commit.offset == fetch.committed and not ended_before_start(fetch.operation, commit.operation)
         for commit in unknown
     )
-    return late or any(
-        not did_operation_end_before_other_began(fetch.operation, turn.operation) for turn in untold
-    )
+    return late or any(not ended_before_start(fetch.operation, turn.operation) for turn in untold)
 
 
-def _find_commit_that_moved_offset_backwards(
-    acknowledged: Sequence[Commit], bound: Commit, fetch: ResumePoint
-) -> Commit | None:
+def _find_backward_commit(acknowledged: Sequence[Commit], bound: Commit, fetch: ResumePoint) -> Commit | None:
     """Return the acknowledged commit that may have moved the group's committed offset backwards. Return
     None unless there is exactly one such commit.
     """
@@ -90,13 +81,13 @@ def _find_commit_that_moved_offset_backwards(
         commit
         for commit in acknowledged
         if commit.offset == fetch.committed
-        and not did_operation_end_before_other_began(commit.operation, bound.operation)
-        and not did_operation_end_before_other_began(fetch.operation, commit.operation)
+        and not ended_before_start(commit.operation, bound.operation)
+        and not ended_before_start(fetch.operation, commit.operation)
     ]
     return late[0] if len(late) == 1 else None
 
 
-def _make_offset_regression_violation(bound: Commit, fetch: ResumePoint, back: Commit | None) -> Violation:
+def _regression_violation(bound: Commit, fetch: ResumePoint, back: Commit | None) -> Violation:
     had = "no committed offset" if fetch.committed is None else f"committed offset {fetch.committed}"
     after = (
         ""

@@ -26,15 +26,15 @@ from .turns import (
     Effect,
     EffectStore,
     Turn,
-    did_operation_end_before_other_began,
-    find_operation_that_processed_record,
+    ended_before_start,
+    find_processing,
     group_poll_cycles_by_process,
 )
 
 
-def find_partitions_assigned_to_two_members(turns: Sequence[Turn]) -> list[Violation]:
+def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
     """Return a violation for each partition that was assigned to two members in the same generation."""
-    since = _find_last_poll_that_found_committed_offsets_missing(turns)
+    since = _last_reset_poll(turns)
     former = {
         (turn.member, turn.generation)
         for turn in turns
@@ -74,7 +74,7 @@ def find_stale_generation_commits(turns: Sequence[Turn]) -> list[Violation]:
     """Find offset commits that were wrongly accepted from an old consumer group generation, after a newer
     generation had already committed.
     """
-    since = _find_last_poll_that_found_committed_offsets_missing(turns)
+    since = _last_reset_poll(turns)
     by_partition: dict[str, list[Commit]] = {}
     for turn in turns:
         for commit in turn.commits:
@@ -83,14 +83,11 @@ def find_stale_generation_commits(turns: Sequence[Turn]) -> list[Violation]:
                 by_partition.setdefault(commit.partition, []).append(commit)
     found: list[Violation] = []
     for partition, commits in sorted(by_partition.items()):
-        done = sorted(commits, key=_get_history_index_of_commit_completion)
+        done = sorted(commits, key=_completion_index)
         place = 0
         youngest: Commit | None = None
         for commit in sorted(commits, key=lambda c: c.operation.invoke.index):
-            while (
-                place < len(done)
-                and _get_history_index_of_commit_completion(done[place]) < commit.operation.invoke.index
-            ):
+            while place < len(done) and _completion_index(done[place]) < commit.operation.invoke.index:
                 if youngest is None or done[place].generation > youngest.generation:
                     youngest = done[place]
                 place += 1
@@ -111,7 +108,7 @@ def find_stale_generation_commits(turns: Sequence[Turn]) -> list[Violation]:
     return found
 
 
-def find_commits_accepted_from_replaced_static_members(turns: Sequence[Turn]) -> list[Violation]:
+def find_unfenced_commits(turns: Sequence[Turn]) -> list[Violation]:
     """Find offset commits that were wrongly accepted from a static group member after a new process with
     the same instance id had replaced it and polled.
     """
@@ -129,9 +126,7 @@ def find_commits_accepted_from_replaced_static_members(turns: Sequence[Turn]) ->
         order = list(first)
         for turn in of_instance:
             successors = [first[member] for member in order[order.index(turn.member) + 1 :]]
-            late = [
-                s for s in successors if did_operation_end_before_other_began(s.operation, turn.operation)
-            ]
+            late = [s for s in successors if ended_before_start(s.operation, turn.operation)]
             for commit in [c for c in turn.commits if c.outcome == "ok"] if late else []:
                 found.append(
                     Violation(
@@ -148,9 +143,7 @@ def find_commits_accepted_from_replaced_static_members(turns: Sequence[Turn]) ->
     return found
 
 
-def find_records_processed_by_former_partition_owner(
-    turns: Sequence[Turn], store: EffectStore
-) -> list[Violation]:
+def find_zombie_processing(turns: Sequence[Turn], store: EffectStore) -> list[Violation]:
     """Find records that a partition's former owner processed after the new owner had begun processing. At
     most one is reported per partition and generation.
 
@@ -169,9 +162,9 @@ def find_records_processed_by_former_partition_owner(
             youngest[effect.partition] = effect
             continue
         sentence = (
-            f"process {effect.process} processed offset {effect.offset} as the owner in generation {effect.generation}{_format_when_record_was_processed(effect)}, "
+            f"process {effect.process} processed offset {effect.offset} as the owner in generation {effect.generation}{_format_processing_time(effect)}, "
             f"although process {before.process} had already processed offset {before.offset} in generation "
-            f"{before.generation}{_format_when_record_was_processed(before)}: the former owner was not fenced"
+            f"{before.generation}{_format_processing_time(before)}: the former owner was not fenced"
         )
         found.setdefault(
             (effect.partition, effect.generation),
@@ -181,8 +174,8 @@ def find_records_processed_by_former_partition_owner(
                 sentence=sentence,
                 operations=deduplicate_operations(
                     (
-                        *find_operation_that_processed_record(members, before),
-                        *find_operation_that_processed_record(members, effect),
+                        *find_processing(members, before),
+                        *find_processing(members, effect),
                         store.operation,
                     )
                 ),
@@ -193,11 +186,11 @@ def find_records_processed_by_former_partition_owner(
     return list(found.values())
 
 
-def _format_when_record_was_processed(effect: Effect) -> str:
+def _format_processing_time(effect: Effect) -> str:
     return "" if effect.time_ms is None else f" at {format_seconds(round(effect.time_ms * 1e6))}"
 
 
-def _find_last_poll_that_found_committed_offsets_missing(turns: Sequence[Turn]) -> int:
+def _last_reset_poll(turns: Sequence[Turn]) -> int:
     """Return the history index of the last `consume` operation that found the group's committed offsets
     missing, or -1 if none did.
     """
@@ -206,8 +199,8 @@ def _find_last_poll_that_found_committed_offsets_missing(turns: Sequence[Turn]) 
         for commit in turn.commits:
             if commit.outcome == "ok":
                 acknowledged[commit.partition] = min(
-                    _get_history_index_of_commit_completion(commit),
-                    acknowledged.get(commit.partition, _get_history_index_of_commit_completion(commit)),
+                    _completion_index(commit),
+                    acknowledged.get(commit.partition, _completion_index(commit)),
                 )
     found = [
         turn.operation.invoke.index
@@ -220,7 +213,7 @@ def _find_last_poll_that_found_committed_offsets_missing(turns: Sequence[Turn]) 
     return max(found, default=-1)
 
 
-def _get_history_index_of_commit_completion(commit: Commit) -> int:
+def _completion_index(commit: Commit) -> int:
     completion = commit.operation.completion
     assert completion is not None, "an acknowledged commit must belong to a completed operation"
     return completion.index

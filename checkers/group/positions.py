@@ -17,18 +17,18 @@ from ..violations import Violation, quote_value
 from .turns import Turn
 
 
-def find_polls_that_skip_or_repeat_offsets(turns: Sequence[Turn], seen: Observations) -> list[Violation]:
+def find_position_jumps(turns: Sequence[Turn], seen: Observations) -> list[Violation]:
     found: list[Violation] = []
     by_process: dict[Process, list[Turn]] = {}
     for turn in turns:
         by_process.setdefault(turn.process, []).append(turn)
     offsets = {name: sorted(p.final.values) for name, p in seen.partitions.items() if p.final is not None}
     for of_process in by_process.values():
-        found += _find_skipped_or_repeated_offsets_of_member(of_process, seen, offsets)
+        found += _find_member_jumps(of_process, seen, offsets)
     return found
 
 
-def _find_skipped_or_repeated_offsets_of_member(
+def _find_member_jumps(
     turns: Sequence[Turn], seen: Observations, offsets: Mapping[str, Sequence[int]]
 ) -> list[Violation]:
     found: list[Violation] = []
@@ -46,7 +46,7 @@ def _find_skipped_or_repeated_offsets_of_member(
         for partition, polled in by_partition.items():
             if partition in stands:
                 position, before = stands[partition]
-                found += _check_poll_continues_from_previous_offset(
+                found += _check_continuity(
                     seen, offsets.get(partition, ()), partition, position, polled, before, turn
                 )
             stands[partition] = polled[-1] + 1, turn.operation
@@ -63,7 +63,7 @@ def _format_offset_range(offsets: Sequence[int]) -> str:
     return str(offsets[0]) if offsets[0] == offsets[-1] else f"{offsets[0]} to {offsets[-1]}"
 
 
-def _check_poll_continues_from_previous_offset(
+def _check_continuity(
     seen: Observations,
     known: Sequence[int],
     partition: str,

@@ -89,9 +89,7 @@ def group_poll_cycles_by_process(turns: Iterable[Turn]) -> dict[Process, list[Tu
     return found
 
 
-def find_operation_that_processed_record(
-    turns: Mapping[Process, Sequence[Turn]], effect: Effect
-) -> tuple[Operation, ...]:
+def find_processing(turns: Mapping[Process, Sequence[Turn]], effect: Effect) -> tuple[Operation, ...]:
     """Return the `consume` operation that processed the record `effect`, as a 1-tuple. Return an empty
     tuple if the operation is unknown.
     """
@@ -105,7 +103,7 @@ def find_operation_that_processed_record(
     return ()
 
 
-def parse_consume_operations_into_poll_cycles(operations: Iterable[Operation]) -> list[Turn]:
+def parse_poll_cycles(operations: Iterable[Operation]) -> list[Turn]:
     """Parse each `consume` operation into a `Turn` (one poll-process-commit cycle), in order of
     invocation.
     """
@@ -129,7 +127,7 @@ def collect_processed_records(operations: Iterable[Operation]) -> EffectStore:
     return last
 
 
-def did_operation_end_before_other_began(one: Operation, other: Operation) -> bool:
+def ended_before_start(one: Operation, other: Operation) -> bool:
     """Return True if `one` completed before `other` began, according to history order and not timestamps."""
     return one.completion is not None and one.completion.index < other.invoke.index
 

@@ -18,13 +18,13 @@ MAX_PAUSES = 200
 Span = tuple[float, float]
 
 
-def measure_time_without_partition_owner(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:
+def measure_unowned(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:
     """Return, per partition, the fraction of time without an owner, the longest gap and the number of gaps.
 
     Time before a partition's first assignment is not counted.
     """
     found: dict[str, dict[str, float]] = {}
-    for partition, (whole_ms, pauses) in _find_periods_without_partition_owner(turns).items():
+    for partition, (whole_ms, pauses) in _unowned_periods(turns).items():
         lengths = [end - begin for begin, end in pauses]
         found[partition] = {
             "share": round(sum(lengths) / whole_ms, 4),
@@ -34,7 +34,7 @@ def measure_time_without_partition_owner(turns: Sequence[Turn]) -> dict[str, dic
     return found
 
 
-def find_longest_periods_without_partition_owner(turns: Sequence[Turn]) -> dict[str, list[list[float]]]:
+def longest_unowned_periods(turns: Sequence[Turn]) -> dict[str, list[list[float]]]:
     """Return, per partition, the `MAX_PAUSES` longest spans without an owner, in milliseconds and in time
     order.
     """
@@ -43,18 +43,18 @@ def find_longest_periods_without_partition_owner(turns: Sequence[Turn]) -> dict[
             [round(begin, 1), round(end, 1)]
             for begin, end in sorted(sorted(pauses, key=lambda p: p[0] - p[1])[:MAX_PAUSES])
         ]
-        for partition, (_, pauses) in _find_periods_without_partition_owner(turns).items()
+        for partition, (_, pauses) in _unowned_periods(turns).items()
     }
 
 
-def _find_periods_without_partition_owner(turns: Sequence[Turn]) -> dict[str, tuple[float, list[Span]]]:
+def _unowned_periods(turns: Sequence[Turn]) -> dict[str, tuple[float, list[Span]]]:
     """Return, for each partition, the time elapsed since it was first assigned and the intervals in which
     no consumer group member owned it.
     """
     load = [turn for turn in turns if turn.operation.invoke.extra.get("plan") != "drain"]
     until_ms = max((_get_poll_cycle_end_ms(turn) for turn in load), default=0.0)
     return {
-        partition: (until_ms - spans[0][0], find_gaps_between_ownership_periods(spans, until_ms))
+        partition: (until_ms - spans[0][0], find_ownership_gaps(spans, until_ms))
         for partition, spans in sorted(find_partition_ownership_spans(load, until_ms).items())
         if until_ms > spans[0][0]
     }
@@ -67,12 +67,12 @@ def find_partition_ownership_spans(turns: Sequence[Turn], until_ms: float) -> di
         by_process.setdefault(turn.process, []).append(turn)
     spans: dict[str, list[Span]] = {}
     for of_process in by_process.values():
-        for partition, span in _iter_periods_when_member_owned_partitions(of_process, until_ms):
+        for partition, span in _iter_owned_periods(of_process, until_ms):
             spans.setdefault(partition, []).append(span)
     return {partition: sorted(found) for partition, found in spans.items()}
 
 
-def find_gaps_between_ownership_periods(spans: Sequence[Span], until_ms: float) -> list[Span]:
+def find_ownership_gaps(spans: Sequence[Span], until_ms: float) -> list[Span]:
     """Return the gaps between the sorted `spans`, including the gap between the last span and `until_ms`."""
     reached, found = spans[0][0], []
     for begin, end in (*spans, (until_ms, until_ms)):
@@ -82,9 +82,7 @@ def find_gaps_between_ownership_periods(spans: Sequence[Span], until_ms: float) 
     return found
 
 
-def _iter_periods_when_member_owned_partitions(
-    turns: Sequence[Turn], until_ms: float
-) -> Iterator[tuple[str, Span]]:
+def _iter_owned_periods(turns: Sequence[Turn], until_ms: float) -> Iterator[tuple[str, Span]]:
     since: dict[str, float] = {}
     for turn in turns:
         for at_ms, sign, partitions in turn.moves:

@@ -21,14 +21,14 @@ TAKEN: Final = _RemovalMarker()
 
 
 def add_element(bag: Bag, element: Any) -> Bag:
-    return _convert_multiset_to_canonical_form((*bag, element))
+    return _canonical_multiset((*bag, element))
 
 
-def record_removal_of_unknown_element(bag: Bag) -> Bag:
+def remove_unknown(bag: Bag) -> Bag:
     """Return the bag after a crashed call has removed an unknown element. An empty bag is returned
     unchanged.
     """
-    return _convert_multiset_to_canonical_form((*bag, TAKEN)) if bag else bag
+    return _canonical_multiset((*bag, TAKEN)) if bag else bag
 
 
 def remove_element(bag: Bag, element: Any) -> Bag | None:
@@ -40,14 +40,10 @@ def remove_element(bag: Bag, element: Any) -> Bag | None:
     if not places:
         return None
     left = (*bag[: places[-1]], *bag[places[-1] + 1 :])
-    return (
-        None
-        if min(_compute_running_count_of_elements_minus_removals(left), default=0) < 0
-        else _convert_multiset_to_canonical_form(left)
-    )
+    return None if min(_running_sizes(left), default=0) < 0 else _canonical_multiset(left)
 
 
-def _compute_running_count_of_elements_minus_removals(bag: Bag) -> list[int]:
+def _running_sizes(bag: Bag) -> list[int]:
     """Return, for each prefix of the multiset, its number of elements minus its number of removal markers.
     A marker stands for an unknown element that a crashed call removed.
     """
@@ -58,16 +54,12 @@ def _compute_running_count_of_elements_minus_removals(bag: Bag) -> list[int]:
     return balances
 
 
-def _convert_multiset_to_canonical_form(bag: Bag) -> Bag:
+def _canonical_multiset(bag: Bag) -> Bag:
     """Return the canonical form of the multiset. Elements that were certainly removed are dropped, and the
     others are sorted between the markers of unknown removals.
     """
     gone = max(
-        (
-            place + 1
-            for place, left in enumerate(_compute_running_count_of_elements_minus_removals(bag))
-            if left == 0
-        ),
+        (place + 1 for place, left in enumerate(_running_sizes(bag)) if left == 0),
         default=0,
     )
     groups: list[list[Any]] = [[]]

@@ -20,7 +20,7 @@ from ...harness.api.history.pairs import is_pair
 from ...harness.api.results import Result, Verdict
 from ...harness.api.settings import Scope
 from ...harness.histories.normalize.booleans import Truth
-from ...harness.histories.normalize.rejections import make_error_for_ok_operation_that_looks_rejected
+from ...harness.histories.normalize.rejections import rejected_ok_error
 from .models import Model
 
 AUTO, FOUND, WRITTEN = "auto", "found", "written"
@@ -56,23 +56,21 @@ class _Swap(NamedTuple):
         return isinstance(self.result, tuple) or is_status
 
 
-def check_history_for_each_interpretation_of_cas_results(
+def check_cas_readings(
     check: Callable[[Columns], Result], columns: Columns, model: Model, context: CheckContext
 ) -> Result:
     """Run `check` once for each plausible meaning of the values that compare-and-set operations returned.
     Raise `UserError` if the verdict depends on the meaning.
     """
     stated = CAS_RESULT.parse(context.config.get(CAS_RESULT.name, AUTO))
-    swaps = list(_iter_cas_operations_with_results(columns, model, with_null=stated == FOUND))
+    swaps = list(_iter_cas_results(columns, model, with_null=stated == FOUND))
     if stated == FOUND:
-        return check(_convert_mismatched_cas_operations_to_reads(columns, swaps))
+        return check(_mismatches_to_reads(columns, swaps))
     values = [swap for swap in swaps if swap.result is not None and not swap.is_result_a_success_status()]
     for swap in values:
         if not swap.returned_value_equals(swap.old) and not swap.returned_value_equals(swap.new):
             index, f = int(columns.invoke_index[swap.row]), columns.fs[columns.f[swap.row]]
-            error = make_error_for_ok_operation_that_looks_rejected(
-                index, f, columns.values[columns.answered[swap.row]]
-            )
+            error = rejected_ok_error(index, f, columns.values[columns.answered[swap.row]])
             raise UserError(
                 f"{error}. If it returns the value that it found, pass --set {CAS_RESULT.name}={FOUND}"
             )
@@ -84,7 +82,7 @@ def check_history_for_each_interpretation_of_cas_results(
         swap.returned_value_equals(swap.new) for swap in values
     ):
         return as_written
-    as_found = check(_convert_mismatched_cas_operations_to_reads(columns, values))
+    as_found = check(_mismatches_to_reads(columns, values))
     if (as_written.verdict is Verdict.INVALID) == (as_found.verdict is Verdict.INVALID):
         return as_written
     first = doubtful[0]
@@ -95,7 +93,7 @@ def check_history_for_each_interpretation_of_cas_results(
     )
 
 
-def _iter_cas_operations_with_results(columns: Columns, model: Model, *, with_null: bool) -> Iterator[_Swap]:
+def _iter_cas_results(columns: Columns, model: Model, *, with_null: bool) -> Iterator[_Swap]:
     is_cas = [model.customs and model.functions.get(f.lstrip(":")) == "cas" for f in columns.fs]
     if not any(is_cas):
         return
@@ -110,7 +108,7 @@ def _iter_cas_operations_with_results(columns: Columns, model: Model, *, with_nu
             yield _Swap(row, (), asked[0], asked[1], result)
 
 
-def _convert_mismatched_cas_operations_to_reads(columns: Columns, swaps: list[_Swap]) -> Columns:
+def _mismatches_to_reads(columns: Columns, swaps: list[_Swap]) -> Columns:
     """Replace each compare-and-set that found an unexpected value with a read of that value."""
     table = InternTable()
     table.intern_values(columns.values)

@@ -45,28 +45,28 @@ from ...harness.api.registry import is_adapter_file_path
 from ...harness.api.results import Anomaly, Result, Verdict
 from ...harness.api.settings import Scope
 from ...harness.histories.fault_intervals import find_fault_intervals
-from ...harness.histories.normalize.conventions import find_matching_known_operation_name
-from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, is_strict_type_comparison_enabled
-from ...harness.histories.normalize.type_mismatches import check_read_types_match_write_types
+from ...harness.histories.normalize.conventions import match_operation_name
+from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
+from ...harness.histories.normalize.type_mismatches import check_matching_types
 from ..counter_results import ResultInterpretation
-from ..lock_values import AUTO, LOCK_VALUE, NAME, check_lock_history_that_has_no_keys, get_lock_value_setting
+from ..lock_values import AUTO, LOCK_VALUE, NAME, check_keyless_history, get_lock_value_setting
 from ..tables.reader import read_columnar_history
 from . import native_kernel
-from .cas_results import CAS_RESULT, check_history_for_each_interpretation_of_cas_results
+from .cas_results import CAS_RESULT, check_cas_readings
 from .counter_results import (
-    infer_whether_counter_updates_return_total,
-    mark_updates_that_returned_zero_as_failed,
+    fail_zero_updates,
+    infer_returns_total,
 )
 from .counterexamples import find_earliest_counterexample
 from .custom_model import load_custom_model
-from .explain import NO_ORDER, KeyViolation, assign_more_specific_violation_kind, explain_register_violation
+from .explain import NO_ORDER, KeyViolation, explain_register_violation, refine_violation_kind
 from .key_checker import KeyChecker, SearchBudget
 from .models import (
     MODELS,
     Model,
     copy_model_with_initial_state,
     get_model,
-    make_counter_model_returning_totals,
+    make_totals_model,
 )
 from .normalize import (
     does_any_operation_have_key,
@@ -75,9 +75,9 @@ from .normalize import (
     reject_ambiguous_lock_history,
     use_lock_names_as_keys,
 )
-from .partition import Calls, extract_operations_supported_by_model, iter_calls_by_key
+from .partition import Calls, extract_supported, iter_calls_by_key
 from .search import DEFAULT_MAX_STATES
-from .zones import compute_time_interval_of_each_written_value
+from .zones import compute_zones
 
 ANOMALIES: Mapping[str, str] = get_anomaly_descriptions("nonlinearizable", "phantom-read", "aborted-read")
 MAX_EXPLAINED_KEYS = 100
@@ -144,7 +144,7 @@ class LinearizableChecker(Checker):
         return read_history_file_as_columns(path, context.skippable_fields) if history is None else history
 
     def describe_local_support(self) -> str:
-        return native_kernel.describe_whether_c_or_python_search_is_used()
+        return native_kernel.describe_kernel()
 
     def check(self, history: History, context: CheckContext) -> Result:
         kind = _select_configured_data_model(history.columns, context)
@@ -154,12 +154,12 @@ class LinearizableChecker(Checker):
             history.columns,
             kind,
             context.options.get("initial"),
-            strict_types=is_strict_type_comparison_enabled(context),
+            strict_types=compares_strictly(context),
         )
         if kind.customs and "acquire" in kind.functions:
             return self._check_lock_history(columns, kind, told, history, context)
-        columns = _map_process_ids_to_original_clients(columns, history) if kind.by_process else columns
-        return check_history_for_each_interpretation_of_cas_results(
+        columns = _original_clients(columns, history) if kind.by_process else columns
+        return check_cas_readings(
             lambda meant: self._check_normalized_history(meant, kind, told, history, context),
             columns,
             kind,
@@ -180,9 +180,9 @@ class LinearizableChecker(Checker):
         """Check an imported history of lock operations, in which an operation's value may identify either
         the lock's holder or the lock itself.
         """
-        clients = _map_process_ids_to_original_clients(columns, history) if kind.by_process else columns
+        clients = _original_clients(columns, history) if kind.by_process else columns
 
-        def check_history_with_given_lock_value_interpretation(meaning: str) -> Result:
+        def check_lock_reading(meaning: str) -> Result:
             meant = use_lock_names_as_keys(clients) if meaning == NAME else clients
             result = self._check_normalized_history(meant, kind, told, history, context)
             if result.anomalies:
@@ -191,10 +191,10 @@ class LinearizableChecker(Checker):
 
         stated = get_lock_value_setting(context)
         if stated != AUTO or does_any_operation_have_key(columns):
-            return check_history_with_given_lock_value_interpretation(stated)
+            return check_lock_reading(stated)
         gone = {columns.processes[who] for who in columns.process[columns.outcome == INFO]}
-        return check_lock_history_that_has_no_keys(
-            check_history_with_given_lock_value_interpretation,
+        return check_keyless_history(
+            check_lock_reading,
             list_lock_acquire_attempts(columns, kind),
             gone,
         )
@@ -206,19 +206,17 @@ class LinearizableChecker(Checker):
         that normalization converted.
         """
         meant: ResultInterpretation | None = None
-        calls, foreign = extract_operations_supported_by_model(columns, kind)
+        calls, foreign = extract_supported(columns, kind)
         if context.foreign and kind.name == "counter":
-            meant = infer_whether_counter_updates_return_total(calls, context.options.get("initial"))
-            plain, kind = (calls, kind), make_counter_model_returning_totals(kind, meant.told)
-            calls, foreign = extract_operations_supported_by_model(columns, kind)
+            meant = infer_returns_total(calls, context.options.get("initial"))
+            plain, kind = (calls, kind), make_totals_model(kind, meant.told)
+            calls, foreign = extract_supported(columns, kind)
         _reject_unknown_operations(calls, columns, kind)
-        decided = check_linearizability_of_all_keys(calls, columns, kind, context)
+        decided = check_all_keys(calls, columns, kind, context)
         if meant is not None:
             meant.raise_if_update_results_are_ambiguous(
                 bool(decided.broken),
-                lambda idle: _is_counter_linearizable_ignoring_update_results(
-                    *plain, columns, context, idle=idle
-                ),
+                lambda idle: _holds_without_results(*plain, columns, context, idle=idle),
             )
         if decided.broken and context.foreign:
             if not kind.customs:
@@ -226,7 +224,7 @@ class LinearizableChecker(Checker):
             if kind.name in _READ_OPERATION_BY_MODEL or any(
                 found.name == "phantom-read" for found in decided.broken
             ):
-                _raise_if_read_and_written_types_differ(
+                _reject_type_mismatch(
                     calls, columns, _READ_OPERATION_BY_MODEL.get(kind.name, "read"), context
                 )
         anomalies = _build_anomalies(decided, history, context, kind)
@@ -253,7 +251,7 @@ class LinearizableChecker(Checker):
         )
 
 
-def _is_counter_linearizable_ignoring_update_results(
+def _holds_without_results(
     calls: Calls, kind: Model, columns: Columns, context: CheckContext, *, idle: bool
 ) -> bool:
     """Return True if the history is linearizable when the values returned by counter updates are not
@@ -261,11 +259,11 @@ def _is_counter_linearizable_ignoring_update_results(
 
     If `idle` is True, updates that returned 0 are treated as having had no effect.
     """
-    calls = mark_updates_that_returned_zero_as_failed(calls) if idle else calls
-    return not check_linearizability_of_all_keys(calls, columns, kind, context).broken
+    calls = fail_zero_updates(calls) if idle else calls
+    return not check_all_keys(calls, columns, kind, context).broken
 
 
-def _map_process_ids_to_original_clients(columns: Columns, history: History) -> Columns:
+def _original_clients(columns: Columns, history: History) -> Columns:
     """Map each process to its original client, because a client keeps its lock when it continues under a
     new process ID.
     """
@@ -278,9 +276,7 @@ def _map_process_ids_to_original_clients(columns: Columns, history: History) -> 
     return replace(columns, process=np.array(codes, dtype=np.int64)[columns.process])
 
 
-def _raise_if_read_and_written_types_differ(
-    calls: Calls, columns: Columns, answers: str, context: CheckContext
-) -> None:
+def _reject_type_mismatch(calls: Calls, columns: Columns, answers: str, context: CheckContext) -> None:
     """Raise `UserError` if reads return a type of value that no write can have stored, which indicates a
     recording error.
     """
@@ -290,20 +286,18 @@ def _raise_if_read_and_written_types_differ(
         if calls.fs[f] != answers
     }
     reads = np.flatnonzero((calls.f == calls.fs.index(answers)) & (calls.outcome == OK))
-    check_read_types_match_write_types(
+    check_matching_types(
         (calls.values[value][1] if f == "cas" else calls.values[value] for f, value in given),
         (
             (int(columns.invoke_index[row]), columns.fs[columns.f[row]], answer)
             for n, row in zip(reads, calls.row[reads], strict=True)
-            for answer in _convert_read_result_to_tuple_of_values(
-                calls.values[calls.answered[n]], of_a_set="add" in calls.fs
-            )
+            for answer in _read_values(calls.values[calls.answered[n]], of_a_set="add" in calls.fs)
         ),
         context.options.get("initial"),
     )
 
 
-def _convert_read_result_to_tuple_of_values(answer: Any, *, of_a_set: bool) -> tuple[Any, ...]:
+def _read_values(answer: Any, *, of_a_set: bool) -> tuple[Any, ...]:
     return answer if of_a_set and isinstance(answer, tuple) else (answer,)
 
 
@@ -317,7 +311,7 @@ def _select_configured_data_model(columns: Columns, context: CheckContext) -> Mo
     known = swapping.functions
     return (
         swapping
-        if any(known.get(find_matching_known_operation_name(f, known)) == "cas" for f in columns.fs)
+        if any(known.get(match_operation_name(f, known)) == "cas" for f in columns.fs)
         else get_model("register")
     )
 
@@ -337,9 +331,7 @@ def _reject_unknown_operations(calls: Calls, columns: Columns, kind: Model) -> N
         )
 
 
-def check_linearizability_of_all_keys(
-    calls: Calls, columns: Columns, kind: Model, context: CheckContext
-) -> KeyResults:
+def check_all_keys(calls: Calls, columns: Columns, kind: Model, context: CheckContext) -> KeyResults:
     decided = KeyResults()
     initial = context.options.get("initial", context.config.get("linearizable.initial"))
     if initial is not None:
@@ -373,7 +365,7 @@ def _check_keys_with_zone_algorithm(
         place = table.intern_value(initial)
     if place == len(calls.values):
         calls = replace(calls, values=(*calls.values, make_hashable(initial)))
-    found = compute_time_interval_of_each_written_value(calls, place)
+    found = compute_zones(calls, place)
     broken = found.get_nonlinearizable_keys()
     ambiguous = np.setdiff1d(found.found.ambiguous, broken)
     decided.by_zones = len(sort_and_deduplicate(calls.key)) - len(ambiguous)
@@ -382,7 +374,7 @@ def _check_keys_with_zone_algorithm(
         proof, prefix = find_earliest_counterexample(own, place)
         decided.broken.append(
             explain_register_violation(
-                assign_more_specific_violation_kind(proof, own), own, prefix, columns, calls.keys[key]
+                refine_violation_kind(proof, own), own, prefix, columns, calls.keys[key]
             )
         )
     return ambiguous

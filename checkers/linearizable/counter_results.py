@@ -15,23 +15,23 @@ from ...harness.api.history.columns import FAIL, OK
 from ..counter_results import (
     CounterObservation,
     ResultInterpretation,
-    infer_what_counter_updates_return,
+    infer_update_results,
     parse_numeric_result,
 )
 from .models import get_counter_delta
 from .partition import Calls
 
 
-def infer_whether_counter_updates_return_total(calls: Calls, initial: Any) -> ResultInterpretation:
+def infer_returns_total(calls: Calls, initial: Any) -> ResultInterpretation:
     changed = (calls.outcome == OK) & (calls.f != calls.fs.index("read"))
     answers = Counter(
         (get_counter_delta(calls.fs[f], calls.values[asked]), calls.values[answered])
-        for f, asked, answered in _iter_integer_encoded_counter_calls(calls.select_rows(changed))
+        for f, asked, answered in _iter_counter_calls(calls.select_rows(changed))
     )
-    return infer_what_counter_updates_return(answers, initial or 0, lambda: _iter_counter_observations(calls))
+    return infer_update_results(answers, initial or 0, lambda: _iter_counter_observations(calls))
 
 
-def mark_updates_that_returned_zero_as_failed(calls: Calls) -> Calls:
+def fail_zero_updates(calls: Calls) -> Calls:
     """Mark updates that returned 0 as failed. This applies if an update's result is the number of rows
     that it changed.
     """
@@ -40,16 +40,14 @@ def mark_updates_that_returned_zero_as_failed(calls: Calls) -> Calls:
     return replace(calls, outcome=np.where(idle, FAIL, calls.outcome))
 
 
-def _iter_integer_encoded_counter_calls(calls: Calls) -> Iterator[tuple[int, int, int]]:
+def _iter_counter_calls(calls: Calls) -> Iterator[tuple[int, int, int]]:
     return zip(calls.f.tolist(), calls.asked.tolist(), calls.answered.tolist(), strict=True)
 
 
 def _iter_counter_observations(calls: Calls) -> Iterator[CounterObservation]:
     of = calls.select_rows(calls.outcome != FAIL)
     times = zip(of.key.tolist(), of.start.tolist(), of.end.tolist(), (of.outcome == OK).tolist(), strict=True)
-    for (f, asked, answered), (key, start, end, certain) in zip(
-        _iter_integer_encoded_counter_calls(of), times, strict=True
-    ):
+    for (f, asked, answered), (key, start, end, certain) in zip(_iter_counter_calls(of), times, strict=True):
         reads = of.fs[f] == "read"
         said = certain and (reads or asked != answered)
         yield CounterObservation(

@@ -12,7 +12,7 @@ import numpy as np
 from ...harness.api.history.columns import OPEN, Ints
 from .partition import Calls, truncate_calls_at_history_index
 from .write_chains import NO_WRITER
-from .zones import Zones, compute_time_interval_of_each_written_value
+from .zones import Zones, compute_zones
 
 STALE, INVERSION, LOST = "stale-read", "new/old inversion", "lost-write"
 UPDATE, PHANTOM, ABORTED = "lost-update", "phantom-read", "aborted-read"
@@ -66,32 +66,30 @@ def find_earliest_counterexample(calls: Calls, initial: int) -> tuple[Counterexa
         else:
             best = earlier
     prefix = truncate_calls_at_history_index(calls, best.place)
-    return _simplify_counterexample_to_stale_read(prefix, initial, best), prefix
+    return _simplify_to_stale_read(prefix, initial, best), prefix
 
 
 def _find_counterexample(calls: Calls, initial: int) -> Counterexample | None:
-    found = compute_time_interval_of_each_written_value(calls, initial)
+    found = compute_zones(calls, initial)
     if not len(found.get_nonlinearizable_keys()):
         return None
     writers = [
-        _select_earliest_violation_candidates(some, found.lowest[some])
+        _earliest_candidates(some, found.lowest[some])
         for some in (found.unrooted, found.split, found.backwards)
     ]
     for one, other in (found.overlapping, found.inside):
-        pairs = _select_earliest_violation_candidates(
-            np.arange(len(one)), np.maximum(found.low[one], found.low[other])
-        )
+        pairs = _earliest_candidates(np.arange(len(one)), np.maximum(found.low[one], found.low[other]))
         writers += [one[pairs], other[pairs]]
-    phantom = _select_earliest_violation_candidates(found.phantom, found.found.read_end[found.phantom])
+    phantom = _earliest_candidates(found.phantom, found.found.read_end[found.phantom])
     clusters = Clusters(
-        compute_time_interval_of_each_written_value(
+        compute_zones(
             _select_calls_for_counterexample(calls, found, np.concatenate(writers), phantom), initial
         )
     )
     return min(_iter_counterexamples(clusters), key=lambda proof: proof.place)
 
 
-def _select_earliest_violation_candidates(some: Ints, times: Ints) -> Ints:
+def _earliest_candidates(some: Ints, times: Ints) -> Ints:
     """Return the `MAX_CANDIDATES` earliest violations, to limit the work on a history that has many."""
     return some[np.argsort(times, kind="stable")[:MAX_CANDIDATES]]
 
@@ -140,7 +138,7 @@ class Clusters:
         for start, end, row, writer in readers:
             member = ClusterMember(start, end, row, writer, True)
             (self.reads[writer] if writer != NO_WRITER else self.phantoms).append(member)
-        self.known = self._find_first_event_proving_each_write_took_effect()
+        self.known = self._first_evidence()
         self.row_ending = {m.end: m.row for m in self.writers if m.end < OPEN}
         self.row_ending |= {m.end: m.row for reads in self.reads for m in reads}
         self.chain: dict[int, list[int]] = {}
@@ -153,7 +151,7 @@ class Clusters:
             yield self.writers[writer]
             yield from self.reads[writer]
 
-    def _find_first_event_proving_each_write_took_effect(self) -> list[int]:
+    def _first_evidence(self) -> list[int]:
         """Return, for each write, the first event that proves it took effect.
 
         That event is the completion of the write, of a read of its value, or of a compare-and-set that
@@ -167,7 +165,7 @@ class Clusters:
                 known[above] = min(known[above], known[writer])
         return known
 
-    def get_rows_of_writes_and_cas_operations_linking_them(self, *members: ClusterMember) -> list[int]:
+    def linking_rows(self, *members: ClusterMember) -> list[int]:
         """Return the rows of the writes that the given operations made or read. Also include the
         compare-and-set operations that link those writes to each other.
         """
@@ -197,17 +195,17 @@ def _iter_counterexamples(clusters: Clusters) -> Iterator[Counterexample]:
             culprit=me.row,
         )
     for writer in found.split.tolist():
-        yield _build_lost_update_counterexample(clusters, writer)
+        yield _lost_update_example(clusters, writer)
     for writer in found.backwards.tolist():
-        proof = _build_counterexample_for_effect_before_cause(clusters, writer)
+        proof = _effect_before_cause(clusters, writer)
         if proof is not None:
             yield proof
     for pairs in (found.overlapping, found.inside):
         for one, other in zip(pairs[0].tolist(), pairs[1].tolist(), strict=True):
-            yield _build_counterexample_for_values_ordered_both_ways(clusters, one, other)
+            yield _ordered_both_ways(clusters, one, other)
 
 
-def _build_lost_update_counterexample(clusters: Clusters, writer: int) -> Counterexample:
+def _lost_update_example(clusters: Clusters, writer: int) -> Counterexample:
     known = sorted(
         (clusters.known[n], n)
         for n, parent in enumerate(clusters.parent)
@@ -225,7 +223,7 @@ def _build_lost_update_counterexample(clusters: Clusters, writer: int) -> Counte
     )
 
 
-def _build_counterexample_for_effect_before_cause(clusters: Clusters, writer: int) -> Counterexample | None:
+def _effect_before_cause(clusters: Clusters, writer: int) -> Counterexample | None:
     """Build a counterexample in which an operation completed before an operation that it depends on had
     started, such as a read before its write.
 
@@ -248,11 +246,7 @@ def _build_counterexample_for_effect_before_cause(clusters: Clusters, writer: in
         return Counterexample(
             place=max(early.end, min(culprit.end, clusters.known[culprit.writer])),
             label=PHANTOM,
-            rows=tuple(
-                sorted(
-                    {early.row, *clusters.get_rows_of_writes_and_cas_operations_linking_them(early, culprit)}
-                )
-            ),
+            rows=tuple(sorted({early.row, *clusters.linking_rows(early, culprit)})),
             culprit=early.row,
         )
     reader = min(late, key=lambda m: m.end)
@@ -266,7 +260,7 @@ def _build_counterexample_for_effect_before_cause(clusters: Clusters, writer: in
                 {
                     early.row,
                     reader.row,
-                    *clusters.get_rows_of_writes_and_cas_operations_linking_them(early, reader),
+                    *clusters.linking_rows(early, reader),
                 }
             )
         ),
@@ -276,9 +270,7 @@ def _build_counterexample_for_effect_before_cause(clusters: Clusters, writer: in
     )
 
 
-def _build_counterexample_for_values_ordered_both_ways(
-    clusters: Clusters, one: int, other: int
-) -> Counterexample:
+def _ordered_both_ways(clusters: Clusters, one: int, other: int) -> Counterexample:
     """Build a counterexample from the operations on two register values. One value's operations must all
     precede the other's, but real time orders them both ways.
 
@@ -289,8 +281,8 @@ def _build_counterexample_for_values_ordered_both_ways(
     for before, after in ((one, other), (other, one)):
         first = min(clusters.members(before), key=lambda m: m.end)
         later = [m for m in clusters.members(after) if m.start > first.end]
-        second = min(later, key=lambda m: (_get_time_by_which_operation_took_effect(clusters, m), m.reads))
-        at = _get_time_by_which_operation_took_effect(clusters, second)
+        second = min(later, key=lambda m: (_effective_by(clusters, m), m.reads))
+        at = _effective_by(clusters, second)
         members += [first, second]
         if at < second.end:
             members.append(next(m for m in clusters.members(after) if m.end == at))
@@ -299,9 +291,7 @@ def _build_counterexample_for_values_ordered_both_ways(
     mine = clusters.root[culprit.writer]
     others = [m for m in members if clusters.root[m.writer] != mine]
     seen = min(others, key=lambda m: (m.end > culprit.start, not m.reads, m.end))
-    rows = {m.row for m in members} | set(
-        clusters.get_rows_of_writes_and_cas_operations_linking_them(*members)
-    )
+    rows = {m.row for m in members} | set(clusters.linking_rows(*members))
     return Counterexample(
         place=place,
         label=INVERSION,
@@ -312,13 +302,11 @@ def _build_counterexample_for_values_ordered_both_ways(
     )
 
 
-def _get_time_by_which_operation_took_effect(clusters: Clusters, member: ClusterMember) -> int:
+def _effective_by(clusters: Clusters, member: ClusterMember) -> int:
     return member.end if member.reads else clusters.known[member.writer]
 
 
-def _simplify_counterexample_to_stale_read(
-    prefix: Calls, initial: int, proof: Counterexample
-) -> Counterexample:
+def _simplify_to_stale_read(prefix: Calls, initial: int, proof: Counterexample) -> Counterexample:
     """Return the simplest counterexample, such as a single stale read, that ends at the same history event
     as the counterexample `proof`.
 
@@ -328,7 +316,7 @@ def _simplify_counterexample_to_stale_read(
     """
     if proof.label not in (INVERSION, STALE):
         return proof
-    whole = compute_time_interval_of_each_written_value(prefix, initial)
+    whole = compute_zones(prefix, initial)
     registers, root = whole.found, whole.chained.root
     reader = np.flatnonzero(registers.read_row == proof.culprit)
     if not len(reader) or registers.read_end[reader[0]] != proof.place:
@@ -342,7 +330,7 @@ def _simplify_counterexample_to_stale_read(
         return proof
     last = newer[np.argmax(registers.start[newer])]
     clusters = Clusters(
-        compute_time_interval_of_each_written_value(
+        compute_zones(
             _select_calls_for_counterexample(prefix, whole, np.array([own]), whole.phantom[:0]), initial
         )
     )
@@ -355,7 +343,7 @@ def _simplify_counterexample_to_stale_read(
         before.row,
         newer_row,
         reading.row,
-        *clusters.get_rows_of_writes_and_cas_operations_linking_them(before, reading),
+        *clusters.linking_rows(before, reading),
     } - {NO_WRITER}
     return Counterexample(
         place=proof.place,

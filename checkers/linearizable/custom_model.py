@@ -22,15 +22,15 @@ from pathlib import Path
 from typing import Any
 
 from ...harness.adapters.single_file.adapter import (
-    convert_adapter_exception_to_user_error,
     execute_source_as_module,
+    to_adapter_error,
 )
 from ...harness.api.errors import UserError, find_user_line_in_traceback
 from .custom_model_checks import NO_RETURN, lint_model, parse_model_source
 from .indeterminate_results import (
     PossibleStates,
     UnexplorableResultError,
-    collect_constants_used_by_function,
+    collect_constants,
     combine_alternative_model_states,
     iter_possible_next_states,
 )
@@ -91,12 +91,10 @@ def _build_model_from_definitions(
         name=name,
         description=(said.get("__doc__") or path.name).partition("\n")[0],
         functions=_parse_operation_names(said, path) or operations,
-        step=_adapt_user_step_function_to_model_interface(
-            step, path, reads, by_process=by_process, shipped=customs
-        ),
+        step=_adapt_step(step, path, reads, by_process=by_process, shipped=customs),
         observers=reads,
         idle=lambda calls: lambda call: False,
-        initial=_validate_state_is_immutable_value(said["initial"], "initial", path),
+        initial=_require_immutable(said["initial"], "initial", path),
         by_process=by_process,
         echoes=False,
         customs=customs,
@@ -124,7 +122,7 @@ def _parse_operation_names(said: Mapping[str, Any], path: Path) -> dict[str, str
     return {name: name for name in names}
 
 
-def _adapt_user_step_function_to_model_interface(
+def _adapt_step(
     step: Callable[..., Any], path: Path, reads: frozenset[str], *, by_process: bool, shipped: bool
 ) -> Callable[[Any, Call], Any]:
     """Adapt a model file's `step` function to the `Model.step` interface.
@@ -133,7 +131,7 @@ def _adapt_user_step_function_to_model_interface(
     result that the operation could have had.
     """
 
-    named = () if shipped else collect_constants_used_by_function(step)
+    named = () if shipped else collect_constants(step)
 
     def call_user_defined_step_function(state: Any, call: Call, answer: Any) -> Any:
         who = {"process": call.process} if by_process else {}
@@ -161,9 +159,7 @@ def _adapt_user_step_function_to_model_interface(
                 f"whole answer, as in answer == (1, 2), or declare reads = [{call.f!r}] if the operation does not change the state"
             ) from None
         except (Exception, SystemExit) as error:
-            raise convert_adapter_exception_to_user_error(
-                error, path, f"step({state!r}, {call.f!r}, {call.asked!r}, …)"
-            ) from error
+            raise to_adapter_error(error, path, f"step({state!r}, {call.f!r}, {call.asked!r}, …)") from error
 
     def apply_operation_to_model_state(state: Any, call: Call) -> Any:
         found = []
@@ -178,11 +174,7 @@ def _adapt_user_step_function_to_model_interface(
                     raise UserError(
                         f"{path}: {call.f!r} is listed in reads, but changes the state from {before!r} to {after!r}"
                     )
-                found.append(
-                    _validate_state_is_immutable_value(
-                        after, f"the state that step returns for {call.f!r}", path
-                    )
-                )
+                found.append(_require_immutable(after, f"the state that step returns for {call.f!r}", path))
         return combine_alternative_model_states(found) if found else ILLEGAL
 
     return apply_operation_to_model_state
@@ -193,12 +185,12 @@ def _wrap_key_function(key: Callable[..., Any], path: Path) -> Callable[[str, An
         try:
             return key(f, value)
         except Exception as error:
-            raise convert_adapter_exception_to_user_error(error, path, f"key({f!r}, {value!r})") from error
+            raise to_adapter_error(error, path, f"key({f!r}, {value!r})") from error
 
     return call_user_key_function
 
 
-def _validate_state_is_immutable_value(state: Any, what: str, path: Path) -> Any:
+def _require_immutable(state: Any, what: str, path: Path) -> Any:
     try:
         hash(state)
     except TypeError:
@@ -210,7 +202,7 @@ def _validate_state_is_immutable_value(state: Any, what: str, path: Path) -> Any
         raise UserError(
             f"{path}: {what} is a {type(state).__name__}, which can be iterated only once: convert it to a tuple"
         )
-    if _is_state_compared_by_object_identity(state):
+    if _compares_by_identity(state):
         raise UserError(
             f"{path}: {what} is {state!r}, which is compared by identity, not by value: make {type(state).__name__} a NamedTuple, or a frozen "
             "dataclass"
@@ -218,7 +210,7 @@ def _validate_state_is_immutable_value(state: Any, what: str, path: Path) -> Any
     return state
 
 
-def _is_state_compared_by_object_identity(state: Any) -> bool:
+def _compares_by_identity(state: Any) -> bool:
     """Return True if a model's state is an instance of a custom class without value equality. The model's
     `step` function could mutate such a state in place.
     """

@@ -21,7 +21,7 @@ def parse_model_source(text: str, path: Path) -> ast.Module:
     without a `return`. Raises `SyntaxError`.
     """
     tree = ast.parse(text, str(path))
-    for step in _find_step_function_definitions_in_ast(tree):
+    for step in _find_step_definitions(tree):
         end = ast.Return(ast.Constant(NO_RETURN))
         step.body.append(ast.copy_location(end, step.body[-1]))
         ast.fix_missing_locations(step)
@@ -34,23 +34,17 @@ def lint_model(tree: ast.Module, initial: Any, path: Path) -> None:
     """
     if callable(initial):
         raise UserError(f"{path}: initial is a function: assign the state itself, such as initial = 0")
-    for step in _find_step_function_definitions_in_ast(tree):
+    for step in _find_step_definitions(tree):
         lists = {argument.arg for argument in step.args.args[2:4]} - _get_names_of_assigned_variables(step)
         for node in _walk_excluding_nested_functions(step):
             match node:
                 case ast.Assert(test=ast.Tuple(elts=[_, *_])):
                     told = "this assert tests a tuple, so it always passes: remove the parentheses"
-                case ast.Return(value=ast.expr() as value) if _looks_like_boolean_flag_instead_of_state(
-                    value, initial
-                ):
+                case ast.Return(value=ast.expr() as value) if _looks_like_flag(value, initial):
                     told = "step must return the next state, not a boolean: use assert to reject an impossible result"
                 case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq()], comparators=[right]) if (
-                    _is_variable_with_one_of_given_names(left, lists)
-                    and _is_non_tuple_collection_expression(right)
-                ) or (
-                    _is_variable_with_one_of_given_names(right, lists)
-                    and _is_non_tuple_collection_expression(left)
-                ):
+                    _is_named_variable(left, lists) and _is_mutable_literal(right)
+                ) or (_is_named_variable(right, lists) and _is_mutable_literal(left)):
                     told = "lists and objects are passed to step as tuples, which never equal a list, set or dictionary: compare with a tuple"
                 case ast.Return(value=None) if initial is not None:
                     told = (
@@ -60,7 +54,7 @@ def lint_model(tree: ast.Module, initial: Any, path: Path) -> None:
                 case _:
                     continue
             raise UserError(f"{path}:{node.lineno}: {told}")
-        for line, state, where in _find_none_or_false_returned_as_rejection(step, initial):
+        for line, state, where in _find_falsy_rejection(step, initial):
             state_after_all = (
                 "" if where == _DIFFERS else "; if it is meant as a state, use another value, such as 'gone'"
             )
@@ -70,7 +64,7 @@ def lint_model(tree: ast.Module, initial: Any, path: Path) -> None:
             )
 
 
-def _find_step_function_definitions_in_ast(tree: ast.Module) -> Iterator[ast.FunctionDef]:
+def _find_step_definitions(tree: ast.Module) -> Iterator[ast.FunctionDef]:
     return (node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == "step")
 
 
@@ -90,7 +84,7 @@ def _get_names_of_assigned_variables(step: ast.FunctionDef) -> set[str]:
     }
 
 
-def _looks_like_boolean_flag_instead_of_state(value: ast.expr, initial: Any) -> bool:
+def _looks_like_flag(value: ast.expr, initial: Any) -> bool:
     """Return True if an expression that the model's `step` function returns looks like a legal/illegal
     flag instead of the next state.
 
@@ -115,23 +109,17 @@ def _is_boolean_expression(value: ast.expr) -> bool:
     return False
 
 
-def _find_none_or_false_returned_as_rejection(
-    step: ast.FunctionDef, initial: Any
-) -> Iterator[tuple[int, Any, str]]:
+def _find_falsy_rejection(step: ast.FunctionDef, initial: Any) -> Iterator[tuple[int, Any, str]]:
     """Yield `(line, value, condition)` for each place where `step` returns None or False to mean
     "illegal", as models for other tools do.
     """
     answer = {argument.arg for argument in step.args.args[3:4]}
     state = {argument.arg for argument in step.args.args[:1]}
     for test, then, other in _iter_conditional_branches(step):
-        differs = _classify_result_comparison_as_equal_or_unequal(test, answer)
+        differs = _classify_comparison(test, answer)
         if differs is not None:
             branches, where = [then if differs else other], _DIFFERS
-        elif any(
-            _is_variable_with_one_of_given_names(node, state)
-            for node in ast.walk(test)
-            if isinstance(node, ast.expr)
-        ):
+        elif any(_is_named_variable(node, state) for node in ast.walk(test) if isinstance(node, ast.expr)):
             branches, where = [then, other], "in some states"
         else:
             continue
@@ -141,18 +129,18 @@ def _find_none_or_false_returned_as_rejection(
                 isinstance(value, ast.Constant)
                 and (value.value is None or value.value is False)
                 and type(value.value) is not type(initial)
-                and (differs is not None or not _is_value_compared_with_model_state(value.value, step, state))
+                and (differs is not None or not _is_compared_with_state(value.value, step, state))
             ):
                 yield value.lineno, value.value, where
 
 
-def _is_value_compared_with_model_state(value: Any, step: ast.FunctionDef, state: set[str]) -> bool:
+def _is_compared_with_state(value: Any, step: ast.FunctionDef, state: set[str]) -> bool:
     """Return True if the model's `step` function compares its state with `value`, as in `state is None`.
     This shows that `value` is a real state and not an error flag.
     """
     return any(
         isinstance(node, ast.Compare)
-        and any(_is_variable_with_one_of_given_names(one, state) for one in (node.left, *node.comparators))
+        and any(_is_named_variable(one, state) for one in (node.left, *node.comparators))
         and any(
             isinstance(one, ast.Constant) and one.value is value for one in (node.left, *node.comparators)
         )
@@ -173,16 +161,13 @@ def _iter_conditional_branches(step: ast.FunctionDef) -> Iterator[tuple[ast.expr
                     yield one.test, one.body[0], next(iter([*one.orelse, *block[place + 1 :]]), None)
 
 
-def _classify_result_comparison_as_equal_or_unequal(test: ast.expr, answer: set[str]) -> bool | None:
+def _classify_comparison(test: ast.expr, answer: set[str]) -> bool | None:
     """Classify a condition that compares an operation's result with a non-constant `x`. Return True for
     `answer != x`, False for `answer == x`, and None for any other condition.
     """
     match test:
         case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq() as how], comparators=[right]) if (
-            (
-                _is_variable_with_one_of_given_names(left, answer)
-                or _is_variable_with_one_of_given_names(right, answer)
-            )
+            (_is_named_variable(left, answer) or _is_named_variable(right, answer))
             and not isinstance(left, ast.Constant)
             and not isinstance(right, ast.Constant)
         ):
@@ -190,11 +175,11 @@ def _classify_result_comparison_as_equal_or_unequal(test: ast.expr, answer: set[
     return None
 
 
-def _is_variable_with_one_of_given_names(value: ast.expr, names: set[str]) -> bool:
+def _is_named_variable(value: ast.expr, names: set[str]) -> bool:
     return isinstance(value, ast.Name) and value.id in names
 
 
-def _is_non_tuple_collection_expression(value: ast.expr) -> bool:
+def _is_mutable_literal(value: ast.expr) -> bool:
     match value:
         case ast.List() | ast.ListComp() | ast.Set() | ast.SetComp() | ast.Dict() | ast.DictComp():
             return True

@@ -15,7 +15,7 @@ from ...harness.api.formatting import format_value as in_quotes
 from ...harness.api.history.columns import FAIL, INFO, OK, Columns
 from ...harness.api.history.pairs import restore_from_hashable
 from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import RankedEntry, build_timeline_from_most_important_entries
+from ...harness.histories.timeline import RankedEntry, build_short_timeline
 from .counterexamples import ABORTED, LOST, PHANTOM, STALE, UPDATE, Counterexample
 from .models import Call
 from .partition import Calls
@@ -77,7 +77,7 @@ class OperationFormatter:
         time = int(self.columns.complete_time[row])
         return None if time < 0 or self.columns.outcome[row] == INFO else time
 
-    def get_history_indices_of_operations(self, rows: Sequence[int]) -> tuple[int, ...]:
+    def operation_indices(self, rows: Sequence[int]) -> tuple[int, ...]:
         found: list[int] = []
         for row in rows[:MAX_ROWS]:
             found.append(int(self.columns.invoke_index[row]))
@@ -128,7 +128,7 @@ class RegisterFormatter:
         return f"writes {quote_value(self.get_value_read_or_written(row))}"
 
 
-def assign_more_specific_violation_kind(proof: Counterexample, calls: Calls) -> Counterexample:
+def refine_violation_kind(proof: Counterexample, calls: Calls) -> Counterexample:
     """Relabel a linearizability counterexample with a more specific kind of violation, such as a lost
     write, using the whole history of its key.
 
@@ -149,7 +149,7 @@ def assign_more_specific_violation_kind(proof: Counterexample, calls: Calls) -> 
     written, culprit = register.place[proof.newer], register.place[proof.culprit]
     seen = _was_value_observed(calls, register.get_value_read_or_written(proof.newer))
     lost = (
-        _is_write_missing_from_all_later_reads(calls, written, culprit)
+        _is_never_read_again(calls, written, culprit)
         if seen
         else _could_any_read_have_seen_write(calls, written, culprit)
     )
@@ -182,7 +182,7 @@ def _could_any_read_have_seen_write(calls: Calls, written: int, culprit: int) ->
     return bool((reads & meanwhile).any())
 
 
-def _is_write_missing_from_all_later_reads(calls: Calls, written: int, culprit: int) -> bool:
+def _is_never_read_again(calls: Calls, written: int, culprit: int) -> bool:
     """Return True if the write looks lost: no successful update replaced it, yet every read after the
     violating read (`culprit`) returned the same value as that read.
     """
@@ -199,7 +199,7 @@ def explain_register_violation(
 ) -> KeyViolation:
     telling, register = OperationFormatter(columns), RegisterFormatter(calls)
     rows = sorted(proof.rows, key=telling.get_start_time)
-    story = build_timeline_from_most_important_entries(
+    story = build_short_timeline(
         RankedEntry(telling.build_timeline_entry(row, register.describe_operation(row))) for row in rows
     )
     ends = [ended for row in rows if (ended := telling.get_end_time(row)) is not None]
@@ -208,7 +208,7 @@ def explain_register_violation(
         label=proof.label,
         key=key,
         summary=_summarize_counterexample(proof, register, telling),
-        ops=telling.get_history_indices_of_operations(rows),
+        ops=telling.operation_indices(rows),
         story=story,
         start=min(telling.get_start_time(row) for row in rows),
         end=max(ends, default=telling.get_start_time(rows[-1])),
@@ -284,7 +284,7 @@ def _format_completion_time(telling: OperationFormatter, row: int) -> str:
 NO_ORDER = "no legal order"
 
 
-def explain_violation_found_by_search(
+def explain_search_violation(
     culprit: Call,
     open_calls: Sequence[Call],
     states: Sequence[Any],
@@ -304,7 +304,7 @@ def explain_violation_found_by_search(
     telling = OperationFormatter(columns)
     rows = sorted({culprit.row, *(c.row for c in open_calls)}, key=telling.get_start_time)
     by_row = {c.row: c for c in (culprit, *open_calls)}
-    possible = ", ".join(quote_value(_convert_set_state_to_sorted_list(state)) for state in states)
+    possible = ", ".join(quote_value(_sorted_set_state(state)) for state in states)
     return KeyViolation(
         name="nonlinearizable",
         label=label,
@@ -313,11 +313,11 @@ def explain_violation_found_by_search(
             f"process {culprit.process}'s {_format_call(culprit)}{_format_completion_time(telling, culprit.row)} cannot be linearized within the "
             f"first {prefix} operations" + (f"; last reachable state: {possible}" if possible else "")
         ),
-        ops=telling.get_history_indices_of_operations(rows),
-        story=build_timeline_from_most_important_entries(
+        ops=telling.operation_indices(rows),
+        story=build_short_timeline(
             (
                 *(RankedEntry(telling.build_timeline_entry(row, _format_call(by_row[row]))) for row in rows),
-                *_describe_legal_order_before_violation(order, telling),
+                *_describe_legal_prefix(order, telling),
             )
         ),
         start=min(telling.get_start_time(row) for row in rows),
@@ -327,14 +327,12 @@ def explain_violation_found_by_search(
             "key": key,
             "prefix_operations": prefix,
             "culprit": int(columns.invoke_index[culprit.row]),
-            "states": [str(_convert_set_state_to_sorted_list(state)) for state in states],
+            "states": [str(_sorted_set_state(state)) for state in states],
         },
     )
 
 
-def _describe_legal_order_before_violation(
-    order: Sequence[Call], telling: OperationFormatter
-) -> Iterator[RankedEntry]:
+def _describe_legal_prefix(order: Sequence[Call], telling: OperationFormatter) -> Iterator[RankedEntry]:
     if order:
         told = ", ".join(_format_call(call) for call in order[-MAX_ORDER_STEPS_SHOWN:])
         first = "… " if len(order) > MAX_ORDER_STEPS_SHOWN else ""
@@ -347,12 +345,12 @@ def _describe_legal_order_before_violation(
 def _format_call(call: Call) -> str:
     asked = "" if call.asked is None else f" {quote_value(call.asked)}"
     answer = (
-        f" → {quote_value(_convert_set_state_to_sorted_list(call.answered))}"
+        f" → {quote_value(_sorted_set_state(call.answered))}"
         if call.certain and call.answered != call.asked
         else ""
     )
     return f"{call.f}{asked}{answer}"
 
 
-def _convert_set_state_to_sorted_list(state: Any) -> Any:
+def _sorted_set_state(state: Any) -> Any:
     return sorted(state, key=repr) if isinstance(state, frozenset) else state

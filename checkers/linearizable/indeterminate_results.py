@@ -56,7 +56,7 @@ class PossibleStates(tuple[Any, ...]):
         return " or ".join(map(repr, self))
 
 
-def collect_constants_used_by_function(model: Callable[..., Any]) -> tuple[Any, ...]:
+def collect_constants(model: Callable[..., Any]) -> tuple[Any, ...]:
     """Return the constants in a function's code and in the globals that it references, such as lookup
     tables of results.
     """
@@ -97,7 +97,7 @@ def iter_possible_next_states(
         except TooManyBranchesError as asked_on:
             raise UnexplorableResultError(asked_on) from None
         except ResultInspectedError as looked:
-            yield from _iter_next_states_by_trying_known_results(
+            yield from _try_known_results(
                 step, state, (*_iter_nested_values(state), *_iter_nested_values(asked), *named), looked
             )
             return
@@ -112,10 +112,10 @@ def iter_possible_next_states(
         ways += [(*replies.made[:place], False) for place in range(len(given), len(replies.made))]
         if len(ways) > MAX_BRANCHES:
             raise UnexplorableResultError(TooManyBranchesError())
-    yield from _iter_next_states_for_candidate_results(step, _LITERALS)
+    yield from _try_candidate_results(step, _LITERALS)
 
 
-def _iter_next_states_by_trying_known_results(
+def _try_known_results(
     step: Callable[[Any], Any], state: Any, known: Sequence[Any], looked: ResultInspectedError
 ) -> Iterator[Any]:
     """Yield the next states that the model's `step` function returns when each `known` value is tried as
@@ -125,15 +125,13 @@ def _iter_next_states_by_trying_known_results(
     other inspection, raise `UnexplorableResultError` unless the operation is legal and leaves the state
     unchanged.
     """
-    after = list(_iter_next_states_for_candidate_results(step, (*_LITERALS, *known)))
+    after = list(_try_candidate_results(step, (*_LITERALS, *known)))
     if not looked.up and (not after or any(one != state for one in after)):
         raise UnexplorableResultError(looked)
     yield from after
 
 
-def _iter_next_states_for_candidate_results(
-    step: Callable[[Any], Any], answers: Iterable[Any]
-) -> Iterator[Any]:
+def _try_candidate_results(step: Callable[[Any], Any], answers: Iterable[Any]) -> Iterator[Any]:
     for answer in answers:
         with suppress(Exception):
             after = step(answer)
@@ -164,7 +162,7 @@ class ConcreteStateStep:
         after = self._step(state, call)
         if call.certain or after is ILLEGAL:
             return after
-        states = _unpack_state_into_possible_states(after)
+        states = _possible_states(after)
         sure = [
             one
             for one in states
@@ -175,11 +173,11 @@ class ConcreteStateStep:
             for answer in self._known:
                 with suppress(UserError):  # `step` may not handle this result.
                     after = self._step(state, call._replace(certain=True, answered=answer))
-                    sure += () if after is ILLEGAL else _unpack_state_into_possible_states(after)
+                    sure += () if after is ILLEGAL else _possible_states(after)
         return combine_alternative_model_states(sure) if sure else ILLEGAL
 
 
-def _unpack_state_into_possible_states(after: Any) -> Sequence[Any]:
+def _possible_states(after: Any) -> Sequence[Any]:
     return after if isinstance(after, PossibleStates) else (after,)
 
 

@@ -107,7 +107,7 @@ def search(history: EncodedHistory, step: Step, most: int, late: Callable[[], bo
 class _Search:
     def __init__(self, history: EncodedHistory, step: Step) -> None:
         self.op, self.end = history.op.tolist(), history.end.tolist()
-        self.slot, self.open = assign_distinct_numbers_to_overlapping_calls(history.start.tolist(), self.end)
+        self.slot, self.open = assign_call_slots(history.start.tolist(), self.end)
         self.kinds = history.crashed_op.tolist()
         self.first = history.crashed_from.tolist()
         self.crashed_start = history.crashed_start.tolist()
@@ -145,14 +145,14 @@ class _Search:
                 new = self._append_call_to_linearization(new, look, at.state)
             if path:
                 node, choice = path.pop()
-                new = self._try_linearizing_next_completed_call(path, node, choice)
+                new = self._try_next_call(path, node, choice)
                 if new < 0:
                     at, taken, _, _, in_a_row = self.nodes[node]
                     if self.kinds:
                         heappush(stuck, (_STEP_BACK * in_a_row - at.missing, sum(taken), node, 0))
             elif stuck:
                 rank, total, node, kind = heappop(stuck)
-                new, kind = self._try_linearizing_next_crashed_call(node, kind)
+                new, kind = self._try_crashed_call(node, kind)
                 if new >= 0:
                     heappush(stuck, (rank, total, node, kind))
             else:
@@ -163,11 +163,9 @@ class _Search:
         redundant, because the same state was already reached with a subset of its crashed calls.
         """
         known = self.seen.setdefault(at, [])
-        if _was_state_already_reached_with_fewer_crashed_calls(known, taken):
+        if _is_dominated(known, taken):
             return -1
-        if at.before is not None and _was_state_already_reached_with_fewer_crashed_calls(
-            self.seen.get(at._replace(before=None), ()), taken
-        ):
+        if at.before is not None and _is_dominated(self.seen.get(at._replace(before=None), ()), taken):
             return -1
         known.append(taken)
         in_a_row = 0 if at.before is None else self.nodes[parent].in_a_row + 1
@@ -201,9 +199,7 @@ class _Search:
                 missing += 1
         return self._add_search_node(_SearchState(missing, done, state, None), taken, node, call)
 
-    def _try_linearizing_next_completed_call(
-        self, path: list[tuple[int, int]], node: int, choice: int
-    ) -> int:
+    def _try_next_call(self, path: list[tuple[int, int]], node: int, choice: int) -> int:
         at, step = self.nodes[node].at, self.step
         choices = self.open[at.missing]
         while choice < len(choices):
@@ -223,7 +219,7 @@ class _Search:
                 return new
         return -1
 
-    def _try_linearizing_next_crashed_call(self, node: int, kind: int) -> tuple[int, int]:
+    def _try_crashed_call(self, node: int, kind: int) -> tuple[int, int]:
         at, taken = self.nodes[node][:2]
         end = self.end[at.missing]
         while kind < len(self.kinds):
@@ -265,15 +261,11 @@ class _Search:
         return order[::-1]
 
 
-def _was_state_already_reached_with_fewer_crashed_calls(
-    known: list[tuple[int, ...]] | tuple[()], taken: tuple[int, ...]
-) -> bool:
+def _is_dominated(known: list[tuple[int, ...]] | tuple[()], taken: tuple[int, ...]) -> bool:
     return any(all(a <= b for a, b in zip(fewer, taken, strict=True)) for fewer in known[-_LOOK_BACK:])
 
 
-def assign_distinct_numbers_to_overlapping_calls(
-    start: list[int], end: list[int]
-) -> tuple[list[int], list[tuple[int, ...]]]:
+def assign_call_slots(start: list[int], end: list[int]) -> tuple[list[int], list[tuple[int, ...]]]:
     """Assign each call a small integer (its slot) that no concurrent call shares. The calls must be sorted
     by completion.
 

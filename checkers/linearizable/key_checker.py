@@ -16,9 +16,9 @@ from ...harness.api.errors import UserError
 from ...harness.api.history.columns import FAIL, OK, Columns
 from ...harness.api.history.integers import sort_and_deduplicate
 from .counterexamples import STALE
-from .explain import NO_ORDER, KeyViolation, explain_violation_found_by_search
+from .explain import NO_ORDER, KeyViolation, explain_search_violation
 from .fast_paths import growing_sets, locks, priority_queues, queues, stacks
-from .fast_paths.container_contents import truncate_history_omitting_values_being_removed
+from .fast_paths.container_contents import truncate_history
 from .indeterminate_results import ConcreteStateStep
 from .models import Call, Model
 from .partition import Calls, convert_columns_to_call_objects, truncate_calls_at_history_index
@@ -26,15 +26,15 @@ from .search import (
     STATES_PER_CALL_BEFORE_RELAXATION,
     SearchResult,
     search,
-    search_linearization_of_columnar_calls,
+    search_columnar,
 )
 
 FAST_PATHS: Final[Mapping[str, Callable[[Calls, Any], bool | None]]] = {
     "queue": queues.check_fifo_queue_linearizability,
-    "unordered-queue": queues.check_unordered_queue_linearizability,
+    "unordered-queue": queues.check_unordered_queue,
     "stack": stacks.check_stack_linearizability,
-    "priority-queue": priority_queues.check_priority_queue_linearizability,
-    "set": growing_sets.check_grow_only_set_linearizability,
+    "priority-queue": priority_queues.check_priority_queue,
+    "set": growing_sets.check_growing_set,
 }
 """Checks that need no search if each value is inserted once, by model name. A check returns None if it
 does not apply.
@@ -78,7 +78,7 @@ class KeyChecker:
 
     def check_linearizability_of_key(self) -> SearchResult:
         if self.kind.customs:
-            found = self._check_key_with_specialized_algorithm_or_general_search(self.own, self.budget.left)
+            found = self._check_key(self.own, self.budget.left)
         else:
             found = self._check_with_custom_model()
         self.budget.left -= min(
@@ -90,38 +90,36 @@ class KeyChecker:
         answers = sort_and_deduplicate(self.own.answered[self.own.outcome == OK])
         vouched = ConcreteStateStep(self.kind.step, [self.own.values[answer] for answer in answers])
         strict = replace(self, kind=structs.replace(self.kind, step=vouched))
-        found = strict._check_key_with_specialized_algorithm_or_general_search(self.own, self.budget.left)
+        found = strict._check_key(self.own, self.budget.left)
         if found.legal is not False or not vouched.left_out:
             return found
-        found = self._check_key_allowing_unknown_results_in_model_state(self.own, self.budget.left)
+        found = self._check_with_unknowns(self.own, self.budget.left)
         return found if found.legal is False else structs.replace(found, legal=None, depends=True)
 
-    def _check_key_allowing_unknown_results_in_model_state(
+    def _check_with_unknowns(
         self, some: Calls, most: int, soon: int = STATES_PER_CALL_BEFORE_RELAXATION
     ) -> SearchResult:
         """Check linearizability while allowing model states that contain the unknown results of crashed
         calls. The verdict is undecided if the model's `step` function cannot handle such a state.
         """
         try:
-            return self._check_key_with_specialized_algorithm_or_general_search(some, most, soon)
+            return self._check_key(some, most, soon)
         except UserError:
             return SearchResult(legal=None, states=0)
 
-    def _check_key_with_specialized_algorithm_or_general_search(
+    def _check_key(
         self, some: Calls, most: int, soon: int = STATES_PER_CALL_BEFORE_RELAXATION
     ) -> SearchResult:
-        legal = self._check_key_with_model_specific_algorithm(some)
+        legal = self._check_specialized(some)
         if legal is not None:
             return SearchResult(legal=legal, states=0)
         most = max(most, _FREE_STATES_PER_OPERATION * len(some))
         late = self.budget.is_past_deadline
-        found = search_linearization_of_columnar_calls(
-            some, self.columns, self.kind, states=most, out_of_time=late, soon=soon
-        )
+        found = search_columnar(some, self.columns, self.kind, states=most, out_of_time=late, soon=soon)
         self.budget.searched += found.states
         return found
 
-    def _check_key_with_model_specific_algorithm(self, some: Calls) -> bool | None:
+    def _check_specialized(self, some: Calls) -> bool | None:
         if self.kind.name == "lock":
             return locks.check_lock_linearizability(some, self.columns.process[some.row], self.kind.initial)
         by_values = FAST_PATHS.get(self.kind.name)
@@ -131,7 +129,7 @@ class KeyChecker:
         """Explain the violation using the shortest non-linearizable prefix that can be found within the
         budget.
         """
-        place, ended = self._find_shortest_nonlinearizable_history_prefix(whole)
+        place, ended = self._shortest_illegal_prefix(whole)
         prefix = truncate_calls_at_history_index(self.own, place)
         calls = convert_columns_to_call_objects(prefix, self.columns)
         (culprit,) = convert_columns_to_call_objects(
@@ -144,14 +142,14 @@ class KeyChecker:
         ]
         count = int((prefix.outcome != FAIL).sum())
         label, order = (
-            _classify_violation_as_stale_read_or_general(culprit, calls),
-            self._find_legal_operation_order_before_event(place) if count <= MAX_PREFIX_FOR_ORDER else (),
+            _classify_violation(culprit, calls),
+            self._find_legal_prefix(place) if count <= MAX_PREFIX_FOR_ORDER else (),
         )
-        return explain_violation_found_by_search(
+        return explain_search_violation(
             culprit, beside[-8:], ended, count, self.columns, self.name, label, order=order
         )
 
-    def _find_legal_operation_order_before_event(self, place: int) -> Sequence[Call]:
+    def _find_legal_prefix(self, place: int) -> Sequence[Call]:
         """Return a legal order of the operations that completed before event `place`."""
         ended = self.own.end[(self.own.outcome == OK) & (self.own.end < place)]
         before = convert_columns_to_call_objects(
@@ -162,9 +160,7 @@ class KeyChecker:
         except UserError:
             return ()
 
-    def _find_shortest_nonlinearizable_history_prefix(
-        self, whole: SearchResult
-    ) -> tuple[int, tuple[Any, ...]]:
+    def _shortest_illegal_prefix(self, whole: SearchResult) -> tuple[int, tuple[Any, ...]]:
         """Return the first completion that makes the history non-linearizable, and the model states reachable
         before it.
 
@@ -185,13 +181,11 @@ class KeyChecker:
                 place = (low + high) // 2
             if taking and not whole.states:
                 found = SearchResult(
-                    legal=self._check_key_with_model_specific_algorithm(
-                        truncate_history_omitting_values_being_removed(self.own, int(ends[place]), *taking)
-                    ),
+                    legal=self._check_specialized(truncate_history(self.own, int(ends[place]), *taking)),
                     states=0,
                 )
             else:
-                found = self._check_key_allowing_unknown_results_in_model_state(
+                found = self._check_with_unknowns(
                     truncate_calls_at_history_index(self.own, int(ends[place])), left, soon
                 )
             left -= max(found.states, _FREE_STATES_PER_OPERATION * len(self.own)) if found.states else 0
@@ -205,7 +199,7 @@ class KeyChecker:
         return int(ends[high]), ended
 
 
-def _classify_violation_as_stale_read_or_general(culprit: Call, prefix: Sequence[Call]) -> str:
+def _classify_violation(culprit: Call, prefix: Sequence[Call]) -> str:
     """Classify a violation as a stale read (`STALE`) or a general one (`NO_ORDER`). It is stale if the
     violating call read a value whose write was acknowledged before the read started.
     """

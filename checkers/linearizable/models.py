@@ -29,7 +29,7 @@ __all__ = [
     "copy_model_with_initial_state",
     "get_counter_delta",
     "get_model",
-    "make_counter_model_returning_totals",
+    "make_totals_model",
     "parse_micro_operations",
 ]
 
@@ -40,21 +40,21 @@ _SWAP: Final = dict.fromkeys(("cas", "compare-and-set", "compare-and-swap"), "ca
 _LOCK: Final = {"acquire": "acquire", "lock": "acquire", "release": "release", "unlock": "release"}
 
 
-def _are_equal_distinguishing_booleans_from_numbers(one: Any, other: Any) -> bool:
+def _strictly_equal(one: Any, other: Any) -> bool:
     """Compare two values without treating `True` as 1 or `False` as 0."""
     return bool(one == other) and isinstance(one, bool) == isinstance(other, bool)
 
 
 def _apply_register_operation(state: Any, call: Call) -> Any:
     if call.f == "read":
-        return state if _are_equal_distinguishing_booleans_from_numbers(call.answered, state) else ILLEGAL
+        return state if _strictly_equal(call.answered, state) else ILLEGAL
     if call.f == "write":
         return call.asked
     old, new = call.asked
-    return new if _are_equal_distinguishing_booleans_from_numbers(state, old) else ILLEGAL
+    return new if _strictly_equal(state, old) else ILLEGAL
 
 
-def _make_predicate_for_writes_never_read(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unread_writes(calls: Sequence[Call]) -> Callable[[Call], bool]:
     """Return a predicate that identifies register writes whose value no read or compare-and-set observed.
     Such a write can be dropped from any legal order.
     """
@@ -67,7 +67,7 @@ def parse_micro_operations(value: Any) -> tuple[tuple[str, Any, Any], ...]:
     return tuple((str(f).lstrip(":")[0], key, found) for f, key, found in value or ())
 
 
-def _apply_multi_register_transaction(state: Any, call: Call, initial: Any = None) -> Any:
+def _apply_transaction(state: Any, call: Call, initial: Any = None) -> Any:
     registers = dict(state)
     certain = call.certain
     for f, key, value in parse_micro_operations(call.answered if certain else call.asked):
@@ -78,7 +78,7 @@ def _apply_multi_register_transaction(state: Any, call: Call, initial: Any = Non
     return tuple(sorted(((k, v) for k, v in registers.items() if v != initial), key=repr))
 
 
-def _make_predicate_for_transactions_never_observed(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unobserved_transactions(calls: Sequence[Call]) -> Callable[[Call], bool]:
     read = {
         (key, value)
         for call in calls
@@ -99,11 +99,7 @@ def _apply_counter_operation(
             else ILLEGAL
         )
     after = round_away_float_summation_error(state + get_counter_delta(call.f, call.asked))
-    return (
-        after
-        if not call.certain or answers.is_result_consistent_with_counter_change(call.answered, state, after)
-        else ILLEGAL
-    )
+    return after if not call.certain or answers.is_consistent_result(call.answered, state, after) else ILLEGAL
 
 
 def get_counter_delta(f: str, asked: Any) -> Any:
@@ -111,7 +107,7 @@ def get_counter_delta(f: str, asked: Any) -> Any:
     return amount if f == "add" else -amount
 
 
-def make_counter_model_returning_totals(counter: Model, told: UpdateResultKind) -> Model:
+def make_totals_model(counter: Model, told: UpdateResultKind) -> Model:
     """Return a variant of the counter model whose updates return the counter's total."""
     if told is UpdateResultKind.NOTHING:
         return counter
@@ -129,7 +125,7 @@ def _apply_set_operation(state: Any, call: Call) -> Any:
     return state - {call.asked}
 
 
-def _make_predicate_for_set_adds_never_read(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unread_adds(calls: Sequence[Call]) -> Callable[[Call], bool]:
     seen = {element for call in calls if call.f == "read" for element in call.answered or ()}
     return lambda call: call.f == "add" and call.asked not in seen
 
@@ -144,7 +140,7 @@ def _apply_queue_operation(state: Any, call: Call) -> Any:
     return state[1:] if state and state[0] == call.answered else ILLEGAL
 
 
-def _make_predicate_for_enqueues_never_dequeued(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unconsumed_enqueues(calls: Sequence[Call]) -> Callable[[Call], bool]:
     """Return a predicate for enqueues whose value was never dequeued.
 
     An indeterminate (`info`) dequeue may have removed any element, so if there is one, the predicate matches
@@ -163,7 +159,7 @@ def _apply_lock_operation(state: Any, call: Call) -> Any:
     return None if state == holder else ILLEGAL
 
 
-def _make_predicate_for_lock_acquires_never_released(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unreleased_locks(calls: Sequence[Call]) -> Callable[[Call], bool]:
     released = {c.process if c.asked is None else c.asked for c in calls if c.f == "release"}
     return lambda call: (
         call.f == "acquire" and (call.process if call.asked is None else call.asked) not in released
@@ -176,7 +172,7 @@ def _apply_mutex_operation(state: Any, call: Call) -> Any:
     return ILLEGAL if state is None else None
 
 
-def _make_predicate_for_mutex_acquires_never_released(calls: Sequence[Call]) -> Callable[[Call], bool]:
+def _unreleased_mutexes(calls: Sequence[Call]) -> Callable[[Call], bool]:
     some = any(call.f == "release" for call in calls)
     return lambda call: call.f == "acquire" and not some
 
@@ -188,7 +184,7 @@ _ALL: Final = (
         functions={**_READ, **_WRITE},
         step=_apply_register_operation,
         observers=frozenset({"read"}),
-        idle=_make_predicate_for_writes_never_read,
+        idle=_unread_writes,
     ),
     Model(
         name="cas-register",
@@ -196,15 +192,15 @@ _ALL: Final = (
         functions={**_READ, **_WRITE, **_SWAP},
         step=_apply_register_operation,
         observers=frozenset({"read"}),
-        idle=_make_predicate_for_writes_never_read,
+        idle=_unread_writes,
     ),
     Model(
         name="multi-register",
         description="transactions of [f, key, value] micro-operations (r, w) on several registers",
         functions={"txn": "txn", "read": "txn", "write": "txn"},
-        step=_apply_multi_register_transaction,
+        step=_apply_transaction,
         observers=frozenset(),
-        idle=_make_predicate_for_transactions_never_observed,
+        idle=_unobserved_transactions,
         initial=(),
         keyed=False,
     ),
@@ -237,7 +233,7 @@ _ALL: Final = (
         },
         step=_apply_set_operation,
         observers=frozenset({"read"}),
-        idle=_make_predicate_for_set_adds_never_read,
+        idle=_unread_adds,
         initial=frozenset(),
     ),
     Model(
@@ -246,7 +242,7 @@ _ALL: Final = (
         functions={"enqueue": "enqueue", "dequeue": "dequeue"},
         step=_apply_queue_operation,
         observers=frozenset(),
-        idle=_make_predicate_for_enqueues_never_dequeued,
+        idle=_unconsumed_enqueues,
         initial=(),
     ),
     Model(
@@ -255,7 +251,7 @@ _ALL: Final = (
         functions=_LOCK,
         step=_apply_mutex_operation,
         observers=frozenset(),
-        idle=_make_predicate_for_mutex_acquires_never_released,
+        idle=_unreleased_mutexes,
     ),
     Model(
         name="lock",
@@ -263,7 +259,7 @@ _ALL: Final = (
         functions=_LOCK,
         step=_apply_lock_operation,
         observers=frozenset(),
-        idle=_make_predicate_for_lock_acquires_never_released,
+        idle=_unreleased_locks,
         by_process=True,
     ),
 )
@@ -297,7 +293,7 @@ def copy_model_with_initial_state(model: Model, initial: Any) -> Model:
         if isinstance(initial, Mapping):
             return msgspec.structs.replace(model, initial=make_hashable(initial))
         return msgspec.structs.replace(
-            model, step=partial(_apply_multi_register_transaction, initial=make_hashable(initial))
+            model, step=partial(_apply_transaction, initial=make_hashable(initial))
         )
     if model.name in ("set", "queue"):
         if not isinstance(initial, list | tuple | set | frozenset):

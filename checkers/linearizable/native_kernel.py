@@ -107,7 +107,7 @@ def is_c_search_available() -> bool:
     return load_c_search_library() is not None
 
 
-def describe_whether_c_or_python_search_is_used() -> str:
+def describe_kernel() -> str:
     if is_c_search_available():
         return "searches with its compiled kernel"
     reason = (native.get_problem(SOURCE) or "its C code is unavailable").splitlines()[0]

@@ -16,18 +16,18 @@ from ...harness.api.history.integers import compute_membership_mask, sort_and_de
 from ...harness.api.history.ops import Process
 from ...harness.api.history.pairs import (
     Fields,
-    convert_map_to_compare_and_set_pair,
     convert_map_to_pair,
     is_pair,
-    prefix_transaction_keys_with_outer_key,
+    map_to_cas_pair,
+    prefix_transaction_keys,
 )
-from ...harness.histories.normalize.booleans import contains_boolean, make_booleans_distinct_from_integers
+from ...harness.histories.normalize.booleans import contains_boolean, separate_booleans
 from ...harness.histories.normalize.conventions import (
     CONDITIONAL_FUNCTIONS,
-    find_matching_known_operation_name,
     make_missing_value_error,
     make_unknown_operation_error,
-    reject_values_ambiguous_between_lock_and_holder,
+    match_operation_name,
+    reject_ambiguous_locks,
 )
 from ...harness.histories.normalize.numbers_as_text import (
     NumberCoercer,
@@ -35,12 +35,12 @@ from ...harness.histories.normalize.numbers_as_text import (
     iter_scalars,
 )
 from ...harness.histories.normalize.rejections import (
-    check_ok_lock_acquisitions_for_signs_of_rejection,
-    make_error_for_ok_operation_that_looks_rejected,
+    check_lock_rejections,
+    rejected_ok_error,
 )
 from .models import Model
 from .partition import Mask
-from .value_validation import reject_list_reads_recorded_as_sets, validate_value_formats
+from .value_validation import reject_sets_as_lists, validate_value_formats
 
 _STORING_OPERATIONS = frozenset({"write", "enqueue", "cas", "put", "append", "push", "insert"})
 """The model operations that store their argument. A counter's `add` is not included, because without a
@@ -59,27 +59,23 @@ def normalize_history(
     write whose value is not recorded.
     """
     if model.customs:
-        columns = replace(
-            columns, fs=tuple(find_matching_known_operation_name(f, model.functions) for f in columns.fs)
-        )
+        columns = replace(columns, fs=tuple(match_operation_name(f, model.functions) for f in columns.fs))
     _reject_unknown_operations(columns, model)
     if model.name == "multi-register":
-        columns = _unwrap_jepsen_independent_key_transactions(columns)
+        columns = _unwrap_independent(columns)
     if model.customs:
-        columns = _copy_written_values_from_completions(
-            _convert_map_values_to_two_element_lists(
-                _normalize_boolean_operation_results(columns, model), model
-            ),
+        columns = _copy_written_values(
+            _maps_to_pairs(_normalize_booleans(columns, model), model),
             model,
         )
         _reject_multi_key_reads(columns, model)
-        columns = _convert_bare_keys_to_key_value_pairs(columns, model)
+        columns = _keys_to_pairs(columns, model)
     validate_value_formats(columns, model)
-    reject_list_reads_recorded_as_sets(columns, model)
-    return (columns, None) if strict_types else _convert_numeric_strings_to_numbers(columns, model, initial)
+    reject_sets_as_lists(columns, model)
+    return (columns, None) if strict_types else _parse_numeric_strings(columns, model, initial)
 
 
-def _normalize_boolean_operation_results(columns: Columns, model: Model) -> Columns:
+def _normalize_booleans(columns: Columns, model: Model) -> Columns:
     """Treat a conditional operation that returned false as failed, and keep other booleans distinct from 0
     and 1.
     """
@@ -92,19 +88,15 @@ def _normalize_boolean_operation_results(columns: Columns, model: Model) -> Colu
     refused = (columns.outcome == OK) & no[columns.answered]
     if model.name != "set":  # A set's add returns false if the element already exists.
         truths = np.array([value is None or isinstance(value, bool) for value in columns.values] or [False])
-        stored = (
-            _build_mask_of_writing_operations(columns, model) & ~refusable[columns.f] & ~truths[columns.asked]
-        )
+        stored = _mask_writes(columns, model) & ~refusable[columns.f] & ~truths[columns.asked]
         for row in np.flatnonzero(refused & stored):
-            raise make_error_for_ok_operation_that_looks_rejected(
-                int(columns.complete_index[row]), columns.fs[columns.f[row]], False
-            )
+            raise rejected_ok_error(int(columns.complete_index[row]), columns.fs[columns.f[row]], False)
     refused &= refusable[columns.f]
     return replace(
         columns,
         outcome=np.where(refused, FAIL, columns.outcome),
-        values=make_booleans_distinct_from_integers(columns.values),
-        keys=make_booleans_distinct_from_integers(columns.keys),
+        values=separate_booleans(columns.values),
+        keys=separate_booleans(columns.keys),
     )
 
 
@@ -119,7 +111,7 @@ def _reject_unknown_operations(columns: Columns, model: Model) -> None:
         )
 
 
-def _unwrap_jepsen_independent_key_transactions(columns: Columns) -> Columns:
+def _unwrap_independent(columns: Columns) -> Columns:
     """Rewrite transactions that Jepsen's `jepsen.independent` wrapped as `[outer key, micro-operations]`,
     giving each outer key its own set of registers.
     """
@@ -131,7 +123,7 @@ def _unwrap_jepsen_independent_key_transactions(columns: Columns) -> Columns:
     meant = np.array(
         [
             table.intern_value(
-                prefix_transaction_keys_with_outer_key(*value)
+                prefix_transaction_keys(*value)
                 if is_pair(value) and _is_micro_operation_list(value[1])
                 else value
             )
@@ -147,22 +139,18 @@ def _is_micro_operation_list(value: Any) -> bool:
     return isinstance(value, tuple) and all(isinstance(micro, tuple) for micro in value)
 
 
-def _build_mask_of_operations_with_given_name(columns: Columns, model: Model, name: str) -> Mask:
+def _mask_by_name(columns: Columns, model: Model, name: str) -> Mask:
     """Return a mask of the operations that the model maps to the function `name`."""
     found = [model.functions.get(f.lstrip(":")) == name for f in columns.fs]
     return np.array(found or [False], dtype=np.bool_)[columns.f]
 
 
-def _copy_written_values_from_completions(columns: Columns, model: Model) -> Columns:
+def _copy_written_values(columns: Columns, model: Model) -> Columns:
     """Copy a written value to the invocation if only the completion records it."""
     if None not in columns.values:
         return columns
     nothing = columns.values.index(None)
-    silent = (
-        _build_mask_of_writing_operations(columns, model)
-        & (columns.asked == nothing)
-        & (columns.outcome != FAIL)
-    )
+    silent = _mask_writes(columns, model) & (columns.asked == nothing) & (columns.outcome != FAIL)
     late = silent & (columns.answered != nothing)
     if not late.any():
         return columns
@@ -171,31 +159,29 @@ def _copy_written_values_from_completions(columns: Columns, model: Model) -> Col
     return replace(columns, asked=np.where(late, columns.answered, columns.asked))
 
 
-def _build_mask_of_writing_operations(columns: Columns, model: Model) -> Mask:
+def _mask_writes(columns: Columns, model: Model) -> Mask:
     """Return a mask of the operations that store their argument."""
     kinds = _STORING_OPERATIONS | {"add", "remove"} if model.name == "set" else _STORING_OPERATIONS
     gives = [f != "delete" and model.functions.get(f.lstrip(":")) in kinds for f in columns.fs]
     return np.array(gives or [False], dtype=np.bool_)[columns.f]
 
 
-def _convert_map_values_to_two_element_lists(columns: Columns, model: Model) -> Columns:
+def _maps_to_pairs(columns: Columns, model: Model) -> Columns:
     """Rewrite operation values that were recorded as maps into lists: `[old, new]` for a compare-and-set,
     and `[key, value]` if every operation has a key/value map.
     """
     if model.name not in _MODELS_WITH_ARGUMENTLESS_READS or Fields not in set(map(type, columns.values)):
         return columns
-    swaps = _build_mask_of_operations_with_given_name(columns, model, "cas")
+    swaps = _mask_by_name(columns, model, "cas")
     all_of_them = all(
         read(columns.values[value]) is not columns.values[value]
-        for read, some in ((convert_map_to_pair, ~swaps), (convert_map_to_compare_and_set_pair, swaps))
+        for read, some in ((convert_map_to_pair, ~swaps), (map_to_cas_pair, swaps))
         for value in sort_and_deduplicate(columns.asked[some])
     )
     table = InternTable()
     table.intern_values(columns.values)
     pairs = np.array([table.intern_value(convert_map_to_pair(value)) for value in columns.values])
-    swapped = np.array(
-        [table.intern_value(convert_map_to_compare_and_set_pair(value)) for value in columns.values]
-    )
+    swapped = np.array([table.intern_value(map_to_cas_pair(value)) for value in columns.values])
 
     def replace_map_values_with_pairs(values: Ints) -> Ints:
         return np.where(swaps, swapped[values], pairs[values] if all_of_them else values)
@@ -210,7 +196,7 @@ def _convert_map_values_to_two_element_lists(columns: Columns, model: Model) -> 
 
 def _reject_multi_key_reads(columns: Columns, model: Model) -> None:
     """Raise `UserError` if writes have the form `[key, value]` and a read returns a `{key: value}` map."""
-    writes = _build_mask_of_writing_operations(columns, model) & (columns.outcome != FAIL)
+    writes = _mask_writes(columns, model) & (columns.outcome != FAIL)
     given = [columns.values[value] for value in sort_and_deduplicate(columns.asked[writes])]
     if model.name not in _MODELS_WITH_ARGUMENTLESS_READS or not given or not all(map(is_pair, given)):
         return
@@ -224,7 +210,7 @@ def _reject_multi_key_reads(columns: Columns, model: Model) -> None:
             )
 
 
-def _convert_bare_keys_to_key_value_pairs(columns: Columns, model: Model) -> Columns:
+def _keys_to_pairs(columns: Columns, model: Model) -> Columns:
     """Rewrite the bare `key` argument of reads and deletes as `[key, null]`, if every write has the form
     `[key, value]`.
 
@@ -304,12 +290,10 @@ def reject_ambiguous_lock_history(columns: Columns, model: Model, *, values_are_
     operations' values may name different locks, or if an acquire recorded as `ok` may have been denied.
     """
     if model.name == "mutex" and not values_are_known and not does_any_operation_have_key(columns):
-        reject_values_ambiguous_between_lock_and_holder(list_lock_acquire_attempts(columns, model))
+        reject_ambiguous_locks(list_lock_acquire_attempts(columns, model))
     if "acquire" in model.functions:
-        rows = np.flatnonzero(
-            _build_mask_of_operations_with_given_name(columns, model, "acquire") & (columns.outcome == OK)
-        )
-        check_ok_lock_acquisitions_for_signs_of_rejection(
+        rows = np.flatnonzero(_mask_by_name(columns, model, "acquire") & (columns.outcome == OK))
+        check_lock_rejections(
             (
                 int(columns.invoke_index[row]),
                 columns.fs[columns.f[row]],
@@ -321,15 +305,11 @@ def reject_ambiguous_lock_history(columns: Columns, model: Model, *, values_are_
 
 def list_lock_acquire_attempts(columns: Columns, model: Model) -> list[tuple[Process, Any]]:
     """Return the process and value of each acquisition that did not definitely fail."""
-    rows = np.flatnonzero(
-        _build_mask_of_operations_with_given_name(columns, model, "acquire") & (columns.outcome != FAIL)
-    )
+    rows = np.flatnonzero(_mask_by_name(columns, model, "acquire") & (columns.outcome != FAIL))
     return [(columns.processes[columns.process[row]], columns.values[columns.asked[row]]) for row in rows]
 
 
-def _convert_numeric_strings_to_numbers(
-    columns: Columns, model: Model, initial: Any
-) -> tuple[Columns, str | None]:
+def _parse_numeric_strings(columns: Columns, model: Model, initial: Any) -> tuple[Columns, str | None]:
     if {type(initial), *map(type, columns.values)} <= {int, float, type(None)}:
         return columns, None
     written = sort_and_deduplicate(columns.asked)
@@ -340,13 +320,11 @@ def _convert_numeric_strings_to_numbers(
     table = InternTable()
     table.intern_values(columns.values)
     meant: Ints = np.arange(len(columns.values))
-    returned = sort_and_deduplicate(columns.answered[~_build_mask_of_writing_operations(columns, model)])
+    returned = sort_and_deduplicate(columns.answered[~_mask_writes(columns, model)])
     for code in returned[~compute_membership_mask(returned, written)]:
         value = columns.values[code]
         if any(type(scalar) in numbers.kinds for scalar in iter_scalars(value)):
-            meant[code] = table.intern_value(
-                apply_to_nested_scalars(value, numbers.convert_read_value_to_type_of_written_value)
-            )
+            meant[code] = table.intern_value(apply_to_nested_scalars(value, numbers.coerce_read_value))
     if numbers.met is None:
         return columns, None
     return replace(

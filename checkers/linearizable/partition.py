@@ -66,11 +66,11 @@ class Calls:
         )
 
 
-def extract_operations_supported_by_model(columns: Columns, model: Model) -> tuple[Calls, int]:
+def extract_supported(columns: Columns, model: Model) -> tuple[Calls, int]:
     """Return the operations that the model defines, with their keys, and the number of other operations."""
     names = sorted(set(model.functions.values()))
     place = np.array(
-        [_get_index_of_operation_name_in_model(name, model, names) for name in columns.fs] or [-1],
+        [_operation_index(name, model, names) for name in columns.fs] or [-1],
         dtype=np.int64,
     )
     f = place[columns.f] if len(columns) else columns.f
@@ -94,9 +94,9 @@ def extract_operations_supported_by_model(columns: Columns, model: Model) -> tup
         values=columns.values,
     )
     if not model.keyed:
-        return _group_registers_linked_by_transactions(calls), len(columns) - len(rows)
+        return _group_linked_registers(calls), len(columns) - len(rows)
     if model.split is not None:
-        calls = replace(_assign_keys_using_model_key_function(calls, model.split, columns), answered=answered)
+        calls = replace(_assign_model_keys(calls, model.split, columns), answered=answered)
     elif model.customs and _are_all_values_key_value_pairs(calls):
         calls = _strip_etcd_versions(_split_key_value_pairs(calls))
     elif not model.echoes:
@@ -104,9 +104,7 @@ def extract_operations_supported_by_model(columns: Columns, model: Model) -> tup
     return calls, len(columns) - len(rows)
 
 
-def _assign_keys_using_model_key_function(
-    calls: Calls, key: Callable[[str, Any], Any], columns: Columns
-) -> Calls:
+def _assign_model_keys(calls: Calls, key: Callable[[str, Any], Any], columns: Columns) -> Calls:
     """Assign each operation a key by calling the model's `key` function. Raise `UserError` if some
     operations get a key and others do not, since an operation without a key may affect all keys.
     """
@@ -122,7 +120,7 @@ def _assign_keys_using_model_key_function(
     return replace(calls, key=np.array(code, dtype=np.int64), keys=tuple(keys.things))
 
 
-def _get_index_of_operation_name_in_model(name: str, model: Model, names: list[str]) -> int:
+def _operation_index(name: str, model: Model, names: list[str]) -> int:
     known = model.functions.get(name.lstrip(":"))
     return -1 if known is None else names.index(known)
 
@@ -182,7 +180,7 @@ def _strip_etcd_versions(calls: Calls) -> Calls:
     return replace(_split_key_value_pairs(calls), key=calls.key, keys=calls.keys)
 
 
-def _group_registers_linked_by_transactions(calls: Calls) -> Calls:
+def _group_linked_registers(calls: Calls) -> Calls:
     """Assign one key to each group of registers that transactions connect. Separate groups can be checked
     independently.
     """

@@ -47,7 +47,7 @@ class BranchDecisions:
         every comparison.
         """
 
-    def choose_outcome_of_next_comparison(self) -> bool:
+    def choose_next_outcome(self) -> bool:
         if self.is_over:
             return True
         if len(self.made) == MAX_BRANCHES:
@@ -64,7 +64,7 @@ def _is_operand_truthy(one: Any, _: object) -> bool:
     return bool(one)
 
 
-def _does_value_satisfy_recorded_comparisons(one: Any, said: Sequence[_Constraint]) -> bool:
+def _satisfies_comparisons(one: Any, said: Sequence[_Constraint]) -> bool:
     """Return True if a candidate value satisfies all comparisons recorded for an unknown result. Return
     False if its type cannot be compared.
     """
@@ -83,8 +83,7 @@ def _are_constraints_satisfiable(said: Sequence[_Constraint]) -> bool:
         return True
     between = [(low + high) / 2 for low, high in pairwise(bounds)]
     return any(
-        _does_value_satisfy_recorded_comparisons(one, said)
-        for one in (bounds[0] - 1, *bounds, *between, bounds[-1] + 1)
+        _satisfies_comparisons(one, said) for one in (bounds[0] - 1, *bounds, *between, bounds[-1] + 1)
     )
 
 
@@ -99,7 +98,7 @@ class SymbolicResult:
         self._said: list[_Constraint] = []
 
     def _choose_comparison_outcome(self, *_: object) -> bool:
-        return self._replies.choose_outcome_of_next_comparison()
+        return self._replies.choose_next_outcome()
 
     def _evaluate_comparison(self, holds: Callable[[Any, Any], Any], other: object) -> bool:
         if self._replies.is_over:
@@ -120,7 +119,7 @@ class SymbolicResult:
             return True
         if self._is is not _UNBOUND:
             return bool(self._is == other)
-        if not _does_value_satisfy_recorded_comparisons(other, self._said):
+        if not _satisfies_comparisons(other, self._said):
             return False
         if self._choose_comparison_outcome():
             self._is = other

@@ -21,7 +21,7 @@ import numpy as np
 
 from ...harness.api.history.columns import Ints
 from ...harness.api.history.integers import sort_and_deduplicate
-from .kernel import ILLEGAL, EncodedHistory, KernelResult, Step, assign_distinct_numbers_to_overlapping_calls
+from .kernel import ILLEGAL, EncodedHistory, KernelResult, Step, assign_call_slots
 from .min_cost_order import MAX_SLOTS, MinCostResult, PricedHistory, find_min_cost_order
 
 MAX_MODEL_STATES: Final = 64
@@ -32,7 +32,7 @@ kind.
 _MAX_PRICE: Final = 1000
 
 
-def check_linearizability_by_lagrangian_relaxation(
+def check_by_relaxation(
     history: EncodedHistory, step: Step, most: int, late: Callable[[], bool]
 ) -> KernelResult:
     """Decide linearizability by Lagrangian relaxation, visiting at most `most` search states per round.
@@ -43,9 +43,7 @@ def check_linearizability_by_lagrangian_relaxation(
     table = _build_transition_table(history, step)
     if table is None or not len(history.crashed_op):
         return KernelResult(None, [], 0, -1, 0, [])
-    slot, open_calls = assign_distinct_numbers_to_overlapping_calls(
-        history.start.tolist(), history.end.tolist()
-    )
+    slot, open_calls = assign_call_slots(history.start.tolist(), history.end.tolist())
     if max(slot, default=0) >= MAX_SLOTS:
         return KernelResult(None, [], 0, -1, 0, [])
     sizes = [len(calls) for calls in open_calls]
@@ -53,7 +51,7 @@ def check_linearizability_by_lagrangian_relaxation(
     count = np.diff(history.crashed_from)
     kind = np.repeat(np.arange(len(count)), count)
     places = 0
-    for group in (_group_crashed_calls_by_resulting_state(table, history.crashed_op), np.arange(len(count))):
+    for group in (_group_by_next_state(table, history.crashed_op), np.arange(len(count))):
         short = np.zeros(int(group.max()) + 1)
         for _ in range(_ROUNDS):
             price = np.maximum(np.exp(short - short.max()) * _MAX_PRICE, 1).astype(np.int64)[group]
@@ -77,7 +75,7 @@ def check_linearizability_by_lagrangian_relaxation(
             places += found.places
             if not found.found or late():
                 return KernelResult(found.found and None, [], places, -1, found.furthest, [])
-            order, used = _assign_distinct_crashed_calls_to_relaxed_linearization(found, history, table)
+            order, used = _assign_crashed_calls(found, history, table)
             if order is not None:
                 return KernelResult(True, order, places, -1, found.furthest, [])
             share = np.bincount(group, weights=used) / np.bincount(group, weights=count)
@@ -104,7 +102,7 @@ def _build_transition_table(history: EncodedHistory, step: Step) -> Ints | None:
     return table
 
 
-def _group_crashed_calls_by_resulting_state(table: Ints, crashed_op: Ints) -> Ints:
+def _group_by_next_state(table: Ints, crashed_op: Ints) -> Ints:
     """Return a group number for each kind of crashed call. Kinds that always produce the same state share
     a group.
     """
@@ -119,7 +117,7 @@ def _group_crashed_calls_by_resulting_state(table: Ints, crashed_op: Ints) -> In
     return np.array(found)
 
 
-def _assign_distinct_crashed_calls_to_relaxed_linearization(
+def _assign_crashed_calls(
     found: MinCostResult, history: EncodedHistory, table: Ints
 ) -> tuple[list[int] | None, Ints]:
     """Turn a relaxed linearization, which may use one crashed call several times, into a valid one. Each

@@ -18,7 +18,7 @@ from . import kernel, native_kernel
 from .kernel import EncodedHistory, KernelResult
 from .models import ILLEGAL, Call, Model
 from .partition import Calls, convert_columns_to_call_objects
-from .relaxation import check_linearizability_by_lagrangian_relaxation
+from .relaxation import check_by_relaxation
 
 DEFAULT_MAX_STATES: Final = 1_000_000
 STATES_PER_CALL_BEFORE_RELAXATION: Final = 20
@@ -55,7 +55,7 @@ def search(
     polled periodically.
     """
     history, rows, states_of = encode_history_as_integers(calls, model, initial)
-    found = run_linearizability_search_on_encoded_history(history, states_of, states, out_of_time)
+    found = search_encoded(history, states_of, states, out_of_time)
     return SearchResult(
         legal=found.legal,
         order=tuple(calls[rows[n]] for n in found.order),
@@ -72,7 +72,7 @@ def encode_history_as_integers(
     original index of each encoded call, and a cache of the model's state transitions.
     """
     asked = InternTable()
-    op = asked.intern_values([_get_call_fields_relevant_to_model(call, model) for call in calls])
+    op = asked.intern_values([_relevant_fields(call, model) for call in calls])
     first: dict[int, Call] = {}
     for number, call in zip(op, calls, strict=True):
         first.setdefault(number, call)
@@ -88,7 +88,7 @@ def encode_history_as_integers(
     return history, rows, TransitionCache(model, kinds, initial)
 
 
-def search_linearization_of_columnar_calls(
+def search_columnar(
     calls: Calls,
     columns: Columns,
     model: Model,
@@ -112,7 +112,7 @@ def search_linearization_of_columnar_calls(
     kinds = convert_columns_to_call_objects(alive.select_rows(first), columns)
     history, _ = _sort_and_encode_calls(op, alive.start, alive.end, certain, kinds, model)
     states_of = TransitionCache(model, kinds, None)
-    found = run_linearizability_search_on_encoded_history(history, states_of, states, out_of_time, soon)
+    found = search_encoded(history, states_of, states, out_of_time, soon)
     ends = tuple(states_of.things[n] for n in found.ends)
     return SearchResult(
         legal=found.legal,
@@ -122,7 +122,7 @@ def search_linearization_of_columnar_calls(
     )
 
 
-def run_linearizability_search_on_encoded_history(
+def search_encoded(
     history: EncodedHistory,
     step: TransitionCache,
     most: int,
@@ -138,7 +138,7 @@ def run_linearizability_search_on_encoded_history(
     first = search(history, step, soon * len(history.op), late)
     if first.legal is not None:
         return first
-    priced = check_linearizability_by_lagrangian_relaxation(history, step, most, late)
+    priced = check_by_relaxation(history, step, most, late)
     if priced.legal is not None:
         return priced._replace(states=first.states)
     found = search(history, step, most - first.states, late)
@@ -174,7 +174,7 @@ class TransitionCache:
         return code
 
 
-def _get_call_fields_relevant_to_model(call: Call, model: Model) -> tuple[Any, ...]:
+def _relevant_fields(call: Call, model: Model) -> tuple[Any, ...]:
     """Return the fields that determine how the model treats a call. Calls with equal signatures are
     interchangeable.
     """

@@ -48,9 +48,7 @@ def validate_value_formats(columns: Columns, model: Model) -> None:
                 value
                 for value in sort_and_deduplicate(values[rows])
                 if not shape.fits(
-                    _extract_value_from_key_value_pair(columns.values[value])
-                    if of_its_key
-                    else columns.values[value]
+                    _value_of_pair(columns.values[value]) if of_its_key else columns.values[value]
                 )
             ]
             for row in rows[np.isin(values[rows], wrong)][:1]:
@@ -60,12 +58,12 @@ def validate_value_formats(columns: Columns, model: Model) -> None:
                 )
 
 
-def reject_list_reads_recorded_as_sets(columns: Columns, model: Model) -> None:
+def reject_sets_as_lists(columns: Columns, model: Model) -> None:
     """Raise `UserError` if a read of an appended list was recorded as a set, which loses the order."""
     if not model.customs or "append" not in model.functions.values():
         return
     found = [
-        is_unordered_collection(value) or is_unordered_collection(_extract_value_from_key_value_pair(value))
+        is_unordered_collection(value) or is_unordered_collection(_value_of_pair(value))
         for value in columns.values
     ]
     sets = np.array(found or [False], dtype=np.bool_)
@@ -79,7 +77,7 @@ def reject_list_reads_recorded_as_sets(columns: Columns, model: Model) -> None:
         )
 
 
-def _extract_value_from_key_value_pair(value: Any) -> Any:
+def _value_of_pair(value: Any) -> Any:
     """Return the value of a `[key, value]` pair, or the argument itself if it is not a pair."""
     return value[1] if is_pair(value) else value
 

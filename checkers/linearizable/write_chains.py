@@ -61,7 +61,7 @@ def match_reads_to_writes(calls: Calls, initial: int) -> RegisterAccesses:
     reads = np.flatnonzero((calls.f == names["read"]) & (calls.outcome == OK))
     plain = np.flatnonzero((calls.f == names["write"]) & alive)
     cas = np.flatnonzero((calls.f == names["cas"]) & alive) if "cas" in names else plain[:0]
-    old, new, size = _encode_cas_expected_and_new_values_as_indices(calls, cas)
+    old, new, size = _encode_cas_values(calls, cas)
     keys = sort_and_deduplicate(calls.key)
     written = np.concatenate((np.full(len(keys), initial), calls.asked[plain], new))
     key = np.concatenate((keys, calls.key[plain], calls.key[cas]))
@@ -95,7 +95,7 @@ def match_reads_to_writes(calls: Calls, initial: int) -> RegisterAccesses:
     )
 
 
-def _encode_cas_expected_and_new_values_as_indices(calls: Calls, cas: Ints) -> tuple[Ints, Ints, int]:
+def _encode_cas_values(calls: Calls, cas: Ints) -> tuple[Ints, Ints, int]:
     """Return the expected and new values of the compare-and-sets as indices into `calls.values`, and the
     total number of values.
 
@@ -138,7 +138,7 @@ class Chains:
     """For each write, True if two confirmed compare-and-sets both replaced its value."""
 
 
-def group_writes_into_compare_and_set_sequences(found: RegisterAccesses) -> Chains:
+def group_into_chains(found: RegisterAccesses) -> Chains:
     """Group register writes into chains, in which each compare-and-set replaces the value of the previous
     write.
 
@@ -156,11 +156,11 @@ def group_writes_into_compare_and_set_sequences(found: RegisterAccesses) -> Chai
         confirmed[frontier] = True
     replacing = found.parent[confirmed & (found.parent >= 0)]
     children = np.bincount(replacing, minlength=count) if count else np.zeros(0, dtype=np.int64)
-    root, depth = _find_root_and_depth_of_each_tree_node(found.parent)
+    root, depth = _roots_and_depths(found.parent)
     return Chains(confirmed, root, depth, children > 1)
 
 
-def _find_root_and_depth_of_each_tree_node(parent: Ints) -> tuple[Ints, Ints]:
+def _roots_and_depths(parent: Ints) -> tuple[Ints, Ints]:
     """Return the root and depth of each node in a forest given as an array of parents. Uses pointer
     jumping, which doubles the distance covered in each round.
     """

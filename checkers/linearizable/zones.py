@@ -25,7 +25,7 @@ from .write_chains import (
     NO_WRITER,
     Chains,
     RegisterAccesses,
-    group_writes_into_compare_and_set_sequences,
+    group_into_chains,
     match_reads_to_writes,
 )
 
@@ -78,12 +78,12 @@ class Zones:
         )
 
 
-def compute_time_interval_of_each_written_value(calls: Calls, initial: int) -> Zones:
+def compute_zones(calls: Calls, initial: int) -> Zones:
     """Compute a time interval (zone) for the operations on each written value of each register, and find
     the zones that rule out linearizability. `initial` is the index of the initial value in `calls.values`.
     """
     found = match_reads_to_writes(calls, initial)
-    chained = group_writes_into_compare_and_set_sequences(found)
+    chained = group_into_chains(found)
     lowest, latest = found.end.copy(), found.start.copy()
     phantom = np.flatnonzero(found.read_writer == NO_WRITER)
     known = found.read_writer != NO_WRITER
@@ -97,7 +97,7 @@ def compute_time_interval_of_each_written_value(calls: Calls, initial: int) -> Z
     high = np.full(len(latest), NO_WRITER - 1)
     np.minimum.at(low, root, lowest[sound])
     np.maximum.at(high, root, latest[sound])
-    base = _get_multiplier_for_combined_sort_key(calls)
+    base = _sort_key_multiplier(calls)
     roots = sort_and_deduplicate(root)
     forward = roots[low[roots] < high[roots]]
     forward = forward[stable_argsort(found.key[forward] * base + low[forward])]
@@ -111,11 +111,9 @@ def compute_time_interval_of_each_written_value(calls: Calls, initial: int) -> Z
         phantom=phantom,
         unrooted=np.flatnonzero(unrooted),
         split=np.flatnonzero(judged & chained.split),
-        backwards=_find_cas_sequences_that_contradict_real_time(found, chained, lowest, latest, sound, base),
-        overlapping=_find_values_with_overlapping_required_lifetimes(found.key, low, high, forward),
-        inside=_find_writes_inside_another_values_required_lifetime(
-            found.key, low, high, forward, roots[low[roots] >= high[roots]], base
-        ),
+        backwards=_find_inverted_chains(found, chained, lowest, latest, sound, base),
+        overlapping=_find_overlapping_zones(found.key, low, high, forward),
+        inside=_find_enclosed_writes(found.key, low, high, forward, roots[low[roots] >= high[roots]], base),
     )
 
 
@@ -123,7 +121,7 @@ def _build_mask_of_selected_keys(keys: Ints, some: Ints) -> Mask:
     return np.isin(keys, some) if len(some) else np.zeros(len(keys), dtype=bool)
 
 
-def _get_multiplier_for_combined_sort_key(calls: Calls) -> int:
+def _sort_key_multiplier(calls: Calls) -> int:
     """Return a number larger than any event position, so that `key * base + position` sorts by key and
     then by position.
     """
@@ -131,7 +129,7 @@ def _get_multiplier_for_combined_sort_key(calls: Calls) -> int:
     return int(max(calls.start.max(initial=0), ends.max(initial=0))) + 8
 
 
-def _find_cas_sequences_that_contradict_real_time(
+def _find_inverted_chains(
     found: RegisterAccesses, chained: Chains, lowest: Ints, latest: Ints, sound: Ints, base: int
 ) -> Ints:
     order = sound[np.lexsort((chained.depth[sound], chained.root[sound]))]
@@ -146,9 +144,7 @@ def _find_cas_sequences_that_contradict_real_time(
     return order[lowest[order] < must_follow]
 
 
-def _find_values_with_overlapping_required_lifetimes(
-    key: Ints, low: Ints, high: Ints, forward: Ints
-) -> tuple[Ints, Ints]:
+def _find_overlapping_zones(key: Ints, low: Ints, high: Ints, forward: Ints) -> tuple[Ints, Ints]:
     """Return the pairs of adjacent forward zones that overlap. A forward zone is a time interval that the
     operations on one value must cover in every legal order.
 
@@ -159,7 +155,7 @@ def _find_values_with_overlapping_required_lifetimes(
     return left[broken], right[broken]
 
 
-def _find_writes_inside_another_values_required_lifetime(
+def _find_enclosed_writes(
     key: Ints, low: Ints, high: Ints, forward: Ints, backward: Ints, base: int
 ) -> tuple[Ints, Ints]:
     if not len(forward):

@@ -10,9 +10,7 @@ from ...harness.app.endpoints import get_input_topics
 from ..findings import Finding
 
 
-def drop_findings_about_application_writes(
-    findings: Sequence[Finding], context: CheckContext
-) -> list[Finding]:
+def drop_app_findings(findings: Sequence[Finding], context: CheckContext) -> list[Finding]:
     """Drop the phantom reads and duplicates that the application's own writes explain.
 
     If the brokers do not report their clients' activity, any record that chaos never sent may be the

@@ -19,7 +19,7 @@ def describe_cause_of_record_loss(
     Example: `b1 was cut off from b2 at 12.411 s, b2 became leader of epoch 4 …, and b1 truncated 18 to 17 at
     13.020 s`.
     """
-    blow = _find_fault_that_caused_leader_change(loss, replicas, faults, since)
+    blow = _find_triggering_fault(loss, replicas, faults, since)
     parts = [
         *([] if blow is None else [_describe_fault_on_leader(blow, loss.holder, replicas)]),
         _describe_new_leader_election(loss, [fault for fault in faults if fault is not blow], since),
@@ -28,7 +28,7 @@ def describe_cause_of_record_loss(
     return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])}, and {parts[-1]}"
 
 
-def _find_fault_that_caused_leader_change(
+def _find_triggering_fault(
     loss: Loss, replicas: ReplicaHistory, faults: Sequence[Outage], since: int
 ) -> Outage | None:
     """Return the last fault that made the old leader unreachable before the new leader took over, if any."""

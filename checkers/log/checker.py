@@ -14,25 +14,25 @@ from ...harness.api.history.history import History
 from ...harness.api.results import NO_FINAL_READ, Result, Verdict
 from ...harness.app.http_input import is_http_input
 from ..findings import Finding
-from .application_writes import drop_findings_about_application_writes
-from .contradictions import find_offsets_with_conflicting_values, find_read_records_missing_from_final_log
+from .application_writes import drop_app_findings
+from .contradictions import find_conflicting_offsets, find_vanished_reads
 from .dirty_reads import find_aborted_reads, find_phantom_reads
-from .duplicates import find_duplicate_records_in_partition
+from .duplicates import find_duplicate_records
 from .end_offsets import find_end_offset_regression, find_stuck_last_stable_offset
 from .explain import explain_findings
 from .jepsen import clear_unacknowledged_offsets, find_fully_read_partitions, reject_sends_without_partition
 from .lost import (
     count_acknowledged_writes,
+    find_early_deletions,
     find_lost_and_never_read_records,
-    find_records_removed_before_commit,
-    find_records_removed_before_retention_expired,
+    find_removed_uncommitted,
 )
-from .observations import Observations, collect_reads_and_writes_by_partition
+from .observations import Observations, collect_observations
 from .operations import OPERATIONS
-from .poll_order import find_polls_that_skip_or_repeat_offsets
-from .send_order import find_records_stored_out_of_send_order
-from .start_positions import does_new_consumer_start_at_offset_zero
-from .version_order import list_record_values_in_offset_order
+from .poll_order import find_position_jumps
+from .send_order import find_reordered_sends
+from .start_positions import starts_at_zero
+from .version_order import values_by_offset
 
 ANOMALIES: Mapping[str, str] = {
     **get_anomaly_descriptions(
@@ -75,11 +75,11 @@ class LogChecker(Checker):
             # The `send` operations of this run are HTTP requests, which write to no log.
             return Result(checker="log", verdict=Verdict.VALID)
         isolation = str(context.config.get("isolation.level", "read_committed"))
-        seen = collect_reads_and_writes_by_partition(history, isolation, foreign=context.foreign)
+        seen = collect_observations(history, isolation, foreign=context.foreign)
         if context.foreign:
             reject_sends_without_partition(seen)
             clear_unacknowledged_offsets(seen)
-            seen.begins = does_new_consumer_start_at_offset_zero(context.config)
+            seen.begins = starts_at_zero(context.config)
         findings = find_anomalies(
             seen,
             float(context.config.get("transaction.timeout.ms", 10_000)),
@@ -88,7 +88,7 @@ class LogChecker(Checker):
         if context.foreign and "compact" in str(context.config.get("log.cleanup.policy", "")):
             findings = [finding for finding in findings if finding.name not in _COMPACTED]
         if "app.input" in context.config:
-            findings = drop_findings_about_application_writes(findings, context)
+            findings = drop_app_findings(findings, context)
         anomalies = explain_findings(seen, findings, context)
         proven = any(not anomaly.allowed for anomaly in anomalies)
         reason = None if proven else find_inconclusive_reason(seen, findings)
@@ -122,30 +122,28 @@ def find_anomalies(
     """Run all log checks (such as those for lost, duplicated and reordered records) and return every
     proven anomaly instance.
     """
-    orders = {
-        name: list_record_values_in_offset_order(partition) for name, partition in seen.partitions.items()
-    }
+    orders = {name: values_by_offset(partition) for name, partition in seen.partitions.items()}
     findings = find_lost_and_never_read_records(seen)
     lost: dict[str, set[Any]] = {}
     for finding in findings:
         if finding.name == "lost-write":
             lost.setdefault(finding.partition, set()).add(finding.value)
     for name, partition in seen.partitions.items():
-        removed = find_records_removed_before_commit(seen, partition)
+        removed = find_removed_uncommitted(seen, partition)
         if retention_ms is not None:
             told = {finding.value for finding in removed}
-            early = find_records_removed_before_retention_expired(seen, partition, retention_ms)
+            early = find_early_deletions(seen, partition, retention_ms)
             removed += [finding for finding in early if finding.value not in told]
         findings += removed
-        findings += find_duplicate_records_in_partition(seen, partition, orders[name])
-        findings += find_offsets_with_conflicting_values(seen, partition)
-        findings += find_read_records_missing_from_final_log(seen, partition)
+        findings += find_duplicate_records(seen, partition, orders[name])
+        findings += find_conflicting_offsets(seen, partition)
+        findings += find_vanished_reads(seen, partition)
         findings += find_aborted_reads(seen, partition)
         findings += find_phantom_reads(seen, partition)
-        findings += find_records_stored_out_of_send_order(seen, partition, orders[name], lost.get(name, ()))
+        findings += find_reordered_sends(seen, partition, orders[name], lost.get(name, ()))
         findings += find_end_offset_regression(seen, partition)
         findings += find_stuck_last_stable_offset(seen, partition, transaction_timeout_ms)
-    return findings + find_polls_that_skip_or_repeat_offsets(seen, orders)
+    return findings + find_position_jumps(seen, orders)
 
 
 def find_inconclusive_reason(seen: Observations, findings: list[Finding]) -> str | None:
@@ -163,7 +161,7 @@ def find_inconclusive_reason(seen: Observations, findings: list[Finding]) -> str
     for name, partition in sorted(seen.partitions.items()):
         if name in unread:
             return f"{_describe_final_read_progress(partition.final_progress)} {name}, which has {acknowledged[name]} acknowledged records"
-        if partition.final is not None and partition.final.has_records_hidden_by_open_transactions:
+        if partition.final is not None and partition.final.has_hidden_records:
             return (
                 f"open transactions hide {name} from offset {partition.final.end} to "
                 f"{partition.final.high_watermark} from readers, and the run ended before those transactions could time out"

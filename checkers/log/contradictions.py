@@ -7,7 +7,7 @@ from .observations import Observations, Partition, Value
 from .version_order import did_every_send_of_value_fail
 
 
-def find_offsets_with_conflicting_values(seen: Observations, partition: Partition) -> list[Finding]:
+def find_conflicting_offsets(seen: Observations, partition: Partition) -> list[Finding]:
     """Return a finding for each offset at which acknowledgements and reads saw more than one value."""
     first: dict[int, tuple[Value, int]] = {}
     others: dict[int, dict[Value, int]] = {}
@@ -40,7 +40,7 @@ def find_offsets_with_conflicting_values(seen: Observations, partition: Partitio
     ]
 
 
-def find_read_records_missing_from_final_log(seen: Observations, partition: Partition) -> list[Finding]:
+def find_vanished_reads(seen: Observations, partition: Partition) -> list[Finding]:
     """Find values that were read at an offset but are not at that offset in the final log.
 
     This includes unacknowledged records, because anything delivered to a consumer must persist. These cases
@@ -67,7 +67,7 @@ def find_read_records_missing_from_final_log(seen: Observations, partition: Part
             continue
         if offset < final.log_start:
             continue
-        if did_every_send_of_value_fail(partition, value) or _may_value_be_from_aborted_transaction(
+        if did_every_send_of_value_fail(partition, value) or _may_be_aborted(
             seen, partition, value, operation
         ):
             continue
@@ -95,9 +95,7 @@ def find_read_records_missing_from_final_log(seen: Observations, partition: Part
     return findings
 
 
-def _may_value_be_from_aborted_transaction(
-    seen: Observations, partition: Partition, value: Value, reading: int
-) -> bool:
+def _may_be_aborted(seen: Observations, partition: Partition, value: Value, reading: int) -> bool:
     """Return True if `value` may be missing from the final read because its transaction aborted. This
     applies if only the earlier read used read_uncommitted and the value is not known to be committed.
     """

@@ -29,8 +29,7 @@ def find_aborted_reads(seen: Observations, partition: Partition) -> list[Finding
         value: rows[0]
         for value, rows in partition.writers.items()
         if all(
-            writes.outcome[row] == "fail" and not _is_write_covered_by_other_checker(seen, partition, row)
-            for row in rows
+            writes.outcome[row] == "fail" and not _is_checked_elsewhere(seen, partition, row) for row in rows
         )
         and _get_operation_name(seen, partition, rows[0]) not in allowed
     }
@@ -56,7 +55,7 @@ def find_phantom_reads(seen: Observations, partition: Partition) -> list[Finding
     their contents.
     """
     writes = partition.writes
-    if any(_is_write_covered_by_other_checker(seen, partition, row) for row in range(len(writes.value))):
+    if any(_is_checked_elsewhere(seen, partition, row) for row in range(len(writes.value))):
         return []
     if not writes.value and not _does_history_record_every_write(seen):
         return []
@@ -96,7 +95,7 @@ def _does_history_record_every_write(seen: Observations) -> bool:
     )
 
 
-def _is_write_covered_by_other_checker(seen: Observations, partition: Partition, row: int) -> bool:
+def _is_checked_elsewhere(seen: Observations, partition: Partition, row: int) -> bool:
     """Return True if the write is transactional and another checker verifies its visibility."""
     return partition.writes.transactional[row] and not (
         seen.foreign and _get_operation_name(seen, partition, row) != "transfer"

@@ -10,7 +10,7 @@ from .observations import Observations, Partition, Value
 from .version_order import offsets_by_value
 
 
-def find_duplicate_records_in_partition(
+def find_duplicate_records(
     seen: Observations, partition: Partition, order: dict[int, Value]
 ) -> list[Finding]:
     """Find values that appear in a partition more often than they can have been sent, counting successful
@@ -22,7 +22,7 @@ def find_duplicate_records_in_partition(
     findings: list[Finding] = []
     for value, offsets in offsets_by_value(order).items():
         rows = partition.writers.get(value, [])
-        told = _find_offset_acknowledged_but_never_read(partition, order, value, rows)
+        told = _find_unread_offset(partition, order, value, rows)
         if len(offsets) == 1 and told is None:
             continue
         possible = sum(partition.writes.outcome[row] != "fail" for row in rows)
@@ -46,7 +46,7 @@ def find_duplicate_records_in_partition(
     return findings
 
 
-def _find_offset_acknowledged_but_never_read(
+def _find_unread_offset(
     partition: Partition, order: dict[int, Value], value: Value, rows: list[int]
 ) -> int | None:
     """For a value that was sent once, return the offset at which that send was acknowledged, provided that

@@ -64,7 +64,7 @@ def find_stuck_last_stable_offset(
     have expired.
     """
     final = partition.final
-    if final is None or not final.has_records_hidden_by_open_transactions:
+    if final is None or not final.has_hidden_records:
         return []
     last = seen.operations[final.operations[-1]]
     since = get_last_fault_end_time(seen.history)

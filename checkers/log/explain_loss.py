@@ -7,21 +7,21 @@ from typing import Any
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
-from ...harness.histories.timeline import RankedEntry, build_timeline_entries_for_faults
+from ...harness.histories.timeline import RankedEntry, fault_entries
 from ..findings import Explanation, Finding
-from ..violations import format_replica_name_suffix_for_read
+from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas
 from .observations import Value
 from .replicas import Loss
 from .timeline import (
     ExplanationContext,
-    build_timeline_step_for_final_read,
-    build_timeline_steps_for_partition_events,
     build_timeline_steps_for_send,
+    completion_step,
     describe_final_read_size,
-    find_leader_that_answered_operation,
+    final_read_step,
+    find_responding_leader,
     format_completion_time,
-    make_timeline_step_at_operation_completion,
+    partition_steps,
 )
 
 
@@ -40,12 +40,12 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
             if instead
             else f"does not have {format_value(value)}"
         )
-        proof = build_timeline_step_for_final_read(place, name, offset, gone)
+        proof = final_read_step(place, name, offset, gone)
         assert found.final is not None
-        replica = format_replica_name_suffix_for_read(place.seen.operations[found.final.operations[0]])
+        replica = replica_suffix(place.seen.operations[found.final.operations[0]])
         proven = f"the final read{replica} ({describe_final_read_size(found)}) does not have it"
     else:
-        proof = _build_timeline_step_for_poll_that_skipped_record(place, ops[-1], finding)
+        proof = _skipping_poll_step(place, ops[-1], finding)
         proven = f"process {ops[-1].process} had read past the record's offset by {format_seconds(ops[-1].time)} without receiving the record"
     if "retention_ms" in finding.detail:
         age_s, limit_s = (finding.detail[key] / 1000 for key in ("removed_within_ms", "retention_ms"))
@@ -58,11 +58,7 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
     if "open" in finding.detail:
         proven = "retention removed it while its transaction was still open"
     replicas = place.get_replica_history(name)
-    who = (
-        f" by {node}"
-        if (node := find_leader_that_answered_operation(replicas, writing, loss)) is not None
-        else ""
-    )
+    who = f" by {node}" if (node := find_responding_leader(replicas, writing, loss)) is not None else ""
     told = f"acknowledged to process {writing.process}{who} at {format_completion_time(writing)}"
     if writing.outcome != "ok":
         told = f"written by process {writing.process} in a transaction of which other records were read"
@@ -73,7 +69,7 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
         only = f"was on {loss.holder} only and is lost" if loss.only else "is lost"
         summary = f"{_format_partition_and_offset(finding)}: {format_value(value)}, {told}, {only}: {describe_cause_of_record_loss(loss, replicas, place.faults, writing.start)}"
     beats = [*build_timeline_steps_for_send(place, name, value, writing, loss), *proof]
-    beats += _build_timeline_steps_for_overwrites(place, name, value, offset)
+    beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(
         place, finding, summary, beats, writing.start, loss, _get_operation_end_time(writing)
     )
@@ -89,15 +85,13 @@ def explain_never_read_record(place: ExplanationContext, finding: Finding, ops: 
     )
     beats = build_timeline_steps_for_send(place, name, value, writing, None)
     if place.seen.partitions[name].final is not None:
-        beats += build_timeline_step_for_final_read(place, name, None, f"does not have {format_value(value)}")
+        beats += final_read_step(place, name, None, f"does not have {format_value(value)}")
     return _build_explanation(
         place, finding, summary, beats, writing.start, None, _get_operation_end_time(writing)
     )
 
 
-def explain_read_record_that_later_disappeared(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
-) -> Explanation:
+def explain_vanished_read(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
     name, value, offset = finding.partition, finding.value, finding.offset
     assert offset is not None
     reading = place.find_operation_by_history_index(finding.detail["read"])
@@ -126,12 +120,10 @@ def explain_read_record_that_later_disappeared(
     )
     beats = [] if writing is None else build_timeline_steps_for_send(place, name, value, writing, loss)
     beats.append(
-        make_timeline_step_at_operation_completion(
-            reading, f"process {reading.process} reads {format_value(value)} at offset {offset}"
-        )
+        completion_step(reading, f"process {reading.process} reads {format_value(value)} at offset {offset}")
     )
-    beats += build_timeline_step_for_final_read(place, name, offset, f"shows that {now}")
-    beats += _build_timeline_steps_for_overwrites(place, name, value, offset)
+    beats += final_read_step(place, name, offset, f"shows that {now}")
+    beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(place, finding, summary, beats, start, loss, min(stood, known))
 
 
@@ -161,7 +153,7 @@ def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, op
     if first is not None:
         shown = (
             first
-            if _was_value_acknowledged_at_offset(place, name, gone, offset)
+            if _was_acknowledged_at(place, name, gone, offset)
             else _find_first_read_of_record(place, name, offset, gone)
         )
     known = _get_operation_end_time(shown) if shown is not None else ops[-1].time
@@ -173,11 +165,11 @@ def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, op
     for value in values:
         writing = writings.get(value)
         own = loss if value == gone else None
-        acknowledged = writing is not None and _was_value_acknowledged_at_offset(place, name, value, offset)
+        acknowledged = writing is not None and _was_acknowledged_at(place, name, value, offset)
         if writing is not None:
             beats += build_timeline_steps_for_send(place, name, value, writing, own)
         if writing is not None and acknowledged:
-            node = find_leader_that_answered_operation(place.get_replica_history(name), writing, own)
+            node = find_responding_leader(place.get_replica_history(name), writing, own)
             by = f" by {node}" if node is not None else ""
             seen_as.append(
                 f"{format_value(value)} (acknowledged to process {writing.process}{by} at {format_completion_time(writing)})"
@@ -191,7 +183,7 @@ def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, op
             f"{format_value(value)} (read by process {reading.process} at {format_completion_time(reading)})"
         )
         text = f"process {reading.process} reads {format_value(value)} at offset {offset}"
-        beats.append(make_timeline_step_at_operation_completion(reading, text))
+        beats.append(completion_step(reading, text))
     tail = (
         ""
         if loss is None
@@ -199,9 +191,7 @@ def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, op
     )
     summary = f"{_format_partition_and_offset(finding)} was seen with different values, {join_names_as_english_list(seen_as)}{tail}"
     if stayed is not None:
-        beats += build_timeline_step_for_final_read(
-            place, name, offset, f"has {format_value(stayed)} at offset {offset}"
-        )
+        beats += final_read_step(place, name, offset, f"has {format_value(stayed)} at offset {offset}")
     return _build_explanation(place, finding, summary, beats, start, loss, known, end=ops[-1].time)
 
 
@@ -234,13 +224,13 @@ def explain_poll_that_went_backwards(
     beats = []
     if before is not back:
         beats.append(
-            make_timeline_step_at_operation_completion(
+            completion_step(
                 before,
                 f"process {before.process} has read {name} up to offset {expected - 1} and expects {expected} next",
             )
         )
     text = f"process {back.process} polls from {expected} and receives {format_value(finding.value)} at {finding.offset}"
-    beats.append(make_timeline_step_at_operation_completion(back, text))
+    beats.append(completion_step(back, text))
     return _build_explanation(
         place,
         finding,
@@ -274,7 +264,7 @@ def explain_end_offset_regression(place: ExplanationContext, finding: Finding, o
     ):
         operation = place.find_operation_by_history_index(op.index)
         if operation is not None:
-            beats.append(make_timeline_step_at_operation_completion(operation, text))
+            beats.append(completion_step(operation, text))
     return _build_explanation(place, finding, summary, beats, asked.time, loss, asked.time, offset=before - 1)
 
 
@@ -305,20 +295,16 @@ def _describe_final_value_at_offset(
     return f"has {format_value(final.values[offset])} at offset {offset}"
 
 
-def _build_timeline_step_for_poll_that_skipped_record(
-    place: ExplanationContext, poll: Op, finding: Finding
-) -> list[RankedEntry]:
+def _skipping_poll_step(place: ExplanationContext, poll: Op, finding: Finding) -> list[RankedEntry]:
     operation = place.find_operation_by_history_index(poll.index)
     text = (
         f"process {poll.process} reads {finding.partition} past offset {finding.offset} without receiving "
         f"{format_value(finding.value)}"
     )
-    return [] if operation is None else [make_timeline_step_at_operation_completion(operation, text)]
+    return [] if operation is None else [completion_step(operation, text)]
 
 
-def _was_value_acknowledged_at_offset(
-    place: ExplanationContext, partition: str, value: Value, offset: int
-) -> bool:
+def _was_acknowledged_at(place: ExplanationContext, partition: str, value: Value, offset: int) -> bool:
     found = place.seen.partitions[partition]
     return any(found.writes.offset[row] == offset for row in found.writers.get(value, []))
 
@@ -333,7 +319,7 @@ def _find_first_read_of_record(
     return None
 
 
-def _build_timeline_steps_for_overwrites(
+def _overwrite_steps(
     place: ExplanationContext, partition: str, value: Value, offset: int | None
 ) -> list[RankedEntry]:
     """Return a timeline step for each acknowledgement of a different record at `offset`."""
@@ -347,7 +333,7 @@ def _build_timeline_steps_for_overwrites(
         writing = place.seen.operations[found.writes.operation[row]]
         other, node = (
             format_value(found.writes.value[row]),
-            find_leader_that_answered_operation(place.get_replica_history(partition), writing),
+            find_responding_leader(place.get_replica_history(partition), writing),
         )
         to = f"to process {writing.process}"
         text = (
@@ -355,7 +341,7 @@ def _build_timeline_steps_for_overwrites(
             if node is None
             else f"{node} acknowledges another record, {other}, at offset {offset} {to}"
         )
-        beats.append(make_timeline_step_at_operation_completion(writing, text, node))
+        beats.append(completion_step(writing, text, node))
     return beats
 
 
@@ -384,18 +370,14 @@ def _build_explanation(
     decisive = [] if loss is None else [loss.holder, loss.takeover.node]
     beats = [
         *beats,
-        *build_timeline_entries_for_faults(
-            place.faults, start, until, concerned=concerned, decisive=decisive
-        ),
-        *build_timeline_steps_for_partition_events(
-            place, finding.partition, start, until, loss=loss, offset=offset
-        ),
+        *fault_entries(place.faults, start, until, concerned=concerned, decisive=decisive),
+        *partition_steps(place, finding.partition, start, until, loss=loss, offset=offset),
     ]
     data: dict[str, Any] = {}
     if replicas.nodes and offset is not None:
         data["replicas"] = {
             "partition": finding.partition,
             "offset": offset,
-            "rows": replicas.build_diagram_row_for_each_replica(offset, loss, known, until),
+            "rows": replicas.replica_rows(offset, loss, known, until),
         }
     return Explanation(summary=summary, beats=beats, start=start, end=until, data=data)

@@ -7,14 +7,14 @@ from __future__ import annotations
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op
 from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import RankedEntry, build_timeline_entries_for_faults
+from ...harness.histories.timeline import RankedEntry, fault_entries
 from ..findings import Explanation, Finding
 from .timeline import (
     ExplanationContext,
-    build_timeline_step_for_final_read,
-    build_timeline_steps_for_partition_events,
     build_timeline_steps_for_send,
-    make_timeline_step_at_operation_completion,
+    completion_step,
+    final_read_step,
+    partition_steps,
 )
 
 MAX_APPEND_WINDOW_NS = 2_000_000_000
@@ -35,16 +35,12 @@ def explain_duplicate_record(place: ExplanationContext, finding: Finding, ops: l
         if writing is None
         else build_timeline_steps_for_send(place, finding.partition, value, writing, None)
     )
-    beats += _build_timeline_steps_for_duplicate_reads(place, finding, offsets)
-    beats += [
-        beat
-        for offset in offsets[1:]
-        for beat in _build_timeline_step_for_duplicate_append(place, finding, offset)
-    ]
+    beats += _duplicate_read_steps(place, finding, offsets)
+    beats += [beat for offset in offsets[1:] for beat in _duplicate_append_step(place, finding, offset)]
     return _build_explanation(place, finding, summary, beats, ops)
 
 
-def _build_timeline_steps_for_duplicate_reads(
+def _duplicate_read_steps(
     place: ExplanationContext, finding: Finding, offsets: list[int]
 ) -> list[RankedEntry]:
     """Return timeline steps that show a duplicated record being read: in the final read or, if there is
@@ -52,7 +48,7 @@ def _build_timeline_steps_for_duplicate_reads(
     """
     if place.seen.partitions[finding.partition].final is not None:
         where = join_names_as_english_list([str(o) for o in offsets])
-        return build_timeline_step_for_final_read(
+        return final_read_step(
             place,
             finding.partition,
             offsets[-1],
@@ -65,14 +61,12 @@ def _build_timeline_steps_for_duplicate_reads(
             if at == offset and what == finding.value:
                 operation = place.seen.operations[position]
                 text = f"process {operation.process} reads {format_value(what)} at offset {offset}"
-                beats.append(make_timeline_step_at_operation_completion(operation, text))
+                beats.append(completion_step(operation, text))
                 break
     return beats
 
 
-def _build_timeline_step_for_duplicate_append(
-    place: ExplanationContext, finding: Finding, offset: int
-) -> list[RankedEntry]:
+def _duplicate_append_step(place: ExplanationContext, finding: Finding, offset: int) -> list[RankedEntry]:
     """Return a timeline step for the append of the duplicate at `offset`, if its time and leader can be
     inferred.
 
@@ -112,9 +106,7 @@ def _build_timeline_step_for_duplicate_append(
     ]
 
 
-def explain_records_stored_out_of_send_order(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
-) -> Explanation:
+def explain_reordering(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
     """Explain an anomaly in which a producer's records were stored out of send order (`nonmonotonic-send`
     or `int-nonmonotonic-send`).
     """
@@ -128,7 +120,7 @@ def explain_records_stored_out_of_send_order(
         writing = place.find_operation_that_wrote_value(finding.partition, one)
         if writing is not None:
             beats += build_timeline_steps_for_send(place, finding.partition, one, writing, None)
-    beats += build_timeline_step_for_final_read(
+    beats += final_read_step(
         place,
         finding.partition,
         finding.offset,
@@ -137,9 +129,7 @@ def explain_records_stored_out_of_send_order(
     return _build_explanation(place, finding, summary, beats, ops)
 
 
-def explain_poll_that_skipped_records(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
-) -> Explanation:
+def explain_poll_skip(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
     """Explain an anomaly in which a consumer skipped records, between two polls (`poll-skip`) or within
     one operation (`int-poll-skip`).
     """
@@ -159,10 +149,10 @@ def explain_poll_that_skipped_records(
     poll = place.find_operation_by_history_index(ops[-1].index)
     if earlier is not None and earlier is not poll:
         text = f"process {process} has read {finding.partition} and expects offset {detail['expected']} next"
-        beats.append(make_timeline_step_at_operation_completion(earlier, text))
+        beats.append(completion_step(earlier, text))
     if poll is not None:
         text = f"process {process} receives {format_value(finding.value)} at offset {finding.offset}, skipping {missed}"
-        beats.append(make_timeline_step_at_operation_completion(poll, text))
+        beats.append(completion_step(poll, text))
     return _build_explanation(place, finding, summary, beats, ops)
 
 
@@ -207,7 +197,7 @@ def _build_timeline_step_for_read(
 ) -> list[RankedEntry]:
     reading = place.find_operation_by_history_index(ops[-1].index)
     text = f"process {ops[-1].process} reads {format_value(finding.value)} at offset {finding.offset}"
-    return [] if reading is None else [make_timeline_step_at_operation_completion(reading, text)]
+    return [] if reading is None else [completion_step(reading, text)]
 
 
 def explain_stuck_last_stable_offset(
@@ -220,7 +210,7 @@ def explain_stuck_last_stable_offset(
     )
     reading = place.find_operation_by_history_index(ops[-1].index)
     text = f"the final read ends at offset {finding.offset}, but the log continues to offset {high_watermark}"
-    beats = [] if reading is None else [make_timeline_step_at_operation_completion(reading, text)]
+    beats = [] if reading is None else [completion_step(reading, text)]
     return _build_explanation(place, finding, summary, beats, ops)
 
 
@@ -231,11 +221,9 @@ def _build_explanation(
     end = max(op.time for op in ops)
     beats = [
         *beats,
-        *build_timeline_entries_for_faults(
+        *fault_entries(
             place.faults, start, end, concerned=place.get_replica_history(finding.partition).nodes
         ),
-        *build_timeline_steps_for_partition_events(
-            place, finding.partition, start, end, offset=finding.offset
-        ),
+        *partition_steps(place, finding.partition, start, end, offset=finding.offset),
     ]
     return Explanation(summary=summary, beats=beats, start=start, end=end)

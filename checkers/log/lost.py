@@ -33,22 +33,17 @@ def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
     findings: list[Finding] = []
     passages: dict[str, list[PolledRange]] | None = None
     for partition in seen.partitions.values():
-        absent = _find_acknowledged_writes_missing_from_log(seen, partition)
+        absent = _find_missing_writes(seen, partition)
         if partition.final is not None:
-            findings += [
-                _classify_write_as_lost_or_delayed_using_final_read(seen, partition, partition.final, row)
-                for row in absent
-            ]
+            findings += [_classify_by_final_read(seen, partition, partition.final, row) for row in absent]
         elif absent:
             if passages is None:
                 passages = _collect_polled_offset_ranges(seen)
-            findings += _classify_writes_as_lost_or_delayed_using_polls(
-                seen, partition, absent, passages.get(partition.name, [])
-            )
+            findings += _classify_by_polls(seen, partition, absent, passages.get(partition.name, []))
     return findings
 
 
-def find_records_removed_before_commit(seen: Observations, partition: Partition) -> list[Finding]:
+def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[Finding]:
     """Find committed records that retention removed before their transaction requested its commit
     (`lost-write`).
 
@@ -67,9 +62,7 @@ def find_records_removed_before_commit(seen: Observations, partition: Partition)
     return findings
 
 
-def find_records_removed_before_retention_expired(
-    seen: Observations, partition: Partition, retention_ms: float
-) -> list[Finding]:
+def find_early_deletions(seen: Observations, partition: Partition, retention_ms: float) -> list[Finding]:
     """Find acknowledged records that time-based retention removed before `retention_ms` had passed
     (`lost-write`).
 
@@ -99,7 +92,7 @@ def find_records_removed_before_retention_expired(
     return findings
 
 
-def _find_acknowledged_writes_missing_from_log(seen: Observations, partition: Partition) -> list[int]:
+def _find_missing_writes(seen: Observations, partition: Partition) -> list[int]:
     read = partition.final.values.values() if partition.final is not None else partition.reads.value
     present = set(read)
     offsets = partition.writes.offset
@@ -126,7 +119,7 @@ def _find_acknowledged_writes(seen: Observations, partition: Partition) -> list[
         proven = outcome == "ok" or (
             outcome == "info"
             and writes.offset[row] is not None
-            and _is_write_in_provably_committed_transaction(seen, partition, row)
+            and _is_provably_committed(seen, partition, row)
         )
         if proven and writes.value[row] not in counted:
             counted.add(writes.value[row])
@@ -134,13 +127,11 @@ def _find_acknowledged_writes(seen: Observations, partition: Partition) -> list[
     return rows
 
 
-def _is_write_in_provably_committed_transaction(seen: Observations, partition: Partition, row: int) -> bool:
+def _is_provably_committed(seen: Observations, partition: Partition, row: int) -> bool:
     return partition.writes.transactional[row] and partition.writes.operation[row] in seen.proven_transfers
 
 
-def _classify_write_as_lost_or_delayed_using_final_read(
-    seen: Observations, partition: Partition, final: FinalRead, row: int
-) -> Finding:
+def _classify_by_final_read(seen: Observations, partition: Partition, final: FinalRead, row: int) -> Finding:
     """Use the partition's final read to classify a missing record as definitely lost (`lost-write`) or
     possibly only delayed (`unseen`).
 
@@ -148,7 +139,7 @@ def _classify_write_as_lost_or_delayed_using_final_read(
     began.
     """
     offset = partition.writes.offset[row]
-    hidden = final.has_records_hidden_by_open_transactions and (offset is None or offset >= final.end)
+    hidden = final.has_hidden_records and (offset is None or offset >= final.end)
     # A record with an unknown offset may have been removed by retention.
     removed = offset is None and final.log_start > 0
     late = seen.history_index_of_completion(
@@ -177,7 +168,7 @@ def _make_missing_write_finding(
     )
 
 
-def _classify_writes_as_lost_or_delayed_using_polls(
+def _classify_by_polls(
     seen: Observations, partition: Partition, rows: list[int], passages: list[PolledRange]
 ) -> list[Finding]:
     """Use consumer polls to classify missing records as definitely lost (`lost-write`) or possibly only
@@ -187,7 +178,7 @@ def _classify_writes_as_lost_or_delayed_using_polls(
     proof, because the log may have been truncated since.
     """
     offsets = sorted({offset for row in rows if (offset := partition.writes.offset[row]) is not None})
-    passed = _map_each_offset_to_last_poll_spanning_it(passages, offsets)
+    passed = _last_spanning_polls(passages, offsets)
     findings: list[Finding] = []
     for row in rows:
         offset = partition.writes.offset[row]
@@ -200,9 +191,7 @@ def _classify_writes_as_lost_or_delayed_using_polls(
     return findings
 
 
-def _map_each_offset_to_last_poll_spanning_it(
-    passages: list[PolledRange], offsets: list[int]
-) -> dict[int, int]:
+def _last_spanning_polls(passages: list[PolledRange], offsets: list[int]) -> dict[int, int]:
     """Map each of the ascending `offsets` to the latest poll whose range covers it.
 
     Polls are visited latest first, and a union-find structure skips the offsets that are already assigned.

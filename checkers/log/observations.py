@@ -62,7 +62,7 @@ class FinalRead:
     """The log start offset when the last read completed. Records below it were removed on purpose."""
 
     @property
-    def has_records_hidden_by_open_transactions(self) -> bool:
+    def has_hidden_records(self) -> bool:
         """Whether open transactions keep the last stable offset below the high watermark."""
         return self.end < self.high_watermark
 
@@ -178,7 +178,7 @@ class Observations:
         return (operation.invoke.index, operation.completion.index)
 
 
-def collect_reads_and_writes_by_partition(
+def collect_observations(
     history: History, isolation: str = "read_committed", *, foreign: bool = False
 ) -> Observations:
     """Index the log operations of `history` by partition. Raise `UserError` if an operation is malformed.
@@ -194,11 +194,11 @@ def collect_reads_and_writes_by_partition(
         except (TypeError, ValueError, KeyError, IndexError, AttributeError) as error:
             raise make_malformed_operation_error(operation, error) from error
     if seen.isolation == "read_committed":
-        _mark_provably_committed_transactions(seen)
+        _mark_committed(seen)
     return seen
 
 
-def _mark_provably_committed_transactions(seen: Observations) -> None:
+def _mark_committed(seen: Observations) -> None:
     """Mark a transaction with an unknown outcome as committed if one of its writes was read under
     read_committed.
     """
@@ -233,17 +233,17 @@ def _add_log_operation_to_index(
                     None,
                     [],
                     anywhere=True,
-                    from_beginning=_get_partitions_reset_to_beginning(operation),
+                    from_beginning=_rewound_partitions(operation),
                 )
             )
         case "send" | "poll" if is_micro_op_list(operation.invoke.value):
-            _add_transaction_operation_to_index(seen, position, operation)
+            _index_transaction(seen, position, operation)
         case "send":
             _add_send_operation_to_index(seen, position, operation)
         case "transfer":
-            _add_read_process_write_operation_to_index(seen, position, operation)
+            _index_transfer(seen, position, operation)
         case "txn":
-            _add_transaction_operation_to_index(seen, position, operation)
+            _index_transaction(seen, position, operation)
         case "poll" if completion is not None and completion.type == "ok":
             records = _parse_records(completion.value or [])
             _add_read_records_to_index(seen, position, records)
@@ -263,7 +263,7 @@ def _add_log_operation_to_index(
                 str(operation.invoke.key)
             )  # The partition exists even if the read failed.
             if completion is not None and completion.type == "ok":
-                _add_final_read_operation_to_index(seen, chains, position, operation, completion)
+                _index_final_read(seen, chains, position, operation, completion)
 
 
 def _add_send_operation_to_index(seen: Observations, position: int, operation: Operation) -> None:
@@ -284,9 +284,7 @@ def _add_send_operation_to_index(seen: Observations, position: int, operation: O
         )
 
 
-def _add_read_process_write_operation_to_index(
-    seen: Observations, position: int, operation: Operation
-) -> None:
+def _index_transfer(seen: Observations, position: int, operation: Operation) -> None:
     """Index a read-process-write (`transfer`) operation: its inputs count as reads, whatever its outcome,
     and its outputs count as writes.
     """
@@ -305,7 +303,7 @@ def _add_read_process_write_operation_to_index(
         )
 
 
-def _add_transaction_operation_to_index(seen: Observations, position: int, operation: Operation) -> None:
+def _index_transaction(seen: Observations, position: int, operation: Operation) -> None:
     """Record the send and poll micro-operations of a transaction.
 
     Polled records count as read whatever the outcome. Sends are acknowledged only if the transaction is `ok`;
@@ -362,7 +360,7 @@ def _get_rebalanced_partitions(extra: Mapping[str, Any]) -> frozenset[str]:
     )
 
 
-def _get_partitions_reset_to_beginning(operation: Operation) -> tuple[str, ...]:
+def _rewound_partitions(operation: Operation) -> tuple[str, ...]:
     """Return the partitions that a Jepsen `assign` operation told the consumer to read from the beginning
     (`seek-to-beginning?`).
     """
@@ -417,7 +415,7 @@ class _FinalReadChain:
         self.next_offset = 0
 
 
-def _add_final_read_operation_to_index(
+def _index_final_read(
     seen: Observations,
     chains: dict[tuple[Any, str], _FinalReadChain],
     position: int,

@@ -27,9 +27,7 @@ class _ConsumerPosition(NamedTuple):
     lowest: int
 
 
-def find_polls_that_skip_or_repeat_offsets(
-    seen: Observations, orders: dict[str, dict[int, Value]]
-) -> list[Finding]:
+def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]]) -> list[Finding]:
     """Find consumer polls that skip ahead or go back, instead of continuing from the consumer's previous
     position in a partition.
 
@@ -47,7 +45,7 @@ def find_polls_that_skip_or_repeat_offsets(
     Transfers are not checked here. They rewind on purpose, and the `exactly-once` checker detects their
     skips.
     """
-    known = {name: _list_offsets_visible_to_consumers(seen, name, order) for name, order in orders.items()}
+    known = {name: _visible_offsets(seen, name, order) for name, order in orders.items()}
     stood: dict[tuple[Process, str], _ConsumerPosition] = {}
     findings: list[Finding] = []
     for poll in seen.polls:
@@ -59,13 +57,11 @@ def find_polls_that_skip_or_repeat_offsets(
             if poll.several and (process, name) in stood:
                 unsure.add(name)
             stood[process, name] = _ConsumerPosition(start, None, start)
-        findings += _check_poll_continues_from_previous_offsets(
-            seen, poll, process, orders, known, stood, unsure
-        )
+        findings += _check_continuity(seen, poll, process, orders, known, stood, unsure)
     return findings
 
 
-def _check_poll_continues_from_previous_offsets(
+def _check_continuity(
     seen: Observations,
     poll: Poll,
     process: Process,
@@ -86,15 +82,13 @@ def _check_poll_continues_from_previous_offsets(
             continue
         if offset < expected:
             findings.append(
-                _make_finding_for_skipped_or_repeated_offsets(
-                    seen, "nonmonotonic-poll", poll, name, (offset, value), expected, before
-                )
+                _jump_finding(seen, "nonmonotonic-poll", poll, name, (offset, value), expected, before)
             )
         elif offset > expected and orders[name].get(offset) == value:
             position = bisect_left(known[name], expected)
             if position < len(known[name]) and known[name][position] < offset:
                 skipped = known[name][position]
-                finding = _make_finding_for_skipped_or_repeated_offsets(
+                finding = _jump_finding(
                     seen,
                     "int-poll-skip" if before == poll.operation else "poll-skip",
                     poll,
@@ -112,7 +106,7 @@ def _check_poll_continues_from_previous_offsets(
     return findings
 
 
-def _list_offsets_visible_to_consumers(seen: Observations, name: str, order: dict[int, Value]) -> list[int]:
+def _visible_offsets(seen: Observations, name: str, order: dict[int, Value]) -> list[int]:
     partition = seen.partitions[name]
     return [
         offset
@@ -121,7 +115,7 @@ def _list_offsets_visible_to_consumers(seen: Observations, name: str, order: dic
     ]
 
 
-def _make_finding_for_skipped_or_repeated_offsets(
+def _jump_finding(
     seen: Observations,
     kind: str,
     poll: Poll,

@@ -77,7 +77,7 @@ class ReplicaHistory:
     trusted: bool = True
     """False if a bug is injected. Nothing is then inferred from the absence of an event."""
 
-    def list_leaders_active_during_interval(self, start: int, end: int | None = None) -> list[Leadership]:
+    def leaders_during(self, start: int, end: int | None = None) -> list[Leadership]:
         """Return the nodes that considered themselves the partition's leader at time `end` and were able
         to serve requests at some point since time `start`.
 
@@ -93,15 +93,11 @@ class ReplicaHistory:
             if node in acting and acting[node].time < when <= start:
                 del acting[node]
         return sorted(
-            (
-                led
-                for led in acting.values()
-                if not self._was_node_stalled_throughout_interval(led.node, start, end)
-            ),
+            (led for led in acting.values() if not self._was_stalled(led.node, start, end)),
             key=lambda led: led.epoch,
         )
 
-    def _was_node_stalled_throughout_interval(self, node: str, start: int, end: int) -> bool:
+    def _was_stalled(self, node: str, start: int, end: int) -> bool:
         return any(
             o.pauses_or_stops_target_nodes
             and node in o.targets
@@ -114,7 +110,7 @@ class ReplicaHistory:
         """Return the node that acted as the partition's leader between times `start` and `end`, or None
         unless there was exactly one.
         """
-        acting = self.list_leaders_active_during_interval(start, end)
+        acting = self.leaders_during(start, end)
         return acting[0] if len(acting) == 1 else None
 
     def reconstruct_record_loss(self, offset: int, sent: int, known: int) -> Loss | None:
@@ -125,15 +121,12 @@ class ReplicaHistory:
         """
         stories = [
             loss
-            for holder in self.list_leaders_active_during_interval(sent, known)
-            if (loss := self._reconstruct_how_given_leader_lost_record(holder, offset, sent, known))
-            is not None
+            for holder in self.leaders_during(sent, known)
+            if (loss := self._reconstruct_loss(holder, offset, sent, known)) is not None
         ]
         return stories[0] if len(stories) == 1 else None
 
-    def _reconstruct_how_given_leader_lost_record(
-        self, holder: Leadership, offset: int, sent: int, known: int
-    ) -> Loss | None:
+    def _reconstruct_loss(self, holder: Leadership, offset: int, sent: int, known: int) -> Loss | None:
         for takeover in self.leaderships:
             if takeover.epoch <= holder.epoch:
                 continue
@@ -145,7 +138,7 @@ class ReplicaHistory:
             own = [t for t in cut if t.node == holder.node]
             if takeover.start > offset and not own:
                 continue
-            if not own and self._would_node_have_reported_log_truncation(holder.node, takeover):
+            if not own and self._reports_truncation(holder.node, takeover):
                 return None
             parted = min([takeover.start, *(t.end for t in own)])
             return Loss(
@@ -155,11 +148,11 @@ class ReplicaHistory:
                 takeover=takeover,
                 parted=parted,
                 truncations=tuple(cut),
-                only=self._was_node_only_replica_holding_record(holder.node, takeover, offset, sent),
+                only=self._was_only_replica(holder.node, takeover, offset, sent),
             )
         return None
 
-    def _would_node_have_reported_log_truncation(self, node: str, takeover: Leadership) -> bool:
+    def _reports_truncation(self, node: str, takeover: Leadership) -> bool:
         """Return True if `node` replicated from the new leader without being disturbed by a fault. Any
         truncation of its log would then appear in its events.
         """
@@ -175,9 +168,7 @@ class ReplicaHistory:
             if o.overlaps(heard, heard + SETTLED_NS)
         )
 
-    def _was_node_only_replica_holding_record(
-        self, holder: str, takeover: Leadership, offset: int, sent: int
-    ) -> bool:
+    def _was_only_replica(self, holder: str, takeover: Leadership, offset: int, sent: int) -> bool:
         """Return True if no replica other than `holder` can have had the record.
 
         Each other replica must have become leader without the record, or have followed that leader without
@@ -195,15 +186,11 @@ class ReplicaHistory:
             and bool(others)
             and takeover.start <= offset
             and all(
-                n == takeover.node
-                or (n not in cut and self._would_node_have_reported_log_truncation(n, takeover))
-                for n in others
+                n == takeover.node or (n not in cut and self._reports_truncation(n, takeover)) for n in others
             )
         )
 
-    def build_diagram_row_for_each_replica(
-        self, offset: int, loss: Loss | None, known: int, until: int
-    ) -> list[dict[str, Any]]:
+    def replica_rows(self, offset: int, loss: Loss | None, known: int, until: int) -> list[dict[str, Any]]:
         """Return one diagram row per replica, showing when it had the record and which end offsets it
         reported.
 

@@ -14,7 +14,7 @@ from ..findings import Finding
 from .observations import Observations, Partition, Value
 
 
-def find_records_stored_out_of_send_order(
+def find_reordered_sends(
     seen: Observations, partition: Partition, order: dict[int, Value], lost: Collection[Value] = ()
 ) -> list[Finding]:
     """Find sends of one process whose offsets decrease, across operations or within one

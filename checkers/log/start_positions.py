@@ -19,7 +19,7 @@ from .observations import Observations, Partition, Poll, is_micro_op_list
 _CONSUMER_OPERATIONS = ("assign", "subscribe", "poll")
 
 
-def does_new_consumer_start_at_offset_zero(config: Mapping[str, Any]) -> bool | None:
+def starts_at_zero(config: Mapping[str, Any]) -> bool | None:
     """Return whether a consumer with no committed offset starts reading at offset 0, or None if the
     configuration does not say.
     """
@@ -47,16 +47,13 @@ class StartPositions:
         for operation in seen.operations:
             if _is_consumer_operation(operation):
                 self._came.setdefault(
-                    self._get_process_if_it_assigned_partitions_manually(operation.process),
+                    self._assigning_process(operation.process),
                     operation.invoke.index,
                 )
                 if operation.outcome == "info" and operation.f not in ("assign", "subscribe"):
                     self._in_doubt = min(self._in_doubt, operation.invoke.index)
         self._read = {name: sorted(set(found.reads.offset)) for name, found in seen.partitions.items()}
-        self._ends = {
-            name: _list_end_offset_after_each_acknowledgement(seen, found)
-            for name, found in seen.partitions.items()
-        }
+        self._ends = {name: _acknowledged_ends(seen, found) for name, found in seen.partitions.items()}
         self._committed: dict[str, int] = {}
         """The lowest offset of a partition that a member of a group has read."""
 
@@ -72,11 +69,7 @@ class StartPositions:
         ):
             return offset
         left_off = process in self._seen.subscribed and self._committed.get(name, offset) < offset
-        if not (
-            self._seen.begins
-            or left_off
-            or self._did_offset_exist_before_consumer_joined(process, name, offset)
-        ):
+        if not (self._seen.begins or left_off or self._existed_before_join(process, name, offset)):
             return offset
         read = self._read[name]
         before = bisect_left(read, offset)
@@ -87,17 +80,15 @@ class StartPositions:
         if poll.settled and self._seen.operations[poll.operation].process in self._seen.subscribed:
             self._committed[name] = min(offset, self._committed.get(name, offset))
 
-    def _get_process_if_it_assigned_partitions_manually(self, process: Process) -> Process | None:
+    def _assigning_process(self, process: Process) -> Process | None:
         return process if process in self._by_hand and process not in self._seen.subscribed else None
 
-    def _did_offset_exist_before_consumer_joined(self, process: Process, name: str, offset: int) -> bool:
+    def _existed_before_join(self, process: Process, name: str, offset: int) -> bool:
         """Return True if `offset` already existed when `process` joined, so that it did not start at the
         end of the log.
         """
         done, ends = self._ends[name]
-        before = bisect_left(
-            done, self._came.get(self._get_process_if_it_assigned_partitions_manually(process), 0)
-        )
+        before = bisect_left(done, self._came.get(self._assigning_process(process), 0))
         return before > 0 and ends[before - 1] > offset
 
 
@@ -108,9 +99,7 @@ def _is_consumer_operation(operation: Operation) -> bool:
     return operation.f in _CONSUMER_OPERATIONS
 
 
-def _list_end_offset_after_each_acknowledgement(
-    seen: Observations, partition: Partition
-) -> tuple[list[int], list[int]]:
+def _acknowledged_ends(seen: Observations, partition: Partition) -> tuple[list[int], list[int]]:
     """Return the history indices of the acknowledgements, and the end offset known after each one."""
     writes = partition.writes
     told = sorted(

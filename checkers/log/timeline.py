@@ -59,7 +59,7 @@ def build_explanation_context(seen: Observations, context: CheckContext) -> Expl
     )
 
 
-def find_leader_that_answered_operation(
+def find_responding_leader(
     replicas: ReplicaHistory, operation: Operation, loss: Loss | None = None
 ) -> str | None:
     """Return the leader that responded to `operation`, or None if that is not known for certain."""
@@ -77,7 +77,7 @@ def build_timeline_steps_for_send(
     """Return the timeline steps for the invocation and the outcome of a send or a transactional write."""
     invoke, completion = operation.invoke, operation.completion
     replicas = place.get_replica_history(partition)
-    node = find_leader_that_answered_operation(replicas, operation, loss)
+    node = find_responding_leader(replicas, operation, loss)
     many = isinstance(invoke.value, list) and len(invoke.value) > 1
     what = f"{len(invoke.value)} records, among them {format_value(value)}" if many else format_value(value)
     by = "sends" if operation.f == "send" else f"({operation.f}) writes"
@@ -123,7 +123,7 @@ def find_acknowledged_offset(place: ExplanationContext, partition: str, value: V
     return next((offset for offset in offsets if offset is not None), None)
 
 
-def make_timeline_step_at_operation_completion(
+def completion_step(
     operation: Operation, text: str, node: str | None = None, weight: int = ESSENTIAL
 ) -> RankedEntry:
     """Return a timeline step with `text` at the completion of `operation`, or at its invocation if it
@@ -133,7 +133,7 @@ def make_timeline_step_at_operation_completion(
     return RankedEntry(TimelineEntry(op.time, text, op=op.index, node=node), weight)
 
 
-def build_timeline_step_for_final_read(
+def final_read_step(
     place: ExplanationContext, partition: str, offset: int | None, text: str
 ) -> list[RankedEntry]:
     """Return a timeline step for the part of the final read that covered `offset`, or else for its last
@@ -144,7 +144,7 @@ def build_timeline_step_for_final_read(
         return []
     operation = place.seen.operations[found.final.find_read_covering_offset(place.seen, offset)]
     return [
-        make_timeline_step_at_operation_completion(
+        completion_step(
             operation, f"the final read of {partition} ({describe_final_read_size(found)}) {text}"
         )
     ]
@@ -157,7 +157,7 @@ def describe_final_read_size(partition: Partition) -> str:
     return f"{count:,} record{'' if count == 1 else 's'}, to its end offset {final.end}"
 
 
-def build_timeline_steps_for_partition_events(
+def partition_steps(
     place: ExplanationContext,
     partition: str,
     start: int,
@@ -181,7 +181,7 @@ def build_timeline_steps_for_partition_events(
         if weight == COLOUR and copies == 1 < before:
             # The ISR shrank to one replica, which is how most losses begin.
             weight = TELLING
-        if weight is not None and not _does_event_repeat_controller_leader_change(each, decided):
+        if weight is not None and not _repeats_leader_change(each, decided):
             beats.append(
                 RankedEntry(
                     TimelineEntry(each.time, _describe_node_event(each, loss, offset), node=each.node), weight
@@ -190,7 +190,7 @@ def build_timeline_steps_for_partition_events(
     return beats
 
 
-def _does_event_repeat_controller_leader_change(said: DescribedEvent, decided: set[int]) -> bool:
+def _repeats_leader_change(said: DescribedEvent, decided: set[int]) -> bool:
     """Return True if a leader's event only repeats a leadership change that the controller has already
     reported.
     """

@@ -10,7 +10,7 @@ from __future__ import annotations
 from .observations import Partition, Value
 
 
-def list_record_values_in_offset_order(partition: Partition) -> dict[int, Value]:
+def values_by_offset(partition: Partition) -> dict[int, Value]:
     """Return the partition's record values in offset order. Use its final read if there is one, and
     otherwise every offset on which the reads agree.
     """

@@ -22,7 +22,7 @@ class BankReads:
     is_overdrawn: Flags
 
 
-def sum_account_balances_of_each_read(table: Table, reads: Ints) -> BankReads | None:
+def sum_balances(table: Table, reads: Ints) -> BankReads | None:
     """Sum the balances of each read. Return None if the reads differ in their accounts, or a balance is not an
     integer that can be summed in 64 bits.
     """

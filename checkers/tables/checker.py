@@ -9,7 +9,7 @@ from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.history.tables import TableHistory
 from ...harness.api.results import Result
-from .reader import read_history_file_as_integer_arrays
+from .reader import read_integer_arrays
 
 
 class TableChecker(Checker):
@@ -18,7 +18,7 @@ class TableChecker(Checker):
     """
 
     def read(self, path: Path, context: CheckContext) -> History | None:
-        return read_history_file_as_integer_arrays(path, context)
+        return read_integer_arrays(path, context)
 
     def check(self, history: History, context: CheckContext) -> Result:
         result = (

@@ -33,7 +33,7 @@ class CounterTable:
     amount: Ints
     """The signed amount of each update, and 0 for other operations."""
 
-    def count_updates_by_amount_and_result(self) -> Counter[tuple[float, Any]]:
+    def tally_updates(self) -> Counter[tuple[float, Any]]:
         """Count the successful counter updates for each combination of amount and returned value."""
         rows = self.is_update & (self.table.outcome == OK)
         results = decode_scalars_to_python_values(self.table.answered[rows], self.table.tokens)
@@ -76,7 +76,7 @@ class CounterTable:
                 rows, np.flatnonzero(self.is_update & ok & build_mask_of_inline_integers(table.answered))
             )
         value = np.where(table.answered[rows] == NULL, 0, table.answered[rows])
-        key, exact = table.key[rows], strict | table.build_row_mask_for_operation_names("final-read")[rows]
+        key, exact = table.key[rows], strict | table.mask_operations("final-read")[rows]
         more, less = np.maximum(self.amount[rows], 0), np.minimum(self.amount[rows], 0)
         least, most = (more, less) if meaning is UpdateResultKind.AFTER else (-less, -more)
         for sign, outer, inner in ((self.amount > 0, most, least), (self.amount < 0, least, most)):
@@ -91,7 +91,7 @@ class CounterTable:
         wrong = (value < least) | (value > most)
         return zip(*(column[wrong].tolist() for column in (rows, value, least, most)), strict=True)
 
-    def find_updates_not_followed_by_read(self, reads: Flags) -> Ints:
+    def find_unread_updates(self, reads: Flags) -> Ints:
         """Return the table rows of the successful counter updates after which none of the given `reads`
         read the same key.
         """
@@ -105,8 +105,8 @@ def build_counter_table(table: Table, initial: float) -> CounterTable | None:
     bits. Updates may also return a word such as `OK`.
     """
     is_update, is_read = (
-        table.build_row_mask_for_operation_names("increment", "decrement"),
-        table.build_row_mask_for_operation_names("read", "final-read"),
+        table.mask_operations("increment", "decrement"),
+        table.mask_operations("read", "final-read"),
     )
     amount = np.where(is_update, np.where(table.asked == NULL, 1, table.asked), 0)
     ok = table.outcome == OK
@@ -122,5 +122,5 @@ def build_counter_table(table: Table, initial: float) -> CounterTable | None:
         table,
         is_update,
         is_read,
-        np.where(table.build_row_mask_for_operation_names("decrement"), -amount, amount),
+        np.where(table.mask_operations("decrement"), -amount, amount),
     )

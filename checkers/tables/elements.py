@@ -65,18 +65,18 @@ class Timeline:
 
     def __init__(self, key: Ints, index: Ints, weights: Ints | None = None) -> None:
         self._indices = np.sort(index)
-        places = self._combine_key_and_index_into_sort_value(key, index)
+        places = self._sort_values(key, index)
         order = np.argsort(places)
         self._places = places[order]
         self._sums = np.append(0, np.cumsum(np.ones_like(order) if weights is None else weights[order]))
 
     def sum_event_weights_before_index(self, key: Ints, index: Ints) -> Ints:
         """Return the total weight of each key's events before the corresponding index."""
-        ends = find_insertion_points(self._places, self._combine_key_and_index_into_sort_value(key, index))
+        ends = find_insertion_points(self._places, self._sort_values(key, index))
         starts = find_insertion_points(self._places, key * (len(self._indices) + 1))
         found: Ints = self._sums[ends] - self._sums[starts]
         return found
 
-    def _combine_key_and_index_into_sort_value(self, key: Ints, index: Ints) -> Ints:
+    def _sort_values(self, key: Ints, index: Ints) -> Ints:
         # Indices may be too large to share an integer with the key, but their ranks are not.
         return key * (len(self._indices) + 1) + find_insertion_points(self._indices, index)

@@ -31,18 +31,16 @@ class QueueScreening:
     dequeues_are_receives: bool
 
 
-def filter_out_elements_enqueued_and_dequeued_once(table: Table) -> QueueScreening | None:
+def drop_matched_elements(table: Table) -> QueueScreening | None:
     """Set aside the queue elements that were enqueued once and then dequeued once. Return None if the
     history is unsupported: an element is not a scalar, a `drain` returns a map, or an `ack` names an
     unknown element.
     """
     ok, happened = table.outcome == OK, table.outcome != FAIL
-    enqueue, ack, drain = (
-        table.build_row_mask_for_operation_names(name) for name in ("enqueue", "ack", "drain")
-    )
-    polls = table.build_row_mask_for_operation_names("dequeue", "receive")
+    enqueue, ack, drain = (table.mask_operations(name) for name in ("enqueue", "ack", "drain"))
+    polls = table.mask_operations("dequeue", "receive")
     as_receives = "ack" in table.fs and "receive" not in table.fs
-    receive = polls if as_receives else table.build_row_mask_for_operation_names("receive")
+    receive = polls if as_receives else table.mask_operations("receive")
     cells = np.where(enqueue | ack, table.asked, table.get_encoded_operation_values(np.arange(len(table))))
     drains = np.flatnonzero(drain & ok & (cells >= GROUP))
     if (cells[~drain] >= GROUP).any() or not table.groups.are_all_encoded_values_lists(cells[drains]):
@@ -52,7 +50,7 @@ def filter_out_elements_enqueued_and_dequeued_once(table: Table) -> QueueScreeni
     element = np.where(enqueue | ack | polls, index.find_element_ids(table.key, cells), -1)
     if (element[ack & happened] < 0).any():
         return None
-    places, owner = table.groups.locate_elements_of_encoded_collections(cells[drains])
+    places, owner = table.groups.locate_elements(cells[drains])
     drained_cells, drained_by = table.groups.elements[places], drains[owner]
     drained = index.find_element_ids(table.key[drained_by], drained_cells)
 

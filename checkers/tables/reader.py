@@ -23,19 +23,19 @@ from ...harness.api.history.columns import (
     OK,
     ColumnarHistory,
     InternTable,
-    build_operation_columns_from_event_arrays,
-    does_any_completion_key_differ_from_invocation,
+    columns_from_events,
+    has_key_mismatch,
     is_event_order_valid_per_process,
-    pair_invocations_with_completions,
+    pair_event_indices,
 )
 from ...harness.api.history.history import History, parse_line
 from ...harness.api.history.integers import (
     Flags,
     Ints,
-    assign_ids_in_order_of_first_appearance,
+    ids_by_first_appearance,
     sort_and_deduplicate,
 )
-from ...harness.api.history.limits import MAX_ELEMENTS, MAX_LINE_BYTES, check_value_nesting_and_size_limits
+from ...harness.api.history.limits import MAX_ELEMENTS, MAX_LINE_BYTES, check_value_limits
 from ...harness.api.history.ops import NEMESIS, Op
 from ...harness.api.history.tables import (
     GROUP,
@@ -45,10 +45,10 @@ from ...harness.api.history.tables import (
     Table,
     TableHistory,
     build_mask_of_inline_integers,
-    build_mask_of_referenced_interned_values,
     decode_scalars_to_python_values,
+    mask_referenced,
 )
-from ...harness.histories.normalize.outcomes import describe_sign_of_failure_in_ok_operation
+from ...harness.histories.normalize.outcomes import describe_failure_sign
 
 SOURCE: Final = Path(__file__).with_name("parser.c")
 CHUNK_BYTES: Final = 1 << 22
@@ -95,17 +95,13 @@ class _Events:
     end_ns: int
 
 
-def read_history_file_as_integer_arrays(path: Path, context: CheckContext) -> History | None:
+def read_integer_arrays(path: Path, context: CheckContext) -> History | None:
     """Load an imported history file as integer arrays (a `TableHistory`). Return None if the fast C parser
     cannot be used for the file.
     """
     try:
         return (
-            _build_columnar_history_from_parsed_events(
-                path, _parse_history_file_in_c(path, split_groups=True)
-            )
-            if context.foreign
-            else None
+            _build_table(path, _parse_history_file_in_c(path, split_groups=True)) if context.foreign else None
         )
     except _DECLINED:
         return None
@@ -119,22 +115,20 @@ def read_columnar_history(path: Path, *, strict: bool = False) -> History | None
     try:
         events = _parse_history_file_in_c(path, split_groups=False)
         cells, tokens = events.cells, events.tokens
-        f, fs = _decode_and_number_distinct_column_values(cells["f"], tokens, (str,))
-        process, processes = _decode_and_number_distinct_column_values(cells["process"], tokens, (int, str))
+        f, fs = _intern_column(cells["f"], tokens, (str,))
+        process, processes = _intern_column(cells["process"], tokens, (int, str))
         _raise_unsupported_unless(
             is_event_order_valid_per_process(cells["type"], process) and NEMESIS not in processes
         )
         key, keys = _deduplicate_column_values(cells["key"], tokens)
         if strict:
             _raise_unsupported_unless(not ((cells["type"] == OK) & (cells["error"] != NULL)).any())
-            _raise_unsupported_unless(
-                not does_any_completion_key_differ_from_invocation(cells["type"], process, key, keys)
-            )
+            _raise_unsupported_unless(not has_key_mismatch(cells["type"], process, key, keys))
         value, values = _deduplicate_column_values(np.append(cells["value"], NULL), tokens)
     except _DECLINED:
         return None
     encoded = [cells["type"], f, key, process, value[:-1], cells["index"], cells["time"]]
-    columns = build_operation_columns_from_event_arrays(
+    columns = columns_from_events(
         encoded, int(value[-1]), fs=fs, keys=keys, processes=processes, values=values
     )
     return ColumnarHistory(path, columns, events.faults, events.end_ns, ())
@@ -222,7 +216,7 @@ def _iter_file_chunks_of_whole_lines(file: BinaryIO) -> Iterator[tuple[int, byte
 def _parse_fault_event_line(line: bytes) -> Op:
     op = parse_line(line, 0)
     _raise_unsupported_unless(op.is_fault and not op.extra and abs(op.index) < GROUP and abs(op.time) < GROUP)
-    check_value_nesting_and_size_limits([op.key, op.value, op.error])
+    check_value_limits([op.key, op.value, op.error])
     return op
 
 
@@ -236,13 +230,11 @@ def _assign_ids_to_distinct_values(cells: Ints) -> tuple[Ints, Ints]:
     highest = int(cells.max(where=integers, initial=lowest))
     compact = np.maximum(cells, lowest - 1)
     np.subtract(compact, TOKEN - highest - 1, out=compact, where=cells >= TOKEN)
-    codes, distinct = assign_ids_in_order_of_first_appearance(compact)
+    codes, distinct = ids_by_first_appearance(compact)
     return codes, np.where(distinct < lowest, NULL, distinct + (distinct > highest) * (TOKEN - highest - 1))
 
 
-def _decode_and_number_distinct_column_values(
-    cells: Ints, tokens: list[Any], kinds: tuple[type, ...]
-) -> tuple[Ints, tuple[Any, ...]]:
+def _intern_column(cells: Ints, tokens: list[Any], kinds: tuple[type, ...]) -> tuple[Ints, tuple[Any, ...]]:
     """Return an id for each entry of an integer-encoded column, and the distinct decoded values in order
     of first appearance. Each value's type must be one of `kinds`.
     """
@@ -264,12 +256,12 @@ def _deduplicate_column_values(cells: Ints, tokens: list[Any]) -> tuple[Ints, tu
     return np.array(table.intern_values(values), dtype=np.int64)[codes], tuple(table.things)
 
 
-def _build_columnar_history_from_parsed_events(path: Path, events: _Events) -> TableHistory:
+def _build_table(path: Path, events: _Events) -> TableHistory:
     cells, tokens, groups = events.cells, events.tokens, events.groups
     del cells["time"]
     kind, value, index = cells["type"], cells["value"], cells["index"]
-    f, fs = _decode_and_number_distinct_column_values(cells.pop("f"), tokens, (str,))
-    process, processes = _decode_and_number_distinct_column_values(cells.pop("process"), tokens, (int, str))
+    f, fs = _intern_column(cells.pop("f"), tokens, (str,))
+    process, processes = _intern_column(cells.pop("process"), tokens, (int, str))
     _raise_unsupported_unless(
         all(name == name.strip() for name in fs) and {"", NEMESIS, f":{NEMESIS}"}.isdisjoint(processes)
     )
@@ -278,16 +270,16 @@ def _build_columnar_history_from_parsed_events(path: Path, events: _Events) -> T
         and not ((kind == OK) & (cells.pop("error") != NULL)).any()
     )
     _raise_unsupported_unless(np.diff(groups.bounds).max(initial=0) <= MAX_ELEMENTS)
-    used = build_mask_of_referenced_interned_values((value, groups.elements), len(tokens))
+    used = mask_referenced((value, groups.elements), len(tokens))
     used[groups.names[groups.names >= 0]] = True
-    _require_distinct_string_or_integer_values(used, tokens)
-    invoke, completion = pair_invocations_with_completions(kind, process)
+    _require_distinct(used, tokens)
+    invoke, completion = pair_event_indices(kind, process)
     del process
     ended = completion >= 0
     key_cells = cells.pop("key")
     for of_event in (f, key_cells):
         _raise_unsupported_unless((of_event[invoke] == of_event[completion])[ended].all())
-    key, keys = _decode_and_number_distinct_column_values(key_cells[invoke], tokens, (int, str, type(None)))
+    key, keys = _intern_column(key_cells[invoke], tokens, (int, str, type(None)))
     # Anomalies are grouped by the key's text.
     _raise_unsupported_unless(len(set(map(str, keys))) == len(keys))
     table = Table(
@@ -303,11 +295,11 @@ def _build_columnar_history_from_parsed_events(path: Path, events: _Events) -> T
         tokens=tokens,
         groups=groups,
     )
-    _require_no_ok_operation_returned_error_text(table)
+    _require_no_error_text(table)
     return TableHistory(path, table, events.faults, events.end_ns, (index, cells["offset"]))
 
 
-def _require_distinct_string_or_integer_values(used: Flags, tokens: list[Any]) -> None:
+def _require_distinct(used: Flags, tokens: list[Any]) -> None:
     """Raise `_Unsupported` unless the parsed values selected by `used` are all distinct and are strings or
     large integers.
     """
@@ -319,7 +311,7 @@ def _require_distinct_string_or_integer_values(used: Flags, tokens: list[Any]) -
     )  # -0 is the only small integer that is a token.
 
 
-def _require_no_ok_operation_returned_error_text(table: Table) -> None:
+def _require_no_error_text(table: Table) -> None:
     """Raise `_Unsupported` if an `ok` operation returned a failure word such as `timeout`. The slower
     Python reader then reports the error.
     """
@@ -330,13 +322,10 @@ def _require_no_ok_operation_returned_error_text(table: Table) -> None:
         & (table.answered != table.asked)
     )
     for code, f in enumerate(table.fs):
-        if describe_sign_of_failure_in_ok_operation(f.lower(), {}, "error", None):
+        if describe_failure_sign(f.lower(), {}, "error", None):
             results = decode_scalars_to_python_values(
                 sort_and_deduplicate(table.answered[texts & (table.f == code)]), table.tokens
             )
             _raise_unsupported_unless(
-                not any(
-                    describe_sign_of_failure_in_ok_operation(f.lower(), {}, result, None)
-                    for result in results
-                )
+                not any(describe_failure_sign(f.lower(), {}, result, None) for result in results)
             )

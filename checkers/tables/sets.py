@@ -39,7 +39,7 @@ class SetTable:
     """For each entry of `seen`, its read's position in `reads`."""
 
     @property
-    def mask_of_elements_with_acknowledged_add(self) -> Flags:
+    def mask_acknowledged(self) -> Flags:
         found: Flags = self.acknowledged_at != NEVER
         return found
 
@@ -51,12 +51,12 @@ class SetTable:
         last = find_maximum_per_group(len(self.table.keys), self.table.key[finals], self.table.start[finals])[
             self.index.key
         ]
-        acknowledged = self.mask_of_elements_with_acknowledged_add
+        acknowledged = self.mask_acknowledged
         return (
             None if (last[acknowledged] < 0).any() else int((self.acknowledged_at > last)[acknowledged].sum())
         )
 
-    def mask_elements_missing_from_later_reads(self, known_at: Ints, chosen: Flags) -> tuple[Flags, Ints]:
+    def mask_missed(self, known_at: Ints, chosen: Flags) -> tuple[Flags, Ints]:
         """Return a boolean mask of the set elements that are missing from a read that began after they
         were known to exist (`known_at`). Also return the number of such later reads per element. Only the
         `chosen` reads count.
@@ -70,7 +70,7 @@ class SetTable:
         having = np.bincount(self.seen[counted], minlength=len(self.index))
         return (having < later) & ~self.is_removed, later
 
-    def mask_removed_elements_in_final_read(self) -> Flags:
+    def mask_resurrected(self) -> Flags:
         """Return a boolean mask of the set elements that a final read contains although they may have been
         removed.
         """
@@ -79,14 +79,14 @@ class SetTable:
             found[self.seen[self.is_final[self.seen_by]]] = True
         return found & self.is_removed
 
-    def select_rows_for_possibly_anomalous_elements(self, suspects: Flags) -> Ints:
+    def select_suspect_rows(self, suspects: Flags) -> Ints:
         """Return the table rows needed to check the set elements in `suspects`: their adds and removes,
         and all reads of their sets.
         """
         reads = self.reads[np.isin(self.table.key[self.reads], self.index.key[suspects])]
         return np.sort(np.concatenate((self.changes[suspects[self.changed]], reads)))
 
-    def find_missed_elements_and_count_other_outcomes(self) -> tuple[Flags, dict[str, int]]:
+    def classify_elements(self) -> tuple[Flags, dict[str, int]]:
         """Return a boolean mask of the set elements that a read missed after they were known to exist.
         Also return the `set-full` checker's outcomes for all other elements.
         """
@@ -94,10 +94,8 @@ class SetTable:
             len(self.index), self.seen, self.table.end[self.reads][self.seen_by]
         )
         known_at = np.minimum(self.acknowledged_at, first_seen)
-        missed, later = self.mask_elements_missing_from_later_reads(
-            known_at, np.ones(len(self.reads), dtype=np.bool_)
-        )
-        rest, acknowledged = ~missed & ~self.is_removed, self.mask_of_elements_with_acknowledged_add
+        missed, later = self.mask_missed(known_at, np.ones(len(self.reads), dtype=np.bool_))
+        rest, acknowledged = ~missed & ~self.is_removed, self.mask_acknowledged
         unread = (later == 0) & (first_seen == NEVER)
         outcomes = {
             "stable": acknowledged & ~unread,
@@ -112,14 +110,10 @@ def build_set_table(table: Table) -> SetTable | None:
     """Index a history's set operations by element. Return None if the history is unsupported: no add
     succeeded, an element is not a scalar, or a read has a duplicate or unexpected element.
     """
-    changes = np.flatnonzero(
-        table.build_row_mask_for_operation_names("add", "remove") & (table.outcome != FAIL)
-    )
-    is_add = table.build_row_mask_for_operation_names("add")[changes]
+    changes = np.flatnonzero(table.mask_operations("add", "remove") & (table.outcome != FAIL))
+    is_add = table.mask_operations("add")[changes]
     adds = changes[is_add]
-    reads = np.flatnonzero(
-        table.build_row_mask_for_operation_names("read", "final-read") & (table.outcome == OK)
-    )
+    reads = np.flatnonzero(table.mask_operations("read", "final-read") & (table.outcome == OK))
     results = table.get_encoded_operation_values(reads)
     nonempty = np.flatnonzero(results != NULL)
     if not (table.outcome[adds] == OK).any() or (table.asked[changes] >= GROUP).any():
@@ -139,7 +133,7 @@ def build_set_table(table: Table) -> SetTable | None:
     first = find_minimum_per_group(len(index), changed[is_add][succeeded], adds[succeeded])
     is_removed = np.zeros(len(index), dtype=np.bool_)
     is_removed[changed[~is_add & (changed >= 0)]] = True
-    is_final = table.build_row_mask_for_operation_names("final-read")[reads]
+    is_final = table.mask_operations("final-read")[reads]
     if not has_final_reads(table):
         is_final = reads == find_maximum_per_group(len(table.keys), table.key[reads], reads)[table.key[reads]]
     return SetTable(
@@ -167,7 +161,7 @@ def _find_ids_of_elements_in_reads(
     """Return the id of each set element in the read results (`lists`), and the index of the read that
     returned it.
     """
-    places, owner = table.groups.locate_elements_of_encoded_collections(lists)
+    places, owner = table.groups.locate_elements(lists)
     keys = table.key[reads]
     # Each batch overwrites its part of `places`, which bounds the memory for intermediate arrays.
     for start in range(0, len(places), _BATCH):

@@ -14,7 +14,7 @@ def find_rows_with_duplicate_ids(table: Table) -> tuple[Ints, int] | None:
     """Return the table rows of the operations that generated a duplicate id, and the total number of ids
     generated. Return None if an id is null or not a scalar.
     """
-    rows = np.flatnonzero(table.build_row_mask_for_operation_names("generate") & (table.outcome == OK))
+    rows = np.flatnonzero(table.mask_operations("generate") & (table.outcome == OK))
     key, ids = table.key[rows], table.get_encoded_operation_values(rows)
     if ((ids == NULL) | (ids >= GROUP)).any():
         return None

@@ -19,19 +19,19 @@ from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict
 from ...harness.api.settings import Scope
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.normalize.conventions import reject_unknown_operations
-from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, is_strict_type_comparison_enabled
+from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
 from ...harness.histories.timeline import find_active_faults
 from ..log.operations import OPERATIONS
 from . import list_append, rw_register
 from .anomalies.cycles import CycleSearchResult, find_cycles
-from .anomalies.direct_anomalies import Inference, build_result_without_dependencies_or_anomalies
+from .anomalies.direct_anomalies import Inference, empty_result
 from .anomalies.duplicate_writes import (
-    exclude_keys_with_duplicate_writes,
-    find_lost_updates_with_duplicate_writes,
+    exclude_ambiguous_keys,
+    find_ambiguous_lost_updates,
 )
 from .anomalies.lost_appends import LOST_WRITE
 from .durability import add_lost_appends
-from .explain import AnomalyExplainer, summarize_why_every_write_order_has_cycle
+from .explain import AnomalyExplainer, summarize_unavoidable
 from .kafka import KAFKA_ANOMALIES, check_kafka_transactions
 from .micro_operations import OK, READ, WRITE, Model, Transactions, format_key
 from .models import (
@@ -40,18 +40,18 @@ from .models import (
     MODELS,
     get_anomaly_severity_rank,
     get_forbidden_anomalies,
-    list_strongest_models_not_ruled_out,
     list_violated_models,
     parse_consistency_model,
+    strongest_remaining,
 )
 from .ordering import commit_orders
 from .ordering.level_search import (
     MAX_TRANSACTIONS_FOR_FULL_REPORT,
     LevelResults,
-    choose_cycle_anomaly_name_from_edge_kinds,
-    determine_satisfied_isolation_levels,
+    name_from_edges,
+    satisfied_levels,
 )
-from .ordering.serial import try_explaining_history_by_serial_execution
+from .ordering.serial import try_serial_execution
 from .parsing.alternative_forms import normalize_micro_operations
 from .parsing.loading import (
     TRANSACTION,
@@ -62,9 +62,9 @@ from .parsing.loading import (
 )
 from .parsing.normalize import (
     normalize_transactions,
-    raise_if_completion_omits_invoked_write,
-    raise_if_read_and_written_types_differ,
-    rename_transaction_operations_to_txn,
+    reject_mixed_types,
+    reject_omitted_writes,
+    rename_to_txn,
 )
 from .write_index import DuplicateWriteError
 
@@ -132,9 +132,7 @@ class ElleChecker(Checker):
             txns = history.transactions
         else:
             txns = extract_transactions(
-                rename_transaction_operations_to_txn(normalize_micro_operations(history))
-                if context.foreign
-                else history,
+                rename_to_txn(normalize_micro_operations(history)) if context.foreign else history,
                 model,
             )
         if not context.foreign:
@@ -144,13 +142,13 @@ class ElleChecker(Checker):
             txns,
             model,
             context.options.get("initial"),
-            strict_types=is_strict_type_comparison_enabled(context),
+            strict_types=compares_strictly(context),
         )
         result = check_transactions(txns, context, find_fault_intervals(history))
         if (
             isinstance(history, TransactionHistory)
             and len(txns) <= MAX_TRANSACTIONS_TO_REINSPECT
-            and _has_unwritten_or_duplicate_values(result)
+            and _has_bad_values(result)
         ):
             # The fast loader skipped normalization of the raw events, so try that now.
             whole = History(history.ops, history.warnings)
@@ -158,9 +156,9 @@ class ElleChecker(Checker):
                 return self.check(whole, context)
         if any(found.name == "garbage-read" for found in result.anomalies):
             if model == "rw-register":
-                raise_if_read_and_written_types_differ(txns, context.options.get("initial"))
+                reject_mixed_types(txns, context.options.get("initial"))
             if len(txns) <= MAX_TRANSACTIONS_TO_REINSPECT:
-                raise_if_completion_omits_invoked_write(history, model)
+                reject_omitted_writes(history, model)
         if model == "list-append":
             result = add_lost_appends(result, txns, history)
         return (
@@ -215,7 +213,7 @@ class ElleChecker(Checker):
         return read_imported_transactions(path, get_data_model(context), context.skippable_fields)
 
 
-def _has_unwritten_or_duplicate_values(result: Result) -> bool:
+def _has_bad_values(result: Result) -> bool:
     """Return True if the result shows a read of a value that was never written, or a value that was
     written twice.
     """
@@ -281,7 +279,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     in_bulk = (
         model == "list-append" and consistency in MODELS and len(txns) > MAX_TRANSACTIONS_FOR_FULL_REPORT
     )
-    plain = try_explaining_history_by_serial_execution(txns) if in_bulk else None
+    plain = try_serial_execution(txns) if in_bulk else None
     if plain is None:
         found = _find_all_anomalies(txns, context, faults)
     else:
@@ -300,7 +298,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     given_up = consistency in settled.given_up or bool(bad.intersection(found.cut))
     undecided = found.left_out or (given_up and consistency not in settled.fits)
     standing = (
-        describe_which_isolation_levels_are_ruled_out(names, settled.given_up)
+        describe_ruled_out(names, settled.given_up)
         if consistency in MODELS
         else f"isolation  checked only for {consistency}; other consistency models were not evaluated"
     )
@@ -316,7 +314,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
             "model": model,
             "consistency_model": consistency,
             "ruled_out": list_violated_models(names),
-            "strongest": list_strongest_models_not_ruled_out(names) if consistency in MODELS else [],
+            "strongest": strongest_remaining(names) if consistency in MODELS else [],
             "told": standing,
             "unseen": PREDICATE_CAVEAT,
             "transactions": len(txns),
@@ -348,43 +346,37 @@ def _find_all_anomalies(txns: Transactions, context: CheckContext, faults: Seque
     try:
         inference = _infer_dependencies(txns, model, keys)
     except DuplicateWriteError:
-        directs, decided = find_lost_updates_with_duplicate_writes(txns, model)
-        proven = replace(build_result_without_dependencies_or_anomalies(txns), directs=directs)
+        directs, decided = find_ambiguous_lost_updates(txns, model)
+        proven = replace(empty_result(txns), directs=directs)
         explainer = AnomalyExplainer(txns, proven, model, assumed_order=False)
         lost_updates = _build_anomalies(txns, proven, CycleSearchResult({}, ()), explainer, bad, faults)
-        txns, left_out = exclude_keys_with_duplicate_writes(
-            txns, model, decided if "lost-update" in bad else ()
-        )
+        txns, left_out = exclude_ambiguous_keys(txns, model, decided if "lost-update" in bad else ())
         inference = _infer_dependencies(txns, model, keys)
     cycles = find_cycles(txns, inference.graph, inference.committed)
     teller = AnomalyExplainer(txns, inference, model, assumed_order=keys.has_any_guarantee)
     anomalies = (*_build_anomalies(txns, inference, cycles, teller, bad, faults), *lost_updates)
-    settled = determine_satisfied_isolation_levels(
-        txns, inference, {a.name for a in anomalies}, consistency, cycles.order
-    )
+    settled = satisfied_levels(txns, inference, {a.name for a in anomalies}, consistency, cycles.order)
     committed = int(inference.committed.sum())
     return _Analysis(
         _sort_anomalies_by_severity(
-            [*anomalies, *_build_anomalies_present_in_every_write_order(txns, settled, teller, bad, faults)]
+            [*anomalies, *_unavoidable_anomalies(txns, settled, teller, bad, faults)]
         ),
         committed,
         len(inference.graph),
         inference.unordered,
         cycles.cut,
         settled,
-        commit_orders.verify_and_format_transaction_schedule(
-            settled.course, teller.get_decoded_transaction, committed, consistency
-        ),
+        commit_orders.verify_schedule(settled.course, teller.get_decoded_transaction, committed, consistency),
         left_out,
     )
 
 
-def describe_which_isolation_levels_are_ruled_out(names: set[str], given_up: Collection[str] = ()) -> str:
+def describe_ruled_out(names: set[str], given_up: Collection[str] = ()) -> str:
     """Summarize which consistency models the anomalies rule out and which remain possible. Models in
     `given_up` are reported as undecided.
     """
     undecided = f"; not decided: {', '.join(given_up)}" if given_up else ""
-    standing = list_strongest_models_not_ruled_out(names)
+    standing = strongest_remaining(names)
     if not list_violated_models(names):
         return f"isolation  nothing rules out {standing[0]} ({PREDICATE_CAVEAT}){undecided}"
     out = list_violated_models(names)
@@ -397,7 +389,7 @@ def describe_which_isolation_levels_are_ruled_out(names: set[str], given_up: Col
 
 def _infer_dependencies(txns: Transactions, model: Model, keys: rw_register.KeyGuarantees) -> Inference:
     if not len(txns.kind):
-        return build_result_without_dependencies_or_anomalies(txns)
+        return empty_result(txns)
     return (
         list_append.infer_list_dependencies(txns)
         if model == "list-append"
@@ -447,9 +439,7 @@ def _build_anomalies(
             Anomaly(
                 name=name,
                 summary=first.sentence,
-                ops=teller.get_history_indices_of_transactions(
-                    [t for direct in instances for t in direct.txns]
-                )[:60],
+                ops=teller.transaction_indices([t for direct in instances for t in direct.txns])[:60],
                 where=_format_key_location(txns, first.ops),
                 affected=inference.directs.counts[name],
                 out_of=len(txns),
@@ -469,9 +459,7 @@ def _build_anomalies(
             Anomaly(
                 name=name,
                 summary=told[0][0],
-                ops=teller.get_history_indices_of_transactions(
-                    [step.source for cycle in shortest for step in cycle]
-                )[:60],
+                ops=teller.transaction_indices([step.source for cycle in shortest for step in cycle])[:60],
                 affected=len(shortest),
                 faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
                 story=teller.build_timeline(rows),
@@ -486,7 +474,7 @@ def _sort_anomalies_by_severity(anomalies: Iterable[Anomaly]) -> tuple[Anomaly, 
     return tuple(sorted(anomalies, key=lambda a: (a.allowed, get_anomaly_severity_rank(a.name), a.name)))
 
 
-def _build_anomalies_present_in_every_write_order(
+def _unavoidable_anomalies(
     txns: Transactions,
     settled: LevelResults,
     teller: AnomalyExplainer,
@@ -495,14 +483,12 @@ def _build_anomalies_present_in_every_write_order(
 ) -> Iterator[Anomaly]:
     """Yield the anomalies that occur under every possible version order."""
     for name, core in settled.refuted.items():
-        told = teller.explain_why_every_write_order_has_cycle(
-            name, core, [choose_cycle_anomaly_name_from_edge_kinds(txns, cycle) for cycle in core]
-        )
+        told = teller.explain_unavoidable(name, core, [name_from_edges(txns, cycle) for cycle in core])
         rows = [step.source for cycle in core for step in cycle]
         yield Anomaly(
             name=name,
-            summary=summarize_why_every_write_order_has_cycle(told),
-            ops=teller.get_history_indices_of_transactions(rows)[:60],
+            summary=summarize_unavoidable(told),
+            ops=teller.transaction_indices(rows)[:60],
             affected=1,
             faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
             story=teller.build_timeline(rows),

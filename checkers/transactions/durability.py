@@ -12,7 +12,7 @@ from ...harness.api.history.ops import FINAL_AT
 from ...harness.api.results import Anomaly, Result, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
-from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, build_result_without_dependencies_or_anomalies
+from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, empty_result
 from .anomalies.lost_appends import LOST_WRITE, find_lost_appends
 from .explain import AnomalyExplainer
 from .micro_operations import Transactions, format_key
@@ -33,14 +33,12 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
             remark = f"{found.unread} of {found.acknowledged} appends were not checked for loss, because no up-to-date final read covers them"
             return replace(result, reason=remark)
         return result
-    explainer = AnomalyExplainer(
-        txns, build_result_without_dependencies_or_anomalies(txns), "list-append", assumed_order=False
-    )
+    explainer = AnomalyExplainer(txns, empty_result(txns), "list-append", assumed_order=False)
     first, shown = found.lost[0], found.lost[:MAX_INSTANCES_SHOWN]
     anomaly = Anomaly(
         name=LOST_WRITE,
         summary=first.sentence,
-        ops=explainer.get_history_indices_of_transactions([txn for loss in shown for txn in loss.txns]),
+        ops=explainer.transaction_indices([txn for loss in shown for txn in loss.txns]),
         where=format_key(txns.keys[int(txns.key[first.ops[0]])]),
         affected=len(found.lost),
         out_of=found.acknowledged,

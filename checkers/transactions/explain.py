@@ -28,7 +28,7 @@ from .micro_operations import (
 )
 from .ordering.contradictions import Contradiction, Dependency, convert_cycle_edge_to_dependency
 from .verification.cycles import CycleEdge, DecodedTransaction, verify_cycle
-from .verification.verify_core import Pair, verify_every_write_order_produces_cycle
+from .verification.verify_core import Pair, verify_unavoidable
 
 MAX_MICRO_OPERATIONS_SHOWN = 40
 """The maximum number of micro-operations shown per transaction. The final read of a log can have
@@ -70,7 +70,7 @@ class AnomalyExplainer:
         verify_cycle(name, links, self._model, assumed_order=self._assumed_order)
         return self._format_cycle(links, [step.source for step in cycle])
 
-    def explain_why_every_write_order_has_cycle(
+    def explain_unavoidable(
         self, name: str, core: Sequence[Contradiction], names: Sequence[str]
     ) -> list[tuple[str, dict[str, Any]]]:
         """Explain a set of dependency cycles, at least one of which occurs however the writes are ordered.
@@ -84,13 +84,11 @@ class AnomalyExplainer:
         ]
         for links, _, of in cycles:
             verify_cycle(of, links, self._model, assumed_order=self._assumed_order)
-        verify_every_write_order_produces_cycle(
-            [links for links, _, _ in cycles], self._list_write_pairs_with_guaranteed_order()
-        )
+        verify_unavoidable([links for links, _, _ in cycles], self._ordered_write_pairs())
         cycles.sort(key=lambda told: (told[2] != name, len(told[0])))
         return [self._format_cycle(links, [step.source for step in cycle]) for links, cycle, _ in cycles]
 
-    def _list_write_pairs_with_guaranteed_order(self) -> list[Pair]:
+    def _ordered_write_pairs(self) -> list[Pair]:
         orders, t = self._inference.orders, self._txns
         if orders is None:
             return []
@@ -110,10 +108,7 @@ class AnomalyExplainer:
             {"from": link.source.name, "to": link.target.name, "kind": link.kind, "key": link.key, "why": why}
             for link, why in zip(links, sentences, strict=True)
         ]
-        told = (
-            f"{_format_stale_read_message_prefix(links)}{_format_cycle_edges_as_arrow_chain(edges)}: "
-            + "; ".join(sentences)
-        )
+        told = f"{_stale_read_prefix(links)}{_format_arrow_chain(edges)}: " + "; ".join(sentences)
         return told, {"cycle": edges, "transactions": self.serialize_transactions(rows)}
 
     def _build_cycle_edge(self, step: Dependency) -> CycleEdge:
@@ -127,14 +122,14 @@ class AnomalyExplainer:
         left_out: list[Any] = []
         if self._model == "list-append":
             of = [
-                *txns.get_micro_operation_indices_of_transaction(source),
-                *txns.get_micro_operation_indices_of_transaction(target),
+                *txns.micro_indices(source),
+                *txns.micro_indices(target),
             ]
             reads = [op for op in of if txns.kind[op] == READ and txns.key[op] == key]
             order, left_out = self._get_observed_version_order(key, reads)
         written = None if kind not in (WW, RW) else txns.decode_value(int(txns.value[cause]))
         if kind == RW and self._model == "list-append":
-            seen = self._get_last_read_element_appended_by_others(evidence, left_out)
+            seen = self._last_external_element(evidence, left_out)
         else:
             seen = txns.decode_value(int(txns.value[evidence]))
         assumed = step.later >= 0
@@ -148,8 +143,8 @@ class AnomalyExplainer:
         """
         txns, shown_by = self._txns, int(self._inference.shown_by[key])
         counts = self._get_committed_values(key)
-        order = [] if shown_by < 0 else self._strip_readers_own_appends_from_list(shown_by)
-        read = [code for op in ops for code in self._get_integer_encoded_values_of_read(op)]
+        order = [] if shown_by < 0 else self._strip_own_appends(shown_by)
+        read = [code for op in ops for code in self._encoded_read_values(op)]
         left_out = [code for code in dict.fromkeys([*order, *read]) if code not in counts]
         return [txns.decode_value(c) for c in order], [txns.decode_value(c) for c in left_out]
 
@@ -165,41 +160,33 @@ class AnomalyExplainer:
             self._counts[key] = set(txns.value[writes[committed[txns.txn[writes]]]].tolist())
         return self._counts[key]
 
-    def _get_integer_encoded_values_of_read(self, op: int) -> list[int]:
+    def _encoded_read_values(self, op: int) -> list[int]:
         start = int(self._txns.start[op])
         codes: list[int] = self._txns.elements[start : start + int(self._txns.length[op])].tolist()
         return codes
 
-    def _get_values_transaction_appended_to_key(
-        self, txn: int, key: int, before: int | None = None
-    ) -> set[int]:
+    def _appended_values(self, txn: int, key: int, before: int | None = None) -> set[int]:
         """Return the integer-encoded values that a transaction appended to a key. If `before` is given,
         include only the appends before that micro-operation.
         """
         t = self._txns
-        every = t.get_micro_operation_indices_of_transaction(txn)
+        every = t.micro_indices(txn)
         ops = every if before is None else range(every.start, before)
         return {int(t.value[op]) for op in ops if t.kind[op] != READ and t.key[op] == key}
 
-    def _strip_readers_own_appends_from_list(self, op: int) -> list[int]:
-        codes = self._get_integer_encoded_values_of_read(op)
-        own = self._get_values_transaction_appended_to_key(
-            int(self._txns.txn[op]), int(self._txns.key[op]), before=op
-        )
+    def _strip_own_appends(self, op: int) -> list[int]:
+        codes = self._encoded_read_values(op)
+        own = self._appended_values(int(self._txns.txn[op]), int(self._txns.key[op]), before=op)
         while codes and codes[-1] in own:
             codes.pop()
         return codes
 
-    def _get_last_read_element_appended_by_others(self, op: int, left_out: list[Any]) -> Any:
+    def _last_external_element(self, op: int, left_out: list[Any]) -> Any:
         """Return the last element in a list read that another transaction appended, ignoring the elements
         in `left_out`.
         """
-        own = self._get_values_transaction_appended_to_key(int(self._txns.txn[op]), int(self._txns.key[op]))
-        seen = [
-            self._txns.decode_value(code)
-            for code in self._get_integer_encoded_values_of_read(op)
-            if code not in own
-        ]
+        own = self._appended_values(int(self._txns.txn[op]), int(self._txns.key[op]))
+        seen = [self._txns.decode_value(code) for code in self._encoded_read_values(op) if code not in own]
         return next((value for value in reversed(seen) if value not in left_out), None)
 
     def get_decoded_transaction(self, txn: int) -> DecodedTransaction:
@@ -312,7 +299,7 @@ class AnomalyExplainer:
                 beats.append((int(t.completed[row]), end))
         return tuple(moment for _, moment in sorted(beats, key=lambda b: (b[1].time, b[1].op or 0)))
 
-    def get_history_indices_of_transactions(self, rows: Sequence[int]) -> tuple[int, ...]:
+    def transaction_indices(self, rows: Sequence[int]) -> tuple[int, ...]:
         t = self._txns
         pairs = ((int(t.invoke_index[row]), int(t.complete_index[row])) for row in dict.fromkeys(rows))
         return tuple(index for pair in pairs for index in pair if index >= 0)
@@ -326,12 +313,12 @@ class AnomalyExplainer:
         return begin, max([begin, *(int(t.complete_time[row]) for row in rows)])
 
 
-def _format_cycle_edges_as_arrow_chain(edges: Sequence[dict[str, Any]]) -> str:
+def _format_arrow_chain(edges: Sequence[dict[str, Any]]) -> str:
     """Format the edges of a cycle as `T1 (ww) -> T2 (rw) -> T1`."""
     return " -> ".join([*(f"{edge['from']} ({edge['kind']})" for edge in edges), edges[0]["from"]])
 
 
-def _format_stale_read_message_prefix(links: Sequence[CycleEdge]) -> str:
+def _stale_read_prefix(links: Sequence[CycleEdge]) -> str:
     """Return a "stale read of …" prefix if the reader missed a value that was written or read before the
     reader started, else "".
     """
@@ -347,16 +334,14 @@ def _format_stale_read_message_prefix(links: Sequence[CycleEdge]) -> str:
     )
 
 
-def summarize_why_every_write_order_has_cycle(told: Sequence[tuple[str, dict[str, Any]]]) -> str:
+def summarize_unavoidable(told: Sequence[tuple[str, dict[str, Any]]]) -> str:
     """Summarize a set of dependency cycles of which at least one must occur. Describe the first in full,
     and list the cycles that other orders of the writes produce.
     """
     (first, _), *others = told
     if not others:
         return first
-    ways = [
-        _format_cycle_edges_as_arrow_chain(data["cycle"]) for _, data in others[:MAX_ALTERNATIVE_CYCLES_SHOWN]
-    ]
+    ways = [_format_arrow_chain(data["cycle"]) for _, data in others[:MAX_ALTERNATIVE_CYCLES_SHOWN]]
     more = f" and {len(others) - len(ways)} more" if len(others) > len(ways) else ""
     return f"{first}. Every other version order also produces a cycle: {'; '.join(ways)}{more}"
 

@@ -55,7 +55,7 @@ class Graph:
         )
 
 
-def build_graph_with_edges_of_one_kind(
+def single_kind_graph(
     kind: int, nodes: int, source: Ints, target: Ints, evidence: Ints, cause: Ints
 ) -> Graph:
     """Build a graph whose edges are all of one kind, omitting self-loops."""
@@ -78,9 +78,7 @@ def build_graph_from_operations(nodes: int, txn: Ints, parts: Sequence[Operation
 
 
 def _build_graph_in_numpy(nodes: int, txn: Ints, parts: Sequence[OperationEdges]) -> Graph:
-    return merge_graphs(
-        nodes, [build_graph_with_edges_of_one_kind(kind, nodes, txn[a], txn[b], a, b) for kind, a, b in parts]
-    )
+    return merge_graphs(nodes, [single_kind_graph(kind, nodes, txn[a], txn[b], a, b) for kind, a, b in parts])
 
 
 def _build_graph_in_c(nodes: int, txn: Ints, parts: Sequence[OperationEdges]) -> Graph:

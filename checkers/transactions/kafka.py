@@ -25,11 +25,11 @@ from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Result, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
-from ..log.observations import FinalRead, collect_reads_and_writes_by_partition, to_hashable
+from ..log.observations import FinalRead, collect_observations, to_hashable
 from .anomalies.cycles import Cycle, find_cycles
 from .anomalies.direct_anomalies import DirectAnomalies, DirectAnomaly, Inference
 from .explain import AnomalyExplainer
-from .graph import WR, WW, Graph, build_graph_with_edges_of_one_kind, merge_graphs
+from .graph import WR, WW, Graph, merge_graphs, single_kind_graph
 from .micro_operations import FAIL, INFO, OK, READ, WRITE, Flags, Ints, Transactions
 from .micro_operations import format_key as named
 from .parsing.kafka_loading import ObservedOffsets, are_sends_of_operation_atomic, extract_kafka_transactions
@@ -52,7 +52,7 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
     finals, since = _collect_final_reads(history)
     inference = infer_kafka_dependencies(txns, offsets, isolation)
     settled = (
-        _report_partly_visible_transactions(txns, inference.directs, finals, since, history)
+        _report_torn_transactions(txns, inference.directs, finals, since, history)
         if isolation == READ_COMMITTED
         else 0
     )
@@ -91,7 +91,7 @@ def _collect_final_reads(history: History) -> tuple[dict[str, FinalRead | None],
     """Return each partition's final read (None if it did not reach the end) and the history index at which
     that read started.
     """
-    seen = collect_reads_and_writes_by_partition(History(op for op in history.ops if op.f == "final-read"))
+    seen = collect_observations(History(op for op in history.ops if op.f == "final-read"))
     finals = {name: partition.final for name, partition in seen.partitions.items()}
     since = {
         name: seen.history_index_of_invocation(f.operations[0]) for name, f in finals.items() if f is not None
@@ -124,7 +124,7 @@ def infer_kafka_dependencies(txns: Transactions, offsets: ObservedOffsets, isola
         # outcome.
         committed[txns.txn[write[outcome == INFO]]] = True
     sound = committed[txns.txn[write]]
-    wr = build_graph_with_edges_of_one_kind(
+    wr = single_kind_graph(
         WR, len(txns), txns.txn[write[sound]], txns.txn[reads[sound]], write[sound], reads[sound]
     )
     ww = _build_write_write_edges(txns, wrote, offsets, committed)
@@ -150,7 +150,7 @@ def _build_write_write_edges(
         before += writes[:-1]
         after += writes[1:]
     first, second = np.array(before, dtype=np.int64), np.array(after, dtype=np.int64)
-    return build_graph_with_edges_of_one_kind(WW, len(txns), txns.txn[first], txns.txn[second], first, second)
+    return single_kind_graph(WW, len(txns), txns.txn[first], txns.txn[second], first, second)
 
 
 def _report_anomalous_polls(
@@ -184,7 +184,7 @@ def _report_anomalous_polls(
     directs.record_anomaly_occurrences(name, len(places), describe_anomalous_polls())
 
 
-def _report_partly_visible_transactions(
+def _report_torn_transactions(
     txns: Transactions,
     directs: DirectAnomalies,
     finals: Mapping[str, FinalRead | None],
@@ -204,12 +204,12 @@ def _report_partly_visible_transactions(
     values = {
         name: set(final.values.values())
         for name, final in finals.items()
-        if final is not None and not final.has_records_hidden_by_open_transactions and not final.log_start
+        if final is not None and not final.has_hidden_records and not final.log_start
     }
     found: list[DirectAnomaly] = []
     settled = 0
     for txn in range(len(txns)):
-        sends = [op for op in txns.get_micro_operation_indices_of_transaction(txn) if txns.kind[op] == WRITE]
+        sends = [op for op in txns.micro_indices(txn) if txns.kind[op] == WRITE]
         names = [str(txns.keys[int(txns.key[op])]) for op in sends]
         if not sends or txns.outcome[txn] == FAIL or any(name not in values for name in names):
             continue
@@ -248,11 +248,7 @@ def get_inconclusive_reason(txns: Transactions, finals: dict[str, FinalRead | No
     unread = sorted(name for name, final in finals.items() if final is None)
     if unread:
         return f"{len(unread)} partitions were not read to their end: {', '.join(unread)}"
-    hidden = sorted(
-        name
-        for name, final in finals.items()
-        if final is not None and final.has_records_hidden_by_open_transactions
-    )
+    hidden = sorted(name for name, final in finals.items() if final is not None and final.has_hidden_records)
     if hidden:
         return f"open transactions hide the end of {len(hidden)} partitions: {', '.join(hidden)}"
     return None
@@ -275,21 +271,19 @@ class _CyclesByName:
             self.cycles.setdefault(name, []).extend(shown)
 
 
-def _find_dependency_cycles_in_kafka_transactions(txns: Transactions, inference: Inference) -> _CyclesByName:
+def _find_kafka_cycles(txns: Transactions, inference: Inference) -> _CyclesByName:
     found = _CyclesByName()
     reads_only = inference.graph.filter_edges(inference.graph.kind == WR)
     rows = np.flatnonzero(inference.graph.kind == WR)
     for shape, cycles in find_cycles(txns, reads_only, inference.committed).found.items():
-        found.add_cycles(
-            shape, shape, [_map_subgraph_edge_indices_to_full_graph(cycle, rows) for cycle in cycles]
-        )
+        found.add_cycles(shape, shape, [_to_graph_edges(cycle, rows) for cycle in cycles])
     for shape, cycles in find_cycles(txns, inference.graph, inference.committed).found.items():
         with_ww = [cycle for cycle in cycles if any(step.kind == WW for step in cycle)]
         found.add_cycles("ww-G1c" if shape.startswith("G1c") else "G0", shape, with_ww)
     return found
 
 
-def _map_subgraph_edge_indices_to_full_graph(cycle: Cycle, rows: Ints) -> Cycle:
+def _to_graph_edges(cycle: Cycle, rows: Ints) -> Cycle:
     """Translate the cycle's edge indices from rows of a subgraph to rows of the full graph."""
     return tuple(
         step if step.edge < 0 else type(step)(step.source, step.target, step.kind, int(rows[step.edge]))
@@ -311,7 +305,7 @@ def _build_anomalies(
         return Anomaly(
             name=name,
             summary=summary,
-            ops=teller.get_history_indices_of_transactions(rows)[:60],
+            ops=teller.transaction_indices(rows)[:60],
             affected=affected,
             faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
             story=teller.build_timeline(rows[:4]),
@@ -330,7 +324,7 @@ def _build_anomalies(
         anomaly = build_anomaly(name, first.sentence, rows, inference.directs.counts[name], data)
         where = str(txns.keys[int(txns.key[first.ops[0]])])
         found.append(msgspec.structs.replace(anomaly, where=where, out_of=len(txns)))
-    for name, cycles in _find_dependency_cycles_in_kafka_transactions(txns, inference).cycles.items():
+    for name, cycles in _find_kafka_cycles(txns, inference).cycles.items():
         told = [teller.explain_cycle(shape, cycle) for shape, cycle in cycles]
         rows = [step.source for _, cycle in cycles for step in cycle]
         data = {**told[0][1], "instances": [{"summary": text, **d} for text, d in told[:20]]}

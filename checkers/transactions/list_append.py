@@ -14,14 +14,14 @@ import numpy as np
 from ...harness.api.history.integers import stable_argsort
 from .anomalies.direct_anomalies import DirectAnomalies, Inference
 from .anomalies.fractured_reads import report_fractured_reads
-from .anomalies.incompatible_reads import remove_rolled_back_values_from_conflicting_reads
+from .anomalies.incompatible_reads import remove_rolled_back
 from .anomalies.lists import (
     report_aborted_reads,
-    report_appends_following_aborted_appends,
-    report_duplicate_and_never_written_elements,
+    report_bad_elements,
+    report_dirty_updates,
+    report_future_reads,
+    report_intermediate_reads,
     report_lost_updates,
-    report_reads_of_intermediate_transaction_state,
-    report_reads_of_own_later_appends,
 )
 from .graph import RW, WR, WW, OperationEdges, build_graph_from_operations
 from .micro_operations import INFO, OK, WRITE, Flags, Ints, Transactions, format_list
@@ -30,11 +30,11 @@ from .ordering.list_orders import (
     UsableVersionOrder,
     concatenate_ranges,
     derive_append_order_of_each_key,
-    extract_reads_excluding_own_appends,
-    mask_appends_of_non_failed_transactions,
+    extract_external_reads,
+    mask_possible_appends,
 )
-from .ordering.partial_orders import build_partial_order_of_list_appends
-from .own_writes import OwnWrites, link_accesses_to_earlier_writes_in_same_transaction
+from .ordering.partial_orders import order_list_appends
+from .own_writes import OwnWrites, link_own_writes
 from .write_index import build_write_index
 
 MAX_UNREAD_SUCCESSORS = 16
@@ -47,33 +47,31 @@ def infer_list_dependencies(txns: Transactions) -> Inference:
     """
     directs = DirectAnomalies()
     written_by = build_write_index(txns, "appends")
-    own = link_accesses_to_earlier_writes_in_same_transaction(txns)
-    reads = extract_reads_excluding_own_appends(txns, own, directs)
+    own = link_own_writes(txns)
+    reads = extract_external_reads(txns, own, directs)
     orders = derive_append_order_of_each_key(txns, reads, written_by)
     if not orders.agrees.all():
-        reads, orders = remove_rolled_back_values_from_conflicting_reads(
-            txns, reads, orders, written_by, directs
-        )
-    usable = mask_appends_of_non_failed_transactions(txns, orders)
-    report_duplicate_and_never_written_elements(txns, reads, orders, directs)
+        reads, orders = remove_rolled_back(txns, reads, orders, written_by, directs)
+    usable = mask_possible_appends(txns, orders)
+    report_bad_elements(txns, reads, orders, directs)
     report_aborted_reads(txns, reads, orders, directs)
-    report_appends_following_aborted_appends(txns, orders, directs)
+    report_dirty_updates(txns, orders, directs)
     committed = txns.outcome == OK
     proven = txns.txn[orders.write[usable]]
     committed[proven[txns.outcome[proven] == INFO]] = True
     chain = UsableVersionOrder.from_list_append_orders(txns, reads, orders, usable)
-    report_reads_of_intermediate_transaction_state(txns, own, chain, directs)
-    report_reads_of_own_later_appends(txns, own, reads, orders, directs)
+    report_intermediate_reads(txns, own, chain, directs)
+    report_future_reads(txns, own, reads, orders, directs)
     report_lost_updates(txns, own, chain, directs)
-    unread = find_committed_appends_never_read(txns, chain, committed)
-    behind = unread[~_build_mask_of_keys_with_incompatible_reads(txns, reads, chain)[txns.key[unread]]]
+    unread = find_unread_appends(txns, chain, committed)
+    behind = unread[~_mask_incompatible_keys(txns, reads, chain)[txns.key[unread]]]
     graph = build_graph_from_operations(
         len(txns),
         txns.txn,
         [
             *build_dependency_edges(txns, chain),
-            build_read_write_edges_to_unread_appends(txns, chain, behind),
-            build_write_write_edges_to_unread_appends(txns, chain, behind),
+            unread_rw_edges(txns, chain, behind),
+            unread_ww_edges(txns, chain, behind),
         ],
     )
     _report_fractured_list_reads(txns, own, chain, behind, directs)
@@ -84,7 +82,7 @@ def infer_list_dependencies(txns: Transactions) -> Inference:
         len(unread),
         orders.shown_by,
         orders.without_unknown,
-        build_partial_order_of_list_appends(txns, own, committed, chain.write, chain.read, chain.last),
+        order_list_appends(txns, own, committed, chain.write, chain.read, chain.last),
     )
 
 
@@ -107,9 +105,7 @@ def build_dependency_edges(txns: Transactions, chain: UsableVersionOrder) -> lis
     return [(WW, before, after), (WR, seen, reader), (RW, readers, over)]
 
 
-def find_committed_appends_never_read(
-    txns: Transactions, chain: UsableVersionOrder, committed: Flags
-) -> Ints:
+def find_unread_appends(txns: Transactions, chain: UsableVersionOrder, committed: Flags) -> Ints:
     """Return the committed appends that no read observed. They must follow all observed appends."""
     shown = np.zeros(len(txns.kind), dtype=np.bool_)
     known = chain.whole.write
@@ -117,17 +113,13 @@ def find_committed_appends_never_read(
     return np.flatnonzero((txns.kind == WRITE) & committed[txns.txn] & ~shown)
 
 
-def _build_mask_of_keys_with_incompatible_reads(
-    txns: Transactions, reads: ListReads, chain: UsableVersionOrder
-) -> Flags:
+def _mask_incompatible_keys(txns: Transactions, reads: ListReads, chain: UsableVersionOrder) -> Flags:
     doubtful = np.zeros(len(txns.keys), dtype=np.bool_)
     doubtful[txns.key[reads.op[~chain.whole.agrees]]] = True
     return doubtful
 
 
-def build_read_write_edges_to_unread_appends(
-    txns: Transactions, chain: UsableVersionOrder, unread: Ints
-) -> OperationEdges:
+def unread_rw_edges(txns: Transactions, chain: UsableVersionOrder, unread: Ints) -> OperationEdges:
     """Return read-write edges from the transactions that read a key's longest list to the transactions
     whose appends to that key were never read.
 
@@ -135,7 +127,7 @@ def build_read_write_edges_to_unread_appends(
     """
     whole = chain.following < 0
     op, last = chain.read[whole], chain.last[whole]
-    reader, write = _find_unread_appends_for_each_key(txns, txns.key[op], unread)
+    reader, write = _unread_appends_by_key(txns, txns.key[op], unread)
     op, last = op[reader], last[reader]
     if len(chain.write):
         base = np.where(last >= 0, txns.txn[chain.write[last]], -1)
@@ -144,9 +136,7 @@ def build_read_write_edges_to_unread_appends(
     return RW, op, write
 
 
-def build_write_write_edges_to_unread_appends(
-    txns: Transactions, chain: UsableVersionOrder, unread: Ints
-) -> OperationEdges:
+def unread_ww_edges(txns: Transactions, chain: UsableVersionOrder, unread: Ints) -> OperationEdges:
     """Return write-write edges from a key's last observed append to the appends that were never read.
 
     Transactions with an unknown outcome are excluded: one of their appends may have been read before all were
@@ -154,12 +144,12 @@ def build_write_write_edges_to_unread_appends(
     """
     unread = unread[txns.outcome[txns.txn[unread]] == OK]
     keys = np.flatnonzero(np.diff(chain.begin) > 0)
-    place, write = _find_unread_appends_for_each_key(txns, keys, unread)
+    place, write = _unread_appends_by_key(txns, keys, unread)
     last = chain.write[chain.begin[keys[place] + 1] - 1]
     return WW, last, write
 
 
-def _find_unread_appends_for_each_key(txns: Transactions, keys: Ints, unread: Ints) -> tuple[Ints, Ints]:
+def _unread_appends_by_key(txns: Transactions, keys: Ints, unread: Ints) -> tuple[Ints, Ints]:
     """For each entry of `keys`, find up to `MAX_UNREAD_SUCCESSORS` appends to that key that no read
     observed. Return them paired with the entry's index.
     """

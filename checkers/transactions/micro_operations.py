@@ -94,7 +94,7 @@ class Transactions:
         start = int(self.start[op])
         return [self.decode_value(int(c)) for c in self.elements[start : start + int(self.length[op])]]
 
-    def get_micro_operation_indices_of_transaction(self, txn: int) -> range:
+    def micro_indices(self, txn: int) -> range:
         first = int(self.first[txn])
         return range(first, first + int(self.count[txn]))
 
@@ -111,7 +111,7 @@ class Transactions:
         """
         written, read = WRITES[model], READS[model]
         told: list[tuple[str, Any, Any]] = []
-        for op in self.get_micro_operation_indices_of_transaction(txn):
+        for op in self.micro_indices(txn):
             key = self.keys[int(self.key[op])]
             if self.kind[op] == WRITE:
                 told.append((written, key, self.decode_value(int(self.value[op]))))

@@ -181,7 +181,7 @@ def get_anomaly_severity_rank(anomaly: str) -> int:
     return next((i for i, name in enumerate(MODELS) if anomaly in get_forbidden_anomalies(name)), len(MODELS))
 
 
-def list_strongest_models_not_ruled_out(anomalies: Collection[str]) -> list[str]:
+def strongest_remaining(anomalies: Collection[str]) -> list[str]:
     """Return the strongest consistency models that the given anomalies do not rule out. The list usually
     has one entry, and is empty if even the weakest model is violated.
     """

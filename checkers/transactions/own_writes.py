@@ -27,13 +27,11 @@ class OwnWrites:
     final: Flags
 
 
-def link_accesses_to_earlier_writes_in_same_transaction(txns: Transactions) -> OwnWrites:
-    return loops.select_c_or_numpy_implementation(
-        link_accesses_to_earlier_writes_in_c, link_accesses_to_earlier_writes_in_numpy
-    )(txns)
+def link_own_writes(txns: Transactions) -> OwnWrites:
+    return loops.select_c_or_numpy_implementation(link_in_c, link_in_numpy)(txns)
 
 
-def link_accesses_to_earlier_writes_in_c(txns: Transactions) -> OwnWrites:
+def link_in_c(txns: Transactions) -> OwnWrites:
     m = len(txns.kind)
     before, previous, previous_write = (np.empty(m, dtype=np.int64) for _ in range(3))
     found = OwnWrites(before, previous, previous_write, np.empty(m, dtype=np.bool_))
@@ -42,7 +40,7 @@ def link_accesses_to_earlier_writes_in_c(txns: Transactions) -> OwnWrites:
     return found
 
 
-def link_accesses_to_earlier_writes_in_numpy(txns: Transactions) -> OwnWrites:
+def link_in_numpy(txns: Transactions) -> OwnWrites:
     m = len(txns.kind)
     if not m:
         nothing = np.zeros(0, dtype=np.int64)
@@ -75,7 +73,7 @@ def link_accesses_to_earlier_writes_in_numpy(txns: Transactions) -> OwnWrites:
     return found
 
 
-def build_mask_of_reads_before_first_write(txns: Transactions, own: OwnWrites) -> Flags:
+def mask_external_reads(txns: Transactions, own: OwnWrites) -> Flags:
     """Return a mask of the reads that are a transaction's last read of a key before its first write to
     that key.
     """

@@ -18,10 +18,10 @@ from dataclasses import dataclass
 import numpy as np
 
 from ...harness.api.history.integers import compute_membership_mask, sort_and_deduplicate, stable_argsort
-from .anomalies.components import label_strongly_connected_components
+from .anomalies.components import label_strong_components
 from .anomalies.direct_anomalies import DirectAnomalies, DirectAnomaly, Inference
 from .anomalies.fractured_reads import report_fractured_reads
-from .graph import RW, WR, WW, Graph, build_graph_with_edges_of_one_kind, merge_graphs
+from .graph import RW, WR, WW, Graph, merge_graphs, single_kind_graph
 from .micro_operations import (
     FAIL,
     INFO,
@@ -36,12 +36,12 @@ from .micro_operations import (
     format_value,
 )
 from .ordering.list_orders import concatenate_ranges
-from .ordering.partial_orders import build_partial_order_of_register_writes
-from .ordering.register_orders import infer_write_order_from_process_order, infer_write_order_from_real_time
+from .ordering.partial_orders import build_partial_order
+from .ordering.register_orders import infer_from_processes, infer_write_order_from_real_time
 from .own_writes import (
     OwnWrites,
-    build_mask_of_reads_before_first_write,
-    link_accesses_to_earlier_writes_in_same_transaction,
+    link_own_writes,
+    mask_external_reads,
 )
 from .write_index import build_write_index
 
@@ -82,7 +82,7 @@ def infer_register_dependencies(txns: Transactions, keys: KeyGuarantees) -> Infe
     """
     directs = DirectAnomalies()
     written_by = build_write_index(txns, "writes")
-    own = link_accesses_to_earlier_writes_in_same_transaction(txns)
+    own = link_own_writes(txns)
     op = extract_reads_not_of_own_writes(txns, own, directs)
     nil = txns.value[op] == NIL
     write = written_by.find_writes(txns.key[op], txns.value[op])
@@ -118,10 +118,10 @@ def infer_register_dependencies(txns: Transactions, keys: KeyGuarantees) -> Infe
     report_lost_updates(txns, own, reads, directs)
     before, after = infer_order_of_writes_per_key(txns, own, reads, committed, keys)
     if keys.linearizable:
-        stale = find_keys_with_cyclic_write_order(txns, before, after)
+        stale = find_cyclic_keys(txns, before, after)
         if len(stale):
             before, after = infer_order_of_writes_per_key(txns, own, reads, committed, keys, stale)
-    before, after = report_and_drop_keys_with_cyclic_write_order(
+    before, after = drop_cyclic_keys(
         txns, before, after, directs if keys.has_any_guarantee else DirectAnomalies()
     )
     graph = build_dependency_graph(txns, reads, before, after, promised=keys.has_any_guarantee)
@@ -130,7 +130,7 @@ def infer_register_dependencies(txns: Transactions, keys: KeyGuarantees) -> Infe
     ordered = np.zeros(len(final), dtype=np.bool_)
     ordered[after] = True
     nobody = np.zeros(0, dtype=np.int64)
-    orders = build_partial_order_of_register_writes(
+    orders = build_partial_order(
         txns,
         own,
         committed,
@@ -150,7 +150,7 @@ def extract_reads_not_of_own_writes(txns: Transactions, own: OwnWrites, directs:
     previous = own.previous[op]
     wrong = op[(previous >= 0) & (txns.value[previous] != txns.value[op])]
 
-    def describe_internally_inconsistent_reads() -> Iterator[DirectAnomaly]:
+    def describe_internal_reads() -> Iterator[DirectAnomaly]:
         for bad in wrong.tolist():
             txn, earlier = int(txns.txn[bad]), int(own.previous[bad])
             did = "written" if txns.kind[earlier] == WRITE else "read"
@@ -162,7 +162,7 @@ def extract_reads_not_of_own_writes(txns: Transactions, own: OwnWrites, directs:
                 f"{format_value(txns.decode_value(int(txns.value[earlier])))}",
             )
 
-    directs.record_anomaly_occurrences("internal", len(wrong), describe_internally_inconsistent_reads())
+    directs.record_anomaly_occurrences("internal", len(wrong), describe_internal_reads())
     write = own.previous_write[op]
     external: Ints = op[(write < 0) | (txns.value[write] != txns.value[op])]
     return external
@@ -198,7 +198,7 @@ def report_lost_updates(
     """Report each pair of committed transactions that read the same version of a key and then both wrote
     the key.
     """
-    both = build_mask_of_reads_before_first_write(txns, own)[reads.op]
+    both = mask_external_reads(txns, own)[reads.op]
     op, version = reads.op[both], reads.version[both]
     order = np.lexsort((txns.txn[op], version))
     op, version = op[order], version[order]
@@ -251,11 +251,7 @@ def infer_order_of_writes_per_key(
         also = wrote[place] == asked
         pairs.append((version[also], final[place[also]]))
     if keys.sequential or keys.wfr:
-        pairs.append(
-            infer_write_order_from_process_order(
-                txns, committed, op, version, final, wfr_only=not keys.sequential
-            )
-        )
+        pairs.append(infer_from_processes(txns, committed, op, version, final, wfr_only=not keys.sequential))
     if keys.linearizable:
         fresh = ~compute_membership_mask(txns.key[op], stale)
         pairs.append(infer_write_order_from_real_time(txns, committed, op[fresh], version[fresh], final))
@@ -273,17 +269,17 @@ def infer_order_of_writes_per_key(
     return once // versions, once % versions
 
 
-def report_and_drop_keys_with_cyclic_write_order(
+def drop_cyclic_keys(
     txns: Transactions, before: Ints, after: Ints, directs: DirectAnomalies
 ) -> tuple[Ints, Ints]:
     """Report `cyclic-versions` for each key whose version order has a cycle, and return the version pairs
     of the other keys.
     """
-    bad = find_keys_with_cyclic_write_order(txns, before, after)
+    bad = find_cyclic_keys(txns, before, after)
     if not len(bad):
         return before, after
     m = len(txns.kind)
-    labels = label_strongly_connected_components(m + len(txns.keys), before, after)
+    labels = label_strong_components(m + len(txns.keys), before, after)
     key = _get_key_of_each_write(txns, before)
 
     def describe_cyclic_version_orders() -> Iterator[DirectAnomaly]:
@@ -306,8 +302,8 @@ def report_and_drop_keys_with_cyclic_write_order(
     return before[kept], after[kept]
 
 
-def find_keys_with_cyclic_write_order(txns: Transactions, before: Ints, after: Ints) -> Ints:
-    labels = label_strongly_connected_components(len(txns.kind) + len(txns.keys), before, after)
+def find_cyclic_keys(txns: Transactions, before: Ints, after: Ints) -> Ints:
+    labels = label_strong_components(len(txns.kind) + len(txns.keys), before, after)
     return sort_and_deduplicate(
         _get_key_of_each_write(txns, before)[(labels[before] >= 0) & (labels[before] == labels[after])]
     )
@@ -354,10 +350,10 @@ def build_dependency_graph(
     written = (before < m) & promised
     seen = reads.version < m
     parts = [
-        build_graph_with_edges_of_one_kind(
+        single_kind_graph(
             WW, n, txns.txn[before[written]], txns.txn[after[written]], before[written], after[written]
         ),
-        build_graph_with_edges_of_one_kind(
+        single_kind_graph(
             WR,
             n,
             txns.txn[reads.version[seen]],
@@ -372,5 +368,5 @@ def build_dependency_graph(
     many = np.searchsorted(before, reads.version, side="right") - begin
     reader = np.repeat(reads.op, many)
     over = after[concatenate_ranges(begin, many)]
-    parts.append(build_graph_with_edges_of_one_kind(RW, n, txns.txn[reader], txns.txn[over], reader, over))
+    parts.append(single_kind_graph(RW, n, txns.txn[reader], txns.txn[over], reader, over))
     return merge_graphs(n, parts)

@@ -18,7 +18,7 @@ import click
 
 import chaos_harness
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.anomalies import TABLE, get_anomaly_descriptions_of_checker
+from chaos_harness.harness.api.anomalies import TABLE, checker_anomalies
 from chaos_harness.harness.api.catalogue import Entry, make_run_spec_with_random_faults
 from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.published_bugs import PublishedBug
@@ -426,7 +426,7 @@ def _render_anomalies() -> str:
     for name, checker in checkers.items():
         definitions = [
             f"`{anomaly}`: {meaning}"
-            for anomaly, meaning in get_anomaly_descriptions_of_checker(checker).items()
+            for anomaly, meaning in checker_anomalies(checker).items()
             if meaning != TABLE[anomaly].meaning
         ]
         descriptions.append((f"`{name}`", "<br>".join([checker.description, *definitions])))

@@ -60,7 +60,7 @@ class FaultContext:
         """The current topology, in which every node that is not a cluster member is marked as a spare."""
         return self.cluster.topology.copy_with_cluster_members(self.cluster.members)
 
-    def get_faults_affecting_node_or_link(self, what: str, place: Place) -> dict[int, Any]:
+    def faults_affecting(self, what: str, place: Place) -> dict[int, Any]:
         """Return the active faults that hold a node or link (`place`) in the state `what`, such as `down`
         or `paused`. The caller may modify the returned record.
 
@@ -70,20 +70,20 @@ class FaultContext:
         return self._claims.setdefault((what, place), {})
 
     def is_node_down(self, node: str) -> bool:
-        return bool(self.get_faults_affecting_node_or_link("down", node)) or node in self._ended
+        return bool(self.faults_affecting("down", node)) or node in self._ended
 
     def should_node_be_running(self, node: str) -> bool:
         """Return True if the node is a cluster member and no fault is keeping it down."""
-        return not self.get_faults_affecting_node_or_link("down", node) and node in self.cluster.members
+        return not self.faults_affecting("down", node) and node in self.cluster.members
 
-    def record_node_exit_if_caused_by_fault(self, node: str) -> bool:
+    def record_caused_exit(self, node: str) -> bool:
         """Return True if an active fault (such as a full disk) explains why the node exited.
 
         In that case the node is recorded, so that it is restarted when the fault ends.
         """
-        if self.get_faults_affecting_node_or_link("excused", node):
+        if self.faults_affecting("excused", node):
             self._ended[node] = None
-        return bool(self.get_faults_affecting_node_or_link("excused", node))
+        return bool(self.faults_affecting("excused", node))
 
     def has_node_exited(self, node: str) -> bool:
         """Return True if the node exited because of a fault and is waiting to be restarted."""
@@ -98,7 +98,7 @@ class FaultContext:
 
         The pending restart is cleared, so this returns True at most once per exit.
         """
-        if node not in self._ended or self.get_faults_affecting_node_or_link("excused", node):
+        if node not in self._ended or self.faults_affecting("excused", node):
             return False
         del self._ended[node]
         return self.should_node_be_running(node) and not self.cluster.running(node)
@@ -161,7 +161,7 @@ class ActiveFault:
             self.site.is_node_down(node) or not self.site.should_node_be_running(node)
         ):
             return Evidence(True, f"{node} was hit by another fault before it started listening")
-        excused = self.site.get_faults_affecting_node_or_link("excused", node)
+        excused = self.site.faults_affecting("excused", node)
         if evidence.verified is False and excused and not self.cluster.running(node):
             return Evidence(True, f"{node} exited because of another fault before it started listening")
         return evidence

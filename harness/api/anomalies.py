@@ -391,6 +391,6 @@ def get_anomaly_descriptions(*names: str) -> dict[str, str]:
     return {name: TABLE[name].meaning for name in names}
 
 
-def get_anomaly_descriptions_of_checker(checker: Any) -> dict[str, str]:
+def checker_anomalies(checker: Any) -> dict[str, str]:
     """Map each anomaly that the checker can report to the checker's definition of it."""
     return {name: told.meaning if isinstance(told, Row) else told for name, told in checker.anomalies.items()}

@@ -64,8 +64,8 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
     """Collect the anomalies that the run's settings permit. The workload's declarations come first and
     take precedence over the system's.
     """
-    systems = _load_plugin_by_name_or_infer_from_settings("systems", context.system, context.config)
-    workloads = _load_plugin_by_name_or_infer_from_settings("workloads", context.workload, context.config)
+    systems = _load_or_infer_plugin("systems", context.system, context.config)
+    workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
     strain = Strain(
         without_power=_count_max_nodes_powered_off(history),
         without_disk=_count_max_wiped_disks(history, context),
@@ -83,9 +83,7 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
     )
 
 
-def _load_plugin_by_name_or_infer_from_settings(
-    group: registry.Group, name: str, config: Mapping[str, Any]
-) -> tuple[Any, ...]:
+def _load_or_infer_plugin(group: registry.Group, name: str, config: Mapping[str, Any]) -> tuple[Any, ...]:
     if name in registry.list_names(group):
         return (registry.load(group, name),)
     if registry.is_adapter_file_path(name):

@@ -52,9 +52,7 @@ class Entry(Spec, frozen=True, kw_only=True):
     directed: DirectedTest | None = None
 
 
-def attach_fault_schedules_to_bug_entries(
-    entries: Iterable[Entry], schedules: Mapping[str, DirectedTest]
-) -> tuple[Entry, ...]:
+def attach_schedules(entries: Iterable[Entry], schedules: Mapping[str, DirectedTest]) -> tuple[Entry, ...]:
     """Return the bug catalogue entries, giving each entry that has no hand-written fault schedule the one
     stored under its name in `schedules`.
     """
@@ -68,23 +66,17 @@ def make_run_spec_with_random_faults(entry: Entry, system: str, seed: int, *, wr
     """Build the specification of a run with random faults that should detect the catalogued bug. If
     `wrong` is False, build the same run without the bug, as a control.
     """
-    return _make_run_spec_with_or_without_bug(entry, entry, system, seed, wrong)
+    return _make_bug_spec(entry, entry, system, seed, wrong)
 
 
-def make_run_spec_with_scripted_faults(
-    entry: Entry, system: str, seed: int, *, wrong: bool = True
-) -> Spec | None:
+def make_scripted_spec(entry: Entry, system: str, seed: int, *, wrong: bool = True) -> Spec | None:
     """Build the specification of a run that uses the bug's hand-written fault schedule, or return None if
     the bug has no such schedule.
     """
-    return (
-        None
-        if entry.directed is None
-        else _make_run_spec_with_or_without_bug(entry, entry.directed, system, seed, wrong)
-    )
+    return None if entry.directed is None else _make_bug_spec(entry, entry.directed, system, seed, wrong)
 
 
-def _make_run_spec_with_or_without_bug(entry: Entry, test: Spec, system: str, seed: int, wrong: bool) -> Spec:
+def _make_bug_spec(entry: Entry, test: Spec, system: str, seed: int, wrong: bool) -> Spec:
     mutant = entry.kind == "mutant"
     return copy_as_base_spec_class(
         test,

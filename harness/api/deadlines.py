@@ -26,7 +26,7 @@ async def await_with_timeout(work: Awaitable[T], seconds: float, *, simulated: b
     the run that a seed produces. Such work cannot be abandoned, so the simulation is aborted instead.
     """
     if simulated:
-        return await _await_with_timeout_in_current_task(work, seconds)
+        return await _await_in_place(work, seconds)
     task = asyncio.ensure_future(work)
     try:
         await asyncio.wait([task], timeout=seconds)
@@ -65,7 +65,7 @@ def _prevent_garbage_collection(task: asyncio.Future[Any]) -> None:
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(task))
 
 
-async def _await_with_timeout_in_current_task(work: Awaitable[T], seconds: float) -> T:
+async def _await_in_place(work: Awaitable[T], seconds: float) -> T:
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     assert task is not None
     cancelling_before, cancellations = task.cancelling(), 0

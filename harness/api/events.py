@@ -381,7 +381,7 @@ def describe_events(
     kinds = index_event_classes_by_kind((*COMMON_EVENTS, *declared))
     about = {kind: each.about for kind, each in kinds.items() if each.per_request}
     return [
-        _attach_description_to_node_event(event, decode_event(event, kinds))
+        _attach_description(event, decode_event(event, kinds))
         for event in events
         if event.kind not in about or (details and event.fields.get(about[event.kind]) in details)
     ]
@@ -408,7 +408,7 @@ def decode_event(event: NodeEvent, kinds: Mapping[str, type[Event]]) -> Event | 
         return None
 
 
-def _attach_description_to_node_event(event: NodeEvent, told: Event | None) -> DescribedEvent:
+def _attach_description(event: NodeEvent, told: Event | None) -> DescribedEvent:
     fields = ", ".join(f"{name} {format_event_field_value(value)}" for name, value in event.fields.items())
     text = f"{event.node}: {event.kind}" + (f" ({fields})" if fields else "")
     if told is None:

@@ -257,8 +257,8 @@ class FaultKind:
         faults can be combined.
         """
         if self.excuses_exit:
-            fault.site.get_faults_affecting_node_or_link("excused", place)[fault.position] = None
-        claims = fault.site.get_faults_affecting_node_or_link(self.claim or self.name, place)
+            fault.site.faults_affecting("excused", place)[fault.position] = None
+        claims = fault.site.faults_affecting(self.claim or self.name, place)
         before = list(claims.values())
         claims.pop(fault.position, None)
         claims[fault.position] = wanted
@@ -271,7 +271,7 @@ class FaultKind:
         The claim is kept until recovery is complete, so that a node exit in the meantime is still attributed
         to the fault.
         """
-        claims = fault.site.get_faults_affecting_node_or_link(self.claim or self.name, place)
+        claims = fault.site.faults_affecting(self.claim or self.name, place)
         left = [wanted for position, wanted in claims.items() if position != fault.position]
         try:
             lifted = self.check_already_applied(place, list(claims.values()), left) or await self.apply(
@@ -279,7 +279,7 @@ class FaultKind:
             )
         finally:
             claims.pop(fault.position, None)
-            fault.site.get_faults_affecting_node_or_link("excused", place).pop(fault.position, None)
+            fault.site.faults_affecting("excused", place).pop(fault.position, None)
         if fault.site.pop_pending_node_restart(place):
             return combine_fault_effect_evidence([lifted, await fault.restart(place)])
         return lifted

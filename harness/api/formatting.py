@@ -19,7 +19,7 @@ def format_seconds(time_ns: int) -> str:
     return f"{time_ns / NS:.3f} s"
 
 
-def quote_if_mistakable_for_non_string(text: str) -> str:
+def quote_if_ambiguous(text: str) -> str:
     """Put a string in double quotes if it is empty or could be mistaken for a number, boolean or null."""
     return f'"{text}"' if _LOOKS_LIKE_LITERAL.fullmatch(text) else text
 
@@ -27,7 +27,7 @@ def quote_if_mistakable_for_non_string(text: str) -> str:
 def format_value(value: Any) -> str:
     """Format a history value for a message, in backticks and truncated if it is long."""
     text = (
-        quote_if_mistakable_for_non_string(value)
+        quote_if_ambiguous(value)
         if isinstance(value, str)
         else str(value[1] if isinstance(value, tuple) else value)
     )

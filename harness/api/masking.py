@@ -90,7 +90,7 @@ def register_secrets_found_in_text(text: str) -> None:
     """Remember every secret in `text` that the surrounding syntax identifies, such as a password in a URL,
     so that it is masked later.
     """
-    _replace_secrets_in_text(text, _wrap_replacer_to_register_secrets(lambda secret: MASK))
+    _replace_secrets_in_text(text, _registering_replacer(lambda secret: MASK))
 
 
 def has_registered_secrets() -> bool:
@@ -111,10 +111,10 @@ def mask_registered_secrets(text: str) -> str:
 
 def mask_secrets_in_text(text: str) -> str:
     """Replace the secrets in a message with `***`."""
-    return mask_secrets_recognized_by_pattern(mask_registered_secrets(text))
+    return mask_by_pattern(mask_registered_secrets(text))
 
 
-def mask_secrets_recognized_by_pattern(text: str) -> str:
+def mask_by_pattern(text: str) -> str:
     """Replace with `***` only the secrets that the surrounding syntax identifies, such as a password in a
     URL.
     """
@@ -126,7 +126,7 @@ def mask_secrets_in_config_file(text: str) -> str:
     return _CONFIG_LINE.sub(rf"\1{MASK}", _PEM_KEY.sub(rf"\1{MASK}", mask_secrets_in_text(text)))
 
 
-def register_secrets_found_in_config_file(text: str) -> None:
+def register_file_secrets(text: str) -> None:
     """Remember the secrets of a configuration file, in `name = value`, `name: value` or `name value` form."""
     register_secrets_found_in_text(text)
     for name, value in _CONFIG_LINE.findall(text):
@@ -141,7 +141,7 @@ def mask_values_with_secret_names(values: Mapping[str, str]) -> dict[str, str]:
 
 def mask_secrets_in_settings(settings: Mapping[str, Any]) -> dict[str, Any]:
     """Return the settings with each secret replaced by a reference to an environment variable."""
-    return _replace_secrets_with_environment_references(settings, {})
+    return _replace_secrets(settings, {})
 
 
 def mask_secrets_in_nested_settings(document: Any) -> Any:
@@ -153,14 +153,14 @@ def mask_secrets_in_nested_settings(document: Any) -> Any:
     def mask_settings_in_subtree(node: Any, name: object = "") -> Any:
         if isinstance(node, dict):
             if name in ("settings", "config"):
-                return _replace_secrets_with_environment_references(node, variables)
+                return _replace_secrets(node, variables)
             return {key: mask_settings_in_subtree(value, key) for key, value in node.items()}
         return [mask_settings_in_subtree(each) for each in node] if isinstance(node, list | tuple) else node
 
     return mask_settings_in_subtree(document)
 
 
-def expand_environment_variables_in_settings(
+def expand_settings(
     settings: Mapping[str, Any],
 ) -> tuple[dict[str, Any], list[tuple[str, str]]]:
     """Replace each `${NAME}` in the settings with the value of that environment variable. Remember the
@@ -174,13 +174,13 @@ def expand_environment_variables_in_settings(
     for name, value in settings.items():
         if isinstance(value, str) and "${" in value and not _is_record_template_setting(name):
             unset: list[str] = []
-            expanded[name] = _expand_environment_variables_in_setting(name, value, unset)
+            expanded[name] = _expand_setting(name, value, unset)
             missing += [(name, variable) for variable in dict.fromkeys(unset)]
     mask_secrets_in_settings(expanded)
     return expanded, missing
 
 
-def _expand_environment_variables_in_setting(name: str, value: str, unset: list[str]) -> str:
+def _expand_setting(name: str, value: str, unset: list[str]) -> str:
     def look_up_environment_variable(reference: re.Match[str]) -> str:
         if reference[1] not in os.environ:
             unset.append(reference[1])
@@ -209,20 +209,16 @@ def _expand_environment_variables_in_setting(name: str, value: str, unset: list[
     )
 
 
-def _replace_secrets_with_environment_references(
-    settings: Mapping[str, Any], variables: dict[str, str]
-) -> dict[str, Any]:
+def _replace_secrets(settings: Mapping[str, Any], variables: dict[str, str]) -> dict[str, Any]:
     """Replace each secret in the settings with a reference to an environment variable. Record the
     variable's name and its secret in `variables`.
     """
 
     def mask_setting_value(name: str, value: str) -> str:
-        @_wrap_replacer_to_register_secrets
+        @_registering_replacer
         def make_variable_reference(secret: str) -> str:
             variable = next(
-                each
-                for each in _generate_environment_variable_names(name)
-                if variables.setdefault(each, secret) == secret
+                each for each in _variable_names(name) if variables.setdefault(each, secret) == secret
             )
             return f"${{{variable}}}"
 
@@ -242,7 +238,7 @@ def _replace_secrets_with_environment_references(
     }
 
 
-def _generate_environment_variable_names(setting: str) -> Iterator[str]:
+def _variable_names(setting: str) -> Iterator[str]:
     first = VARIABLE_PREFIX + re.sub(r"[^A-Z0-9]+", "_", setting.upper())
     yield first
     yield from (f"{first}_{number}" for number in count(2))
@@ -258,7 +254,7 @@ def _is_record_template_setting(setting: str) -> bool:
 Replace = Callable[[str], str]
 
 
-def _wrap_replacer_to_register_secrets(replace: Replace) -> Replace:
+def _registering_replacer(replace: Replace) -> Replace:
     def remember_and_replace_secret(secret: str) -> str:
         register_secret_for_masking(secret)
         return replace(secret)
@@ -301,7 +297,7 @@ def _replace_secrets_in_setting(
 
 def _replace_secrets_in_url(text: str, replace: Replace, *, references: bool) -> str:
     for position in _URL_POSITIONS:
-        text = _replace_secrets_matching_pattern(position, text, replace, references)
+        text = _replace_matches(position, text, replace, references)
     return text
 
 
@@ -310,13 +306,11 @@ def _replace_secrets_in_text(
 ) -> str:
     text = _replace_secrets_in_url(text, in_url or replace, references=references)
     for position in _TEXT_POSITIONS:
-        text = _replace_secrets_matching_pattern(position, text, replace, references)
+        text = _replace_matches(position, text, replace, references)
     return text
 
 
-def _replace_secrets_matching_pattern(
-    position: re.Pattern[str], text: str, replace: Replace, references: bool
-) -> str:
+def _replace_matches(position: re.Pattern[str], text: str, replace: Replace, references: bool) -> str:
     def replace_matched_secret(found: re.Match[str]) -> str:
         group = found.lastgroup or 0
         value, before = found[group], text[found.start() : found.start(group)]

@@ -114,7 +114,7 @@ def load(group: Group, name: str) -> Any:
     ]
     if lacking:
         raise UserError(f"{place}, which lacks {', '.join(lacking)}: see chaos_harness.{wanted}")
-    return copy_missing_members_from_base_class(made, base)
+    return copy_missing_members(made, base)
 
 
 @contextlib.contextmanager
@@ -146,7 +146,7 @@ def _format_plugin_load_error(error: Exception) -> str:
     return str(error) if plain else f"{type(error).__name__}: {error}"
 
 
-def copy_missing_members_from_base_class(made: Any, base: type) -> Any:
+def copy_missing_members(made: Any, base: type) -> Any:
     """Give the plug-in instance `made` the public members of `base` that it lacks, by copying them to its
     class. Return the instance.
 

@@ -119,7 +119,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """A stable identifier for `reason`, which reports use to suggest a remedy."""
 
 
-def mark_valid_if_only_coverage_is_low(result: Result) -> Result:
+def ignore_low_coverage(result: Result) -> Result:
     """Change a verdict from `unknown` to `valid` if its only cause is that the run exercised too little of
     the system. The reason is kept as a remark.
 

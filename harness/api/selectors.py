@@ -179,7 +179,7 @@ class _Parser:
         self.position += 1
 
 
-def can_selector_text_match_client_hosts(text: str, topology: Topology) -> bool:
+def may_select_clients(text: str, topology: Topology) -> bool:
     """Return True if the selector can match a client host in any cluster state."""
     return _can_selector_match_client_hosts(parse_node_selector(text, topology), topology)
 
@@ -223,7 +223,7 @@ def _evaluate_selector(
         case RandomChoice(how, of) if of is not None:
             return _pick_random_nodes(how, resolve_selector_to_hosts(of, topology, view, rng), rng)
         case Function(function, argument):
-            return _list_nodes_matching_selector_function(function, argument, topology, view, rng)
+            return _select_by_function(function, argument, topology, view, rng)
         case Combined(left, operator, right):
             first = resolve_selector_to_hosts(left, topology, view, rng)
             second = resolve_selector_to_hosts(right, topology, view, rng)
@@ -263,7 +263,7 @@ def _sample_from_all_nodes(how: str, topology: Topology, rng: random.Random) -> 
     return [name for group in groups for name in _pick_random_nodes(how, group, rng)]
 
 
-def _list_nodes_matching_selector_function(
+def _select_by_function(
     function: str, argument: str | None, topology: Topology, view: ClusterView, rng: random.Random
 ) -> Sequence[str]:
     if argument is None:

@@ -55,7 +55,7 @@ class Call(msgspec.Struct, frozen=True):
         return next((value for name, value in self.headers if name.lower() == IDEMPOTENCY_HEADER), "")
 
 
-def drop_repeated_and_superseded_http_requests(calls: Iterable[Call]) -> list[Call]:
+def drop_superseded_calls(calls: Iterable[Call]) -> list[Call]:
     """Return the HTTP requests whose effects would remain in the receiving service once repeated and
     superseded requests are discounted. They are ordered by first arrival.
 

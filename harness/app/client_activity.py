@@ -184,7 +184,7 @@ class ClientActivity:
             or self.get_transaction_commit_time(commit.producer_id, time) is not None
         ]
 
-    def format_requested_nonexistent_topics(self, *there: str) -> str:
+    def format_missing_topics(self, *there: str) -> str:
         """Return a comma-separated list of the topics that the application requested but that did not
         exist. Topics listed in the argument `there` are left out, and so are topics that it used later.
         """
@@ -192,7 +192,7 @@ class ClientActivity:
         missed = (each.topic for _, each in self.iter_events_of_type(UnknownTopicRequested))
         return ", ".join(dict.fromkeys(topic for topic in missed if topic not in {*there, *used}))
 
-    def is_commit_just_before_partition_revocation(self, commit: Committed) -> bool:
+    def precedes_revocation(self, commit: Committed) -> bool:
         """Return True if a consumer made this offset commit just before a rebalance took some of the
         committed partitions away from it.
         """
@@ -241,7 +241,7 @@ class ClientActivity:
         ]
         return sorted((*reads, *told), key=lambda begun: begun[0])
 
-    def list_groups_that_committed_offsets(self) -> list[str]:
+    def committing_groups(self) -> list[str]:
         """Return the groups that committed offsets, in order of first commit.
 
         Empty groups are left out if another group has members, because a restarted instance may have used a
@@ -250,7 +250,7 @@ class ClientActivity:
         found = list(dict.fromkeys(commit.group for _, commit in self.iter_events_of_type(Committed)))
         return [group for group in found if self._members.get(group)] or found
 
-    def keep_only_commits_of_consumer_group(self, group: str) -> ClientActivity:
+    def keep_group_commits(self, group: str) -> ClientActivity:
         """Return a copy of this client activity that keeps only the given consumer group's offset commits."""
         found = copy(self)
         found.deeds = [

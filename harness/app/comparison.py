@@ -105,7 +105,7 @@ def check_delivery_guarantee(
     found = [
         finding
         for id, stood in places.items()
-        for finding in _check_number_of_outputs_of_input(stood, made.get(id, ()), expected)
+        for finding in _check_output_count(stood, made.get(id, ()), expected)
     ]
     found += [
         Finding(
@@ -124,7 +124,7 @@ def check_delivery_guarantee(
     return [msgspec.structs.replace(each, allowed=each.name not in breaks) for each in found]
 
 
-def _check_number_of_outputs_of_input(
+def _check_output_count(
     stood: Sequence[Input], made: Sequence[Output], expected: Expectations
 ) -> Iterable[Finding]:
     first = stood[0]

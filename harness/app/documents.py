@@ -18,7 +18,7 @@ _ESCAPED = re.compile(rb"\\x([89a-f][0-9a-f])")
 _CONTROL = re.compile(r"[\x00-\x08\x0e-\x1f]")
 
 
-def parse_record_value_as_json_documents(text: str) -> list[Any]:
+def parse_documents(text: str) -> list[Any]:
     """Parse a value as JSON, JSON lines or a Kafka-serialized number. Return an empty list if it is none
     of these.
     """
@@ -40,7 +40,7 @@ def convert_escaped_text_to_bytes(text: str) -> bytes:
     return _ESCAPED.sub(lambda found: bytes([int(found[1], 16)]), text.encode())
 
 
-def split_windowed_key_into_key_and_timestamps(key: str) -> tuple[str, tuple[int, ...]]:
+def split_windowed_key(key: str) -> tuple[str, tuple[int, ...]]:
     """Split a Kafka Streams windowed key into the plain key and its timestamps in milliseconds."""
     if "\0\0\1" not in key:
         return key, ()

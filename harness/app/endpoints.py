@@ -149,12 +149,12 @@ def validate_output_option(config: Mapping[str, Any]) -> None:
         case OutputKind.POSTGRES if not given.partition(":")[2].startswith("//"):
             raise UserError(f"--output {given}: expected postgresql://USER@HOST:PORT/DATABASE?query=SELECT …")
         case OutputKind.POSTGRES if not all(
-            re.fullmatch(r"\w+", name) for name in _list_postgres_search_path_schemas(config)
+            re.fullmatch(r"\w+", name) for name in _search_path_schemas(config)
         ):
             raise UserError(
                 "--output: schemas= expects schema names separated by commas, as in schemas=public"
             )
-        case OutputKind.SQLITE | OutputKind.POSTGRES if not get_sql_query_that_selects_outputs(config):
+        case OutputKind.SQLITE | OutputKind.POSTGRES if not output_query(config):
             raise UserError(
                 "--output: a database needs a query that returns the outputs: append ?query=SELECT … to the URL"
             )
@@ -175,16 +175,16 @@ def _get_redis_database_number(url: str) -> str:
     return dict(parse_qsl(parts.query)).get("db", parts.path.strip("/"))
 
 
-def _list_postgres_search_path_schemas(config: Mapping[str, Any]) -> list[str]:
+def _search_path_schemas(config: Mapping[str, Any]) -> list[str]:
     """Return the PostgreSQL search path: the chaos schema, then those that the URL lists in `schemas`."""
     return [SCHEMA, *filter(None, get_output_url_options(config).get("schemas", "").split(","))]
 
 
-def build_postgres_search_path_error_hint(config: Mapping[str, Any]) -> str:
+def search_path_hint(config: Mapping[str, Any]) -> str:
     """Return a hint that the application may have failed because its PostgreSQL search path lacks the
     schema `public`. Return an empty string if that cannot be the cause.
     """
-    if not is_postgres_output(config) or len(_list_postgres_search_path_schemas(config)) > 1:
+    if not is_postgres_output(config) or len(_search_path_schemas(config)) > 1:
         return ""
     return (
         f"; the application sees only the schema {SCHEMA}: if it needs tables or extensions in another schema, add schemas=public "
@@ -209,7 +209,7 @@ def _split_output_url(config: Mapping[str, Any]) -> tuple[str, list[tuple[str, s
     return server, [*((unquote(name), unquote(value)) for name, _, value in pairs if value), *query]
 
 
-def get_sql_query_that_selects_outputs(config: Mapping[str, Any]) -> str:
+def output_query(config: Mapping[str, Any]) -> str:
     """Return the SQL query that selects all outputs."""
     given = _get_output_setting(config)
     if get_output_kind(config) is OutputKind.SQLITE:
@@ -225,7 +225,7 @@ def get_output_url_options(config: Mapping[str, Any]) -> dict[str, str]:
     }
 
 
-def get_output_server_address_for_proxy(config: Mapping[str, Any]) -> tuple[str, int] | None:
+def output_server_address(config: Mapping[str, Any]) -> tuple[str, int] | None:
     """Return the host and port of the server named in `--output`, if chaos can put a proxy between the
     application and that server.
 
@@ -248,7 +248,7 @@ def get_output_server_address_for_proxy(config: Mapping[str, Any]) -> tuple[str,
         ) from None
 
 
-def build_output_database_path_or_url(config: Mapping[str, Any], by: str = "") -> str:
+def output_database_location(config: Mapping[str, Any], by: str = "") -> str:
     """Return the SQLite path, PostgreSQL URL (in the chaos schema) or Redis URL to which the application
     writes.
 
@@ -261,7 +261,7 @@ def build_output_database_path_or_url(config: Mapping[str, Any], by: str = "") -
     server, options = _split_output_url(config)
     rest = {name: value for name, value in options if name not in _CHAOS_URL_OPTIONS[get_output_kind(config)]}
     if get_output_kind(config) is OutputKind.POSTGRES:
-        search_path = f"-csearch_path={','.join(_list_postgres_search_path_schemas(config))}"
+        search_path = f"-csearch_path={','.join(_search_path_schemas(config))}"
         rest["options"] = f"{rest.get('options', '')} {search_path}".lstrip()
     if by:
         parts = urlsplit(server)

@@ -39,11 +39,11 @@ def find_input_ids_in_text(text: str) -> list[str]:
     """Return all input ids in the text, in canonical form."""
     if _BINARY.search(text) is None:
         return [format_input_id(int(found[len(ID_PREFIX) :])) for found in _ALONE.findall(text)]
-    found = [_truncate_input_id_to_encoded_string_length(text, hit) for hit in _WITHIN.finditer(text)]
+    found = [_truncate_to_length(text, hit) for hit in _WITHIN.finditer(text)]
     return [format_input_id(int(each[len(ID_PREFIX) :])) for each in found if each]
 
 
-def _truncate_input_id_to_encoded_string_length(text: str, hit: re.Match[str]) -> str:
+def _truncate_to_length(text: str, hit: re.Match[str]) -> str:
     """Shorten an input id found in a binary record to the string length that precedes it, because the byte
     after the id may look like another digit.
     """
@@ -55,11 +55,7 @@ def _truncate_input_id_to_encoded_string_length(text: str, hit: re.Match[str]) -
         if len(ID_PREFIX) < length <= len(hit[0]):
             return hit[0][: int(length)]
     end = next(
-        (
-            end
-            for end in _list_possible_ends_of_length_prefixed_string(before)
-            if len(ID_PREFIX) < end <= len(hit[0])
-        ),
+        (end for end in _possible_string_ends(before) if len(ID_PREFIX) < end <= len(hit[0])),
         None,
     )
     if end is not None:
@@ -67,7 +63,7 @@ def _truncate_input_id_to_encoded_string_length(text: str, hit: re.Match[str]) -
     return hit[0] if _ALONE.match(text, hit.start()) else ""
 
 
-def _list_possible_ends_of_length_prefixed_string(before: str) -> list[int]:
+def _possible_string_ends(before: str) -> list[int]:
     """Return the possible end positions of the length-prefixed string that contains an input id in a
     binary record. Positions count from the start of the id, and `before` is the record's text up to the
     id.

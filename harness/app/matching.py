@@ -19,9 +19,9 @@ import msgspec
 
 from ..api.errors import UserError
 from .documents import (
+    parse_documents,
     parse_json_embedded_in_strings,
-    parse_record_value_as_json_documents,
-    split_windowed_key_into_key_and_timestamps,
+    split_windowed_key,
 )
 from .input_ids import find_input_ids_in_text, format_input_id, normalize_input_id
 
@@ -43,7 +43,7 @@ Match = Callable[[OutputRecord], tuple[str, ...]]
 """A function that returns the canonical ids of the inputs that a record names."""
 
 
-def build_extractor_of_distinct_input_ids(expression: str) -> Match:
+def distinct_id_extractor(expression: str) -> Match:
     """Return a function that lists a record's input ids without repeats. Raises `UserError` if the
     expression is invalid.
     """
@@ -61,15 +61,15 @@ def build_input_id_extractor(expression: str, records: Iterable[OutputRecord] = 
     if not expression:
         return _find_input_ids_in_record
     if ends := _ENDS.fullmatch(expression):
-        first, last = (_build_extractor_of_input_ids_in_field(end.strip(), records) for end in ends.groups())
+        first, last = (_field_id_extractor(end.strip(), records) for end in ends.groups())
         return lambda record: tuple(
             id for pair in zip(first(record), last(record), strict=False) for id in pair
         )
-    return _build_extractor_of_input_ids_in_field(expression, records)
+    return _field_id_extractor(expression, records)
 
 
-def _build_extractor_of_input_ids_in_field(expression: str, records: Iterable[OutputRecord]) -> Match:
-    found = build_text_extractor_for_match_expression(expression)
+def _field_id_extractor(expression: str, records: Iterable[OutputRecord]) -> Match:
+    found = text_extractor(expression)
     lists = any(
         _LIST.fullmatch(text) and normalize_input_id(text) is None
         for record in records
@@ -78,14 +78,14 @@ def _build_extractor_of_input_ids_in_field(expression: str, records: Iterable[Ou
     return lambda record: tuple(id for text in found(record) for id in _parse_input_ids(text, lists=lists))
 
 
-def is_first_to_last_match_expression(expression: str) -> bool:
+def is_range_expression(expression: str) -> bool:
     """Return True if a `--match` expression has the form `FIRST to LAST`, which selects the first and last
     input of a batch.
     """
     return _ENDS.fullmatch(expression) is not None
 
 
-def build_text_extractor_for_match_expression(expression: str) -> Match:
+def text_extractor(expression: str) -> Match:
     """Return a function that extracts from a record the text that a `--match` expression selects. Raises
     `UserError` if the expression is invalid.
     """
@@ -118,7 +118,7 @@ def build_sum_or_count_extractor(
         return None
     if len(asked) > 1:
         raise UserError("--sum and --count cannot be combined: pass only one of them")
-    if is_first_to_last_match_expression(str(config.get("app.match", ""))):
+    if is_range_expression(str(config.get("app.match", ""))):
         raise UserError(
             f"--match {config['app.match']}: with --{asked[0][0]} the expression must select a single field, which holds the key of the total"
         )
@@ -158,7 +158,7 @@ def _compile_json_path(option: str, expression: str) -> Callable[[OutputRecord],
             return ()
 
     def find_path_matches_in_record(record: OutputRecord) -> Sequence[Any]:
-        there = parse_record_value_as_json_documents(record.value)
+        there = parse_documents(record.value)
         return [hit for each in there for hit in find_path_matches_in_document(each)] or [
             hit
             for each in there
@@ -198,12 +198,12 @@ def _unwrap_serialized_key(text: str) -> str:
     """Remove a serializer's wrapping from a key or header: quotes, a single-field object, an eight-byte
     encoding or a window suffix.
     """
-    text, _ = split_windowed_key_into_key_and_timestamps(text)
+    text, _ = split_windowed_key(text)
     if len(text) > 1 and text[0] == text[-1] == '"':
         return text[1:-1]
     if text[:1] not in ("{", "\0"):
         return text
-    found = parse_record_value_as_json_documents(text)
+    found = parse_documents(text)
     if len(found) != 1:
         return text
     [document] = found

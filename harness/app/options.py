@@ -54,7 +54,7 @@ IMPLIED_SETTINGS = {"app.instances": 1}
 """The value that applies to a spec without this setting, such as one that chaos 0.2 built from chaos.toml."""
 
 
-def separate_app_options_from_test_options(given: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+def split_app_options(given: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the options that describe the application, and the remaining options of the test."""
     app = {
         name: value
@@ -65,7 +65,7 @@ def separate_app_options_from_test_options(given: Mapping[str, Any]) -> tuple[di
     return {name: value for name, value in app.items() if value not in (None, "")}, rest
 
 
-def convert_app_options_to_test_options(program: str, given: Mapping[str, Any]) -> dict[str, Any]:
+def to_test_options(program: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """Convert application options into `chaos test` options. Raises `UserError` if they are invalid.
 
     `expect` is either a delivery guarantee or the expected anomalies.
@@ -129,7 +129,7 @@ def reconstruct_app_command(spec: Spec) -> tuple[Spec, list[str]] | None:
     given = {name: told[f"app.{name}"] for name in APP_OPTIONS if f"app.{name}" in told}
     given |= {"system": clusters[spec.system], "expect": told.get("app.promise", "")}
     try:
-        test = convert_app_options_to_test_options(program, given)
+        test = to_test_options(program, given)
     except UserError:
         return None
     if test["system"] != spec.system or not test["settings"].items() <= told.items():

@@ -34,7 +34,7 @@ class RecordGenerator:
         self._function: Callable[..., Any] | None = None
         self._templates: list[Template] = []
         if form.startswith("@") and file.endswith(".py"):
-            self._function = _load_user_function_that_generates_records(file, name)
+            self._function = _load_record_function(file, name)
             if self.render_record(1, "k1") == self.render_record(2, "k1"):
                 raise UserError(
                     f"--record {form}: the function must use id or n, so that outputs can be matched to inputs"
@@ -54,7 +54,7 @@ class RecordGenerator:
             "id": format_input_id(number),
             "n": number,
             "key": key,
-            "amount": compute_amount_field_of_input_record(number),
+            "amount": input_amount(number),
         }
         if self._function is None:
             return self._templates[number % len(self._templates)].substitute(told)
@@ -67,7 +67,7 @@ class RecordGenerator:
             ) from None
 
 
-def compute_amount_field_of_input_record(number: int) -> int:
+def input_amount(number: int) -> int:
     return 1 + number % AMOUNTS
 
 
@@ -101,7 +101,7 @@ def _read_template_lines(form: str) -> list[str]:
     return lines
 
 
-def _load_user_function_that_generates_records(file: str, name: str) -> Callable[..., Any]:
+def _load_record_function(file: str, name: str) -> Callable[..., Any]:
     try:
         found = runpy.run_path(file).get(name)
     except Exception as error:

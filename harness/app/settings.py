@@ -70,7 +70,7 @@ ENCODING_SETTINGS: tuple[Setting, ...] = (
 )
 
 
-def convert_recheck_options_to_settings(
+def recheck_settings(
     options: Mapping[str, str | None], expect: Sequence[str]
 ) -> tuple[dict[str, str], tuple[str, ...]]:
     """Convert the application options of `chaos check` (such as `--match`) into settings. Return the

@@ -25,7 +25,7 @@ def key_contains_input_id(key: str, record: OutputRecord, match: Match) -> bool:
     return any(re.search(rf"(?<!\w){re.escape(form)}(?!\w)", key) for form in forms)
 
 
-def describe_unique_key_containing_input_id(
+def describe_unique_key(
     table: str, keys: Iterable[Sequence[str]], rows: Sequence[Mapping[str, Any]], match: Match
 ) -> str:
     """Describe the table's first unique key whose columns contain the input id in every row, or return an

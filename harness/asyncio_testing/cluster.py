@@ -142,7 +142,7 @@ class _InLoopStage(ClusterThread):
             administered=plan.system,
         )
         self._positions = itertools.count(1_000)
-        cluster.on_event(self._observe_node_event_and_fail_on_unexpected_exit)
+        cluster.on_event(self._observe_event)
 
     def submit(self, work: Coroutine[Any, Any, T]) -> Any:
         return work
@@ -162,9 +162,9 @@ class _InLoopStage(ClusterThread):
         beside.site = self._injector.site
         return beside
 
-    def _observe_node_event_and_fail_on_unexpected_exit(self, event: NodeEvent) -> None:
+    def _observe_event(self, event: NodeEvent) -> None:
         self._view.observe(event)
-        if event.kind == EXITED and not self._injector.site.record_node_exit_if_caused_by_fault(event.node):
+        if event.kind == EXITED and not self._injector.site.record_caused_exit(event.node):
             raise UserError(
                 f"{event.node} exited unexpectedly: {event.fields.get('error', 'without an error')}"
             )

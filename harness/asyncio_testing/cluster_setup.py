@@ -54,12 +54,12 @@ def build_cluster_setup(system: str, topics: Mapping[str, int], options: Mapping
         plan.topology,
         subjects={
             **loaded.subjects(plan.spec.config),
-            **_list_partitions_whose_leaders_faults_can_target(topics),
+            **_targetable_partitions(topics),
         },
     )
     return ClusterSetup(msgspec.structs.replace(plan, topology=topology), spec.nemesis, topics)
 
 
-def _list_partitions_whose_leaders_faults_can_target(topics: Mapping[str, int]) -> dict[str, tuple[str, ...]]:
+def _targetable_partitions(topics: Mapping[str, int]) -> dict[str, tuple[str, ...]]:
     partitions = tuple(f"{topic}/{number}" for topic, count in topics.items() for number in range(count))
     return {"leader": partitions} if partitions else {}

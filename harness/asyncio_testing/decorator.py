@@ -120,12 +120,12 @@ def _wrap_async_test_in_simulation(test: AsyncTest, options: Options) -> Callabl
                 f"{test.__name__}: a simulated test runs its own event loop: call the test function from synchronous code"
             )
 
-        def call_test_with_simulation_argument(simulation: Simulation) -> Coroutine[Any, Any, Any]:
+        def call_with_simulation(simulation: Simulation) -> Coroutine[Any, Any, Any]:
             return test(*args, **kwargs, **dict.fromkeys(ours, simulation))
 
         error = find_and_shrink_failing_schedule(
             SimulatedTest(
-                call_test_with_simulation_argument,
+                call_with_simulation,
                 test.__name__,
                 reorder=options.reorder,
                 most_steps=options.steps,
@@ -178,7 +178,7 @@ def find_and_shrink_failing_schedule(trial: SimulatedTest, options: Options) -> 
             "exhaustive= cannot be used with a cluster, because each run then has thousands of choices"
         )
     elif options.exhaustive is not None:
-        found = search.search_all_task_schedules_for_failure(trial, options.seed, options.exhaustive)
+        found = search.search_all_schedules(trial, options.seed, options.exhaustive)
     else:
         seeds = range(options.seed, options.seed + options.seeds)
         found = (
@@ -204,7 +204,7 @@ def find_and_shrink_failing_schedule(trial: SimulatedTest, options: Options) -> 
             found, simplest, story, len(trial.list_indexes_of_injected_faults(simplest.schedule))
         )
     )
-    return error.with_traceback(_trim_harness_frames_from_traceback(error))
+    return error.with_traceback(_trim_harness_frames(error))
 
 
 def _format_failure_report(
@@ -237,20 +237,20 @@ def _format_failure_report(
     )
 
 
-def _trim_harness_frames_from_traceback(error: BaseException) -> TracebackType | None:
+def _trim_harness_frames(error: BaseException) -> TracebackType | None:
     """Return an exception's traceback without the leading and trailing frames that belong to the chaos
     package, or None if no other frame remains.
     """
     trace = error.__traceback__
-    while trace is not None and _is_traceback_frame_in_chaos_package(trace):
+    while trace is not None and _is_chaos_frame(trace):
         trace = trace.tb_next
     last = at = trace
     while at is not None:
-        last, at = at if not _is_traceback_frame_in_chaos_package(at) else last, at.tb_next
+        last, at = at if not _is_chaos_frame(at) else last, at.tb_next
     if last is not None:
         last.tb_next = None
     return trace
 
 
-def _is_traceback_frame_in_chaos_package(trace: TracebackType) -> bool:
+def _is_chaos_frame(trace: TracebackType) -> bool:
     return str(trace.tb_frame.f_globals.get("__name__", "")).startswith(__name__.partition(".")[0])

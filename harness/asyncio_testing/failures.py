@@ -41,9 +41,9 @@ def describe_pending_tasks(tasks: Iterable[SimTask[Any]], holders: Mapping[int, 
     """
     lines = []
     for task in tasks:
-        where = None if task.done() else source_locations.get_source_line_where_task_is_suspended(task)
+        where = None if task.done() else source_locations.suspension_line(task)
         if where is not None:
-            what, thing = source_locations.get_asyncio_primitive_awaited_by_task(task)
+            what, thing = source_locations.awaited_primitive(task)
             holder = holders.get(id(thing))
             held = "" if holder is None else f", which {get_task_name(holder)} holds"
             lines.append(f"{get_task_name(task)} at {where}" + (f"  ({what}{held})" if what else ""))
@@ -67,10 +67,10 @@ def compute_failure_signature(error: BaseException) -> tuple[object, ...]:
         return (Stuck, str(error).partition("\n")[0].partition(":")[0])
     if isinstance(error, BaseExceptionGroup):
         return (type(error), *(compute_failure_signature(each) for each in error.exceptions))
-    return (type(error), find_innermost_traceback_line_in_user_code(error))
+    return (type(error), innermost_user_line(error))
 
 
-def find_innermost_traceback_line_in_user_code(error: BaseException) -> tuple[str, int] | None:
+def innermost_user_line(error: BaseException) -> tuple[str, int] | None:
     """Return the file and line of the innermost traceback frame in user code, or None."""
     found = None
     for frame, line in traceback.walk_tb(error.__traceback__):

@@ -105,7 +105,7 @@ class TestLoop(StreamLoop):
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")
-        if error is not None and failures.find_innermost_traceback_line_in_user_code(error) is not None:
+        if error is not None and failures.innermost_user_line(error) is not None:
             task = context.get("future") or context.get("task")
             whom = f"task {failures.get_task_name(task)}" if isinstance(task, SimTask) else "a callback"
             error.add_note(f"This exception was raised by {whom} in the background and was never awaited.")
@@ -122,18 +122,12 @@ class TestLoop(StreamLoop):
         return self.create_timer(due_ns, callback, args, context)
 
     async def create_connection(self, protocol_factory: Callable[[], Any], *args: Any, **kwargs: Any) -> Any:
-        return await super().create_connection(
-            self._add_partial_reads_to_protocol_factory(protocol_factory), *args, **kwargs
-        )
+        return await super().create_connection(self._with_partial_reads(protocol_factory), *args, **kwargs)
 
     async def create_server(self, protocol_factory: Callable[[], Any], *args: Any, **kwargs: Any) -> Any:
-        return await super().create_server(
-            self._add_partial_reads_to_protocol_factory(protocol_factory), *args, **kwargs
-        )
+        return await super().create_server(self._with_partial_reads(protocol_factory), *args, **kwargs)
 
-    def _add_partial_reads_to_protocol_factory(
-        self, protocol_factory: Callable[[], Any]
-    ) -> Callable[[], Any]:
+    def _with_partial_reads(self, protocol_factory: Callable[[], Any]) -> Callable[[], Any]:
         return (
             (lambda: enable_partial_reads(protocol_factory(), self))
             if self.cuts_streams
@@ -148,7 +142,7 @@ class TestLoop(StreamLoop):
         """
         future = self.create_future()
 
-        def call_function_and_complete_future() -> None:
+        def call_and_complete() -> None:
             if future.cancelled():
                 return
             try:
@@ -158,13 +152,13 @@ class TestLoop(StreamLoop):
 
         self.create_timer(
             self.now_ns + int(self.choices.uniform(SLEEP) * AT_LEAST_NS),
-            call_function_and_complete_future,
+            call_and_complete,
             (),
             None,
         )
         return future
 
-    def add_watcher_called_after_each_callback(self, watcher: Watcher) -> None:
+    def add_callback_watcher(self, watcher: Watcher) -> None:
         """Call `watcher` after each callback that the loop runs from now on, including callbacks that are
         already scheduled.
         """
@@ -172,14 +166,14 @@ class TestLoop(StreamLoop):
             for handle in [*self._ready, *(entry[3] for entry in self._heap)]:
                 if handle.callback is not None and handle.process is not self.kernel:
                     handle.callback, handle.args = (
-                        self._run_callback_and_notify_watchers,
+                        self._run_and_notify,
                         (handle.callback, handle.args),
                     )
             self.call_soon = self._call_soon_and_notify_watchers  # type: ignore[method-assign]
-            self.create_timer = self._create_timer_that_notifies_watchers  # type: ignore[method-assign]
+            self.create_timer = self._watched_timer  # type: ignore[method-assign]
         self._watchers.append(watcher)
 
-    def _run_callback_and_notify_watchers(self, callback: Callable[..., Any], args: tuple[Any, ...]) -> None:
+    def _run_and_notify(self, callback: Callable[..., Any], args: tuple[Any, ...]) -> None:
         try:
             callback(*args)
         finally:
@@ -189,16 +183,12 @@ class TestLoop(StreamLoop):
     def _call_soon_and_notify_watchers(
         self, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Handle:
-        return type(self).call_soon(
-            self, self._run_callback_and_notify_watchers, callback, args, context=context
-        )
+        return type(self).call_soon(self, self._run_and_notify, callback, args, context=context)
 
-    def _create_timer_that_notifies_watchers(
+    def _watched_timer(
         self, due_ns: int, callback: Callable[..., Any], args: tuple[Any, ...], context: Context | None
     ) -> TimerHandle:
-        return type(self).create_timer(
-            self, due_ns, self._run_callback_and_notify_watchers, (callback, args), context
-        )
+        return type(self).create_timer(self, due_ns, self._run_and_notify, (callback, args), context)
 
     def _collect_garbage(self) -> None:
         super()._collect_garbage()
@@ -215,7 +205,7 @@ class ReorderingLoop(TestLoop):
     def call_soon(  # type: ignore[override]
         self, callback: Callable[..., Any], *args: Any, context: Context | None = None
     ) -> Handle:
-        step = args[0] if callback == self._run_callback_and_notify_watchers else callback
+        step = args[0] if callback == self._run_and_notify else callback
         if isinstance(getattr(step, "__self__", None), SimTask):
             draw = self.choices.uniform(WAKE_UP)
             if draw:

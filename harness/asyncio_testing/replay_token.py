@@ -41,14 +41,14 @@ def decode_replay_token(token: str) -> Schedule:
         if not token.isascii():
             raise ValueError("non-ASCII characters")
         raw = base64.b64decode(token + "=" * (-len(token) % 4), altchars=b"-_", validate=True)
-        return _build_schedule_from_token_numbers(*_decode_varints(raw))
+        return _schedule_from_numbers(*_decode_varints(raw))
     except (ValueError, TypeError, binascii.Error):
         raise UserError(
             f'replay="{token}": not a valid token: copy the complete token from the failure message'
         ) from None
 
 
-def _build_schedule_from_token_numbers(kind: int, seed: int, *rest: int) -> Schedule:
+def _schedule_from_numbers(kind: int, seed: int, *rest: int) -> Schedule:
     faults = None
     if kind >= _SOME_FAULTS:
         kind, (count, *rest) = kind - _SOME_FAULTS, rest  # type: ignore[assignment]

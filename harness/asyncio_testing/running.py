@@ -54,7 +54,7 @@ class running:
         self._task = asyncio.ensure_future(
             self._make() if machine is None else self._run_application_with_restarts(machine)
         )
-        self._task.add_done_callback(self._cancel_enclosing_task_if_application_failed)
+        self._task.add_done_callback(self._cancel_on_failure)
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -69,7 +69,7 @@ class running:
         if failed is not None and (error is None or self._died):
             raise failed
 
-    def _cancel_enclosing_task_if_application_failed(self, task: asyncio.Future[Any]) -> None:
+    def _cancel_on_failure(self, task: asyncio.Future[Any]) -> None:
         if (
             not self._stopping
             and not task.cancelled()

@@ -80,7 +80,7 @@ def make_default_schedule(seed: int) -> Schedule:
     return Schedule(seed, (), faults=())
 
 
-def get_alternative_values_for_scheduling_decision(decision: int) -> tuple[float, ...]:
+def alternative_choices(decision: int) -> tuple[float, ...]:
     """Return the non-default random values to try for one kind of simulator decision, such as the length
     of a delay.
     """
@@ -123,7 +123,7 @@ class ScheduledChoices(Choices):
         self._spans = schedule.spans
         self._next = 0
         self._start = self._end = 0
-        self._advance_to_next_range_of_non_default_choices()
+        self._advance_range()
 
     def uniform(self, decision: int) -> float:
         place = len(self.decisions)
@@ -133,12 +133,10 @@ class ScheduledChoices(Choices):
         if self.all_usual:
             return DEFAULT_DRAWS.get(decision, 0.0)
         if place in self._chosen:
-            answer = get_alternative_values_for_scheduling_decision(decision)[
-                self._chosen[place] % len(get_alternative_values_for_scheduling_decision(decision))
-            ]
+            answer = alternative_choices(decision)[self._chosen[place] % len(alternative_choices(decision))]
         else:
             if place >= self._end:
-                self._advance_to_next_range_of_non_default_choices()
+                self._advance_range()
             if not self._start <= place < self._end or draw >= self._density:
                 return DEFAULT_DRAWS.get(decision, 0.0)
             answer = draw / self._density
@@ -147,7 +145,7 @@ class ScheduledChoices(Choices):
             self.on_deviation(decision, answer)
         return answer
 
-    def _advance_to_next_range_of_non_default_choices(self) -> None:
+    def _advance_range(self) -> None:
         if self._next < len(self._spans):
             self._start, self._end = self._spans[self._next]
             self._next += 1

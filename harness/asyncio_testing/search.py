@@ -11,7 +11,7 @@ import msgspec
 from ..api.errors import UserError
 from ..sim.stdlib_patches import keep_stdlib_patches_installed
 from .run import Outcome, SimulatedTest
-from .schedule import Schedule, get_alternative_values_for_scheduling_decision, make_default_schedule
+from .schedule import Schedule, alternative_choices, make_default_schedule
 
 MAX_EXHAUSTIVE_RUNS = 100_000
 
@@ -42,9 +42,7 @@ def run_test_with_seed(trial: SimulatedTest, seeds: Sequence[int], position: int
     return None if outcome.error is None else FailingSchedule(schedule, outcome, position + 1)
 
 
-def search_all_task_schedules_for_failure(
-    trial: SimulatedTest, seed: int, most: int
-) -> FailingSchedule | None:
+def search_all_schedules(trial: SimulatedTest, seed: int, most: int) -> FailingSchedule | None:
     """Run the test under every schedule that makes up to `most` non-default scheduling choices, starting
     with the fewest. Raises `UserError` if there are too many schedules.
     """
@@ -58,7 +56,7 @@ def search_all_task_schedules_for_failure(
             if outcome.error is not None:
                 return FailingSchedule(schedule, outcome, runs)
             if deviations < most:
-                further += _iter_schedules_with_one_more_non_default_choice(schedule, outcome.decisions)
+                further += _iter_extensions(schedule, outcome.decisions)
             if runs + len(further) > MAX_EXHAUSTIVE_RUNS:
                 raise UserError(
                     f"exhaustive={most}: more than {MAX_EXHAUSTIVE_RUNS:,} schedules would have to be tried: make the test smaller, or pass "
@@ -68,13 +66,11 @@ def search_all_task_schedules_for_failure(
     return None
 
 
-def _iter_schedules_with_one_more_non_default_choice(
-    schedule: Schedule, decisions: bytes
-) -> Iterator[Schedule]:
+def _iter_extensions(schedule: Schedule, decisions: bytes) -> Iterator[Schedule]:
     """Yield each variant of `schedule` that makes one more non-default scheduling choice, later in the run
     than all its existing ones.
     """
     first = schedule.chosen[-1][0] + 1 if schedule.chosen else 0
     for place in range(first, len(decisions)):
-        for answer in range(len(get_alternative_values_for_scheduling_decision(decisions[place]))):
+        for answer in range(len(alternative_choices(decisions[place]))):
             yield msgspec.structs.replace(schedule, chosen=(*schedule.chosen, (place, answer)))

@@ -47,17 +47,17 @@ class _Shrinker:
         self._runs = 0
 
     def run(self) -> FailingSchedule:
-        self._fails_with_only_these_non_default_choices([])
+        self._fails_with_only([])
         self._remove_unneeded_faults()
-        self._fails_with_only_these_non_default_choices([])
+        self._fails_with_only([])
         before = None
-        while before != self._list_indexes_of_non_default_choices() and self._left > 0:
-            before = self._list_indexes_of_non_default_choices()
-            self._find_shortest_failing_schedule_prefix()
-            self._remove_unneeded_non_default_choices()
+        while before != self._deviation_indexes() and self._left > 0:
+            before = self._deviation_indexes()
+            self._shortest_failing_prefix()
+            self._remove_deviations()
         return msgspec.structs.replace(self._best, runs=self._runs)
 
-    def _list_indexes_of_non_default_choices(self) -> list[int]:
+    def _deviation_indexes(self) -> list[int]:
         return [deviation.place for deviation in self._best.outcome.deviations]
 
     def _remove_unneeded_faults(self) -> None:
@@ -73,44 +73,38 @@ class _Shrinker:
             for fault in self._trial.list_indexes_of_injected_faults(self._best.schedule)
             if fault not in faults
         )
-        self._keep_schedule_if_simpler_and_failing(
-            msgspec.structs.replace(self._best.schedule, faults=kept), fewer_places=False
-        )
+        self._keep_if_simpler(msgspec.structs.replace(self._best.schedule, faults=kept), fewer_places=False)
 
-    def _find_shortest_failing_schedule_prefix(self) -> None:
+    def _shortest_failing_prefix(self) -> None:
         """Find how many of the schedule's first non-default choices are enough to make the test fail.
         Binary search works because later choices cannot affect earlier ones.
         """
-        low, high = 0, len(self._list_indexes_of_non_default_choices())
+        low, high = 0, len(self._deviation_indexes())
         while low < high and self._left > 0:
             middle = (low + high) // 2
-            if self._fails_with_only_these_non_default_choices(
-                self._list_indexes_of_non_default_choices()[:middle]
-            ):
-                high = min(middle, len(self._list_indexes_of_non_default_choices()))
+            if self._fails_with_only(self._deviation_indexes()[:middle]):
+                high = min(middle, len(self._deviation_indexes()))
             else:
                 low = middle + 1
 
-    def _remove_unneeded_non_default_choices(self) -> None:
-        many = len(self._list_indexes_of_non_default_choices())
+    def _remove_deviations(self) -> None:
+        many = len(self._deviation_indexes())
         size = max(1, many // 2)
         while size >= (1 if many < MANY else many // FEW_PARTS):
             start = 0
-            while start < len(places := self._list_indexes_of_non_default_choices()) and self._left > 0:
-                if not self._fails_with_only_these_non_default_choices(
-                    places[:start] + places[start + size :]
-                ):
+            while start < len(places := self._deviation_indexes()) and self._left > 0:
+                if not self._fails_with_only(places[:start] + places[start + size :]):
                     start += size
             size //= 2
 
-    def _fails_with_only_these_non_default_choices(self, places: Sequence[int]) -> bool:
+    def _fails_with_only(self, places: Sequence[int]) -> bool:
         """Return True if the test still fails in the same way when only the non-default scheduling choices
         at the indexes `places` are kept.
         """
         schedule = msgspec.structs.replace(self._best.schedule, spans=merge_indexes_into_ranges(places))
-        return self._keep_schedule_if_simpler_and_failing(schedule, fewer_places=True)
+        return self._keep_if_simpler(schedule, fewer_places=True)
 
-    def _keep_schedule_if_simpler_and_failing(self, schedule: Schedule, *, fewer_places: bool) -> bool:
+    def _keep_if_simpler(self, schedule: Schedule, *, fewer_places: bool) -> bool:
         """Run the test under `schedule`. If the schedule is simpler than the best one so far and causes
         the same failure, keep it and return True.
         """
@@ -119,7 +113,7 @@ class _Shrinker:
         self._left -= outcome.steps
         if outcome.error is None or compute_failure_signature(outcome.error) != self._mistake:
             return False
-        if fewer_places and len(outcome.deviations) >= len(self._list_indexes_of_non_default_choices()):
+        if fewer_places and len(outcome.deviations) >= len(self._deviation_indexes()):
             return False
         self._best = FailingSchedule(schedule, outcome, 0)
         return True

@@ -48,7 +48,7 @@ class Simulation:
             except Exception as error:
                 self._loop.crash(error)
 
-        self._loop.add_watcher_called_after_each_callback(check_invariant)
+        self._loop.add_callback_watcher(check_invariant)
 
     async def cut_short(self, call: Awaitable[T]) -> T:
         """Await a call, letting the schedule inject a `TimeoutError` at any `await` inside it, as

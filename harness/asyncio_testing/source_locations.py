@@ -58,7 +58,7 @@ class SourceLocation(NamedTuple):
         return f"{Path(self.file).name}:{self.line}: {linecache.getline(*self).strip()}"
 
 
-def get_source_line_where_task_is_suspended(task: asyncio.Task[Any]) -> SourceLocation | None:
+def suspension_line(task: asyncio.Task[Any]) -> SourceLocation | None:
     """Return the line of user code at which a task is suspended, or None if there is none."""
     found = find_innermost_user_frame(iter_coroutine_frames(task.get_coro()))
     return None if found is None else get_source_location_of_frame(found)
@@ -68,7 +68,7 @@ def get_source_location_of_frame(frame: FrameType) -> SourceLocation:
     return SourceLocation(frame.f_code.co_filename, frame.f_lineno)
 
 
-def get_asyncio_primitive_awaited_by_task(task: asyncio.Task[Any]) -> tuple[str, Any]:
+def awaited_primitive(task: asyncio.Task[Any]) -> tuple[str, Any]:
     """Return the asyncio function that a task awaits and its object, such as ("Lock.acquire", lock)."""
     for frame in iter_coroutine_frames(task.get_coro()):
         what = frame.f_code.co_qualname

@@ -69,9 +69,9 @@ class TimelineRecorder:
     def start_recording_event_loop(self, world: World, loop: TestLoop, simulation: Simulation) -> None:
         self._loop = loop
         assert isinstance(loop.choices, ScheduledChoices)
-        loop.choices.on_deviation = self._record_non_default_scheduling_choice
+        loop.choices.on_deviation = self._record_deviation
         loop.tell = self._add_timeline_entry
-        loop.add_watcher_called_after_each_callback(self._record_task_step)
+        loop.add_callback_watcher(self._record_task_step)
 
     def format_timeline_lines(self) -> list[str]:
         told, before = [], 0
@@ -82,13 +82,13 @@ class TimelineRecorder:
             before = moment.number
         return told
 
-    def _record_non_default_scheduling_choice(self, decision: int, answer: float) -> None:
+    def _record_deviation(self, decision: int, answer: float) -> None:
         self._unusual.append(DEVIATION_DESCRIPTIONS.get(decision, NAMES[decision]))
 
     def _record_task_step(self, callback: Callable[..., Any]) -> None:
         task = getattr(callback, "__self__", None)
         if isinstance(task, SimTask) and not task.done():
-            where = source_locations.get_source_line_where_task_is_suspended(task)
+            where = source_locations.suspension_line(task)
             if where is not None:
                 self._add_timeline_entry(failures.get_task_name(task), "waits at ", where)
         elif isinstance(task, SimTask) and (ended := _describe_task_end(task)):

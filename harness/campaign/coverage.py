@@ -25,9 +25,7 @@ implicit requirements.
 """
 
 
-def get_system_states_that_runs_must_reach(
-    system: Any, nemesis: str, runs: int, asked: Iterable[str] = ()
-) -> tuple[str, ...]:
+def required_situations(system: Any, nemesis: str, runs: int, asked: Iterable[str] = ()) -> tuple[str, ...]:
     """Return the names of the situations (conditions that the system under test declares) that at least
     one run must reach. Raise `UserError` for an unknown name in `asked`.
     """
@@ -43,13 +41,13 @@ def get_system_states_that_runs_must_reach(
     return tuple(dict.fromkeys((*asked, *own)))
 
 
-def downgrade_verdict_if_required_states_unreached(
+def downgrade_if_unreached(
     summary: Summary, system: Any, wanted: Iterable[str], workload: str = "", nemesis: str = ""
 ) -> Summary:
     """Return the summary of a set of runs, with the verdict `valid` changed to `unknown` if no run reached
     one of the required system conditions in `wanted`.
     """
-    missing = Tally.from_runs(summary.runs).find_required_states_no_run_reached(wanted)
+    missing = Tally.from_runs(summary.runs).unreached_requirements(wanted)
     if summary.verdict is not Verdict.VALID or not missing:
         return summary
     unreached = describe_unreached_system_states(system, missing, workload, nemesis)
@@ -71,13 +69,11 @@ def describe_unreached_system_states(
     """Describe the required system conditions (situations) that no run reached, and the options that would
     help to reach them.
     """
-    described = (describe_how_to_reach_system_state(name, system, workload, nemesis) for name in situations)
+    described = (describe_how_to_reach(name, system, workload, nemesis) for name in situations)
     return f"never reached {', '.join(described)}"
 
 
-def describe_how_to_reach_system_state(
-    situation: str, system: Any, workload: str = "", nemesis: str = ""
-) -> str:
+def describe_how_to_reach(situation: str, system: Any, workload: str = "", nemesis: str = "") -> str:
     """Return the name and description of a required system condition (situation), with the command-line
     options that help a run to reach it. `workload` and `nemesis` are those that were already tried.
     """

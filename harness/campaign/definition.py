@@ -85,12 +85,10 @@ def apply_options_to_test(
     Relative paths are resolved against `folder`. An unknown name raises `UserError` with the location `at`
     and the closest valid name.
     """
-    return copy_test_with_merged_field_values(
-        start, parse_test_options(given, type(start), at=at, folder=folder, kind=kind)
-    )
+    return with_merged_fields(start, parse_test_options(given, type(start), at=at, folder=folder, kind=kind))
 
 
-def copy_test_with_merged_field_values(start: T, fields: Mapping[str, Any]) -> T:
+def with_merged_fields(start: T, fields: Mapping[str, Any]) -> T:
     """Return a copy of the test definition `start` with the values in `fields` applied. Collections such
     as settings are extended, not replaced.
     """
@@ -146,7 +144,7 @@ def _parse_option_value(field: Field, value: Any, place: str, own: bool, folder:
     if field.name == "schedule" and isinstance(value, (str, Path)):
         return store.read_fault_schedule(folder / value)
     if field.name == "settings" and isinstance(value, Mapping):
-        return dict(_flatten_nested_settings_to_dotted_keys(value))
+        return dict(_flatten_settings(value))
     if field.name == "nemesis" and isinstance(value, (str, list, tuple)):
         return normalize_nemesis_names(
             value if isinstance(value, str) else convert_config_data_to_type(value, list[str], place)
@@ -175,15 +173,13 @@ def _resolve_adapter_file_path(system: str, folder: Path) -> str:
     return system
 
 
-def _flatten_nested_settings_to_dotted_keys(
-    settings: Mapping[str, Any], before: str = ""
-) -> Iterable[tuple[str, Any]]:
+def _flatten_settings(settings: Mapping[str, Any], before: str = "") -> Iterable[tuple[str, Any]]:
     """Flatten nested tables into dotted keys. TOML parses an unquoted `min.insync.replicas = 1` as nested
     tables.
     """
     for key, value in settings.items():
         if isinstance(value, Mapping):
-            yield from _flatten_nested_settings_to_dotted_keys(value, f"{before}{key}.")
+            yield from _flatten_settings(value, f"{before}{key}.")
         else:
             yield f"{before}{key}", value
 

@@ -72,7 +72,7 @@ def parse_expected_anomalies(text: str | Iterable[str], known: Iterable[str] | N
     return Expectation(tuple(must), tuple(may))
 
 
-def describe_missing_and_unexpected_anomalies(
+def describe_mismatch(
     expectation: Expectation,
     found: Iterable[str],
     runs: int,

@@ -36,7 +36,7 @@ def validate_expected_anomalies(names: Sequence[str]) -> None:
         parse_expected_anomalies(names, registry.list_anomaly_names())
 
 
-def describe_whether_anomalies_match_expected(summary: Summary, expected: Sequence[str]) -> str | None:
+def describe_expectation(summary: Summary, expected: Sequence[str]) -> str | None:
     """Return a sentence that compares the anomalies found with the expected ones, or None if nothing was
     expected.
     """

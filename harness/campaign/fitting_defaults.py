@@ -16,9 +16,7 @@ PREFERRED_WORKLOADS = ("eos", "produce", "register", "append", "messages")
 """The most general workload of each family. Other workloads are tried after these, by name."""
 
 
-def choose_defaults_compatible_with_options(
-    spec: Spec, given: Container[str]
-) -> Iterator[tuple[str, str, str]]:
+def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str, str, str]]:
     """Yield (field name, new value, explanation) for each default system, workload or backend in `spec`
     that is incompatible with the options that the user gave.
 
@@ -30,10 +28,7 @@ def choose_defaults_compatible_with_options(
             yield from _choose_system_for_workload(spec)
         return
     system: System = registry.load("systems", spec.system)
-    if (
-        "workload" not in given
-        and (workload := choose_workload_supported_by_system(system, spec.workload)) != spec.workload
-    ):
+    if "workload" not in given and (workload := supported_workload(system, spec.workload)) != spec.workload:
         reason = f"system '{spec.system}' cannot run the default workload '{spec.workload}'"
         yield "workload", workload, f"using --workload {workload}: {reason}"
     if "backend" not in given and spec.backend == "sim" and system.programs is not None:
@@ -44,7 +39,7 @@ def choose_defaults_compatible_with_options(
         yield "backend", backend, f"using --on {backend}: system '{spec.system}' cannot be simulated"
 
 
-def choose_workload_supported_by_system(system: System, default: str) -> str:
+def supported_workload(system: System, default: str) -> str:
     """Choose a workload that the system can run, preferring `default`. If the system can run no workload
     at all, return `default`.
     """

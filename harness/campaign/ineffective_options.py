@@ -26,15 +26,15 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
     if "client" in given:
         if format_setting_value(test.settings.get("client", test.client)) != test.client:
             yield "--client has no effect, because --set client overrides it: remove one of them"
-        elif test.client != Test().client and "client" not in _list_system_and_workload_settings(test):
+        elif test.client != Test().client and "client" not in _known_settings(test):
             yield f"--client has no effect: system '{test.system}' has only one client library"
     if fault_frequency.SETTING.name in test.settings:
-        yield from _iter_warnings_for_fault_frequency(test)
+        yield from _warn_fault_frequency(test)
     if test.settings:
-        yield from _iter_warnings_for_settings_of_unused_backends(test)
+        yield from _warn_unused_backends(test)
 
 
-def _iter_warnings_for_fault_frequency(test: Test) -> Iterator[str]:
+def _warn_fault_frequency(test: Test) -> Iterator[str]:
     setting = fault_frequency.SETTING
     if test.schedule is not None:
         yield f"--set {setting.name} has no effect with --schedule, which gives the time of every fault"
@@ -49,15 +49,13 @@ def _iter_warnings_for_fault_frequency(test: Test) -> Iterator[str]:
                 )
 
 
-def _list_system_and_workload_settings(test: Test) -> set[str]:
+def _known_settings(test: Test) -> set[str]:
     plugins = (registry.load("systems", test.system), registry.load("workloads", test.workload))
     return {setting.name for plugin in plugins for setting in plugin.settings}
 
 
-def _iter_warnings_for_settings_of_unused_backends(test: Test) -> Iterator[str]:
-    used = _list_system_and_workload_settings(test) | {
-        s.name for s in registry.load("backends", test.backend).settings
-    }
+def _warn_unused_backends(test: Test) -> Iterator[str]:
+    used = _known_settings(test) | {s.name for s in registry.load("backends", test.backend).settings}
     for key in (key for key in test.settings if key not in used):
         backends = registry.load_available("backends")
         if owners := [name for name, backend in backends if any(s.name == key for s in backend.settings)]:

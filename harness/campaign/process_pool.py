@@ -337,10 +337,10 @@ def _handle_sigterm_between_runs(signum: int, frame: FrameType | None) -> None:
     """Handle a SIGTERM that arrives between runs."""
     if _stop.value == STOP_IMMEDIATELY:
         os._exit(1)
-    _exit_unless_parent_sets_stop_flag()
+    _exit_unless_stopped()
 
 
-def _exit_unless_parent_sets_stop_flag() -> None:
+def _exit_unless_stopped() -> None:
     """Exit this worker process unless the parent process soon sets the shared flag that requests a
     graceful stop.
 
@@ -366,11 +366,11 @@ def _execute_run_in_worker_process(asked: bytes, root: Path | None, after: After
             return None
         outcome = execute_spec(spec, root=root)
     if outcome.result.interrupted:
-        _exit_unless_parent_sets_stop_flag()
-    return call_post_run_hook_and_encode_summary(outcome, after)
+        _exit_unless_stopped()
+    return finish_run(outcome, after)
 
 
-def call_post_run_hook_and_encode_summary(outcome: Outcome, after: After | None) -> bytes:
+def finish_run(outcome: Outcome, after: After | None) -> bytes:
     """Call the optional callback `after` on a finished run, then return the run's summary as JSON."""
     failures = after(outcome) if after is not None else ()
     of_run = summarize_run(outcome)

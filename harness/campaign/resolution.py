@@ -14,13 +14,13 @@ from ..api.errors import UserError
 from ..api.settings import format_setting_value
 from ..app.options import (
     SYSTEMS,
-    convert_app_options_to_test_options,
     end_run_with_checklist,
-    separate_app_options_from_test_options,
+    split_app_options,
+    to_test_options,
 )
 from ..app.scenarios import is_checklist_run
-from .definition import Test, apply_options_to_test, copy_test_with_merged_field_values, parse_test_options
-from .fitting_defaults import choose_defaults_compatible_with_options
+from .definition import Test, apply_options_to_test, parse_test_options, with_merged_fields
+from .fitting_defaults import compatible_defaults
 from .ineffective_options import describe_ineffective_options
 
 T = TypeVar("T", bound=Test)
@@ -64,9 +64,9 @@ def build_test_from_user_options(
         if key not in fields["settings"]
     ]
     fields |= upper | {"settings": fields.get("settings", {}) | upper.get("settings", {})}
-    test = copy_test_with_merged_field_values(start, fields)
+    test = with_merged_fields(start, fields)
     try:
-        choices = list(choose_defaults_compatible_with_options(test, fields))
+        choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
         warnings += describe_ineffective_options(test, fields)
     except UserError as error:
@@ -74,7 +74,7 @@ def build_test_from_user_options(
     return Resolution(test, tuple(explanation for *_, explanation in choices), tuple(warnings))
 
 
-def build_application_test_from_user_options(
+def build_app_test(
     program: str,
     given: Options,
     start: T,
@@ -89,7 +89,7 @@ def build_application_test_from_user_options(
     default test `start`.
     """
     (app_defaults, lower), (app_given, middle), (app_overrides, upper) = (
-        separate_app_options_from_test_options(options or {}) for options in (defaults, given, overrides)
+        split_app_options(options or {}) for options in (defaults, given, overrides)
     )
     warnings: list[str] = []
     if app_defaults.get("system", "broker") not in SYSTEMS:
@@ -102,7 +102,7 @@ def build_application_test_from_user_options(
     if app.get("bootstrap") and app.get("system"):
         warnings.append("--system has no effect with --bootstrap, which uses an existing cluster")
     try:
-        base = apply_options_to_test(convert_app_options_to_test_options(program, app), start)
+        base = apply_options_to_test(to_test_options(program, app), start)
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None
     resolved = build_test_from_user_options(

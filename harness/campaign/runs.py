@@ -92,7 +92,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         wall_seconds=result.wall_seconds,
         # An `after` hook may have deleted the directory.
         dir=str(outcome.folder) if outcome.folder is not None and outcome.folder.exists() else None,
-        measures=compute_run_metrics_from_checker_results(result.results),
+        measures=run_metrics(result.results),
         history_digest=result.history_digest,
         steps=result.steps,
         tested=result.tested,
@@ -117,7 +117,7 @@ def group_anomalies_by_name(
             len(found),
             found[0].summary,
             sum(a.affected for a in found),
-            _find_when_first_anomaly_became_provable(found, history),
+            _first_provable_time(found, history),
             tuple(dict.fromkeys(a.blame for a in found)),
             _find_faults_involved_in_anomaly(found, history),
         )
@@ -125,9 +125,7 @@ def group_anomalies_by_name(
     )
 
 
-def _find_when_first_anomaly_became_provable(
-    anomalies: list[Anomaly], history: History | None
-) -> Detection | None:
+def _first_provable_time(anomalies: list[Anomaly], history: History | None) -> Detection | None:
     last = [max(anomaly.ops) for anomaly in anomalies if anomaly.ops]
     if history is None or not last or min(last) >= len(history.ops):
         return None
@@ -151,7 +149,7 @@ READ_ONLY_FUNCTIONS = frozenset({"poll", "read", "get", "end-offset", "committed
 """Read-only operations. Operations of the final phase are recognized separately, by the prefix `final-`."""
 
 
-def compute_run_metrics_from_checker_results(results: Iterable[Result]) -> Measures:
+def run_metrics(results: Iterable[Result]) -> Measures:
     """Compute a run's metrics from the results of its checkers."""
     results = tuple(results)
     told = [r.measures.get("acknowledged") for r in results]

@@ -36,11 +36,9 @@ class Tally:
         return tally
 
     def add(self, run: RunLine) -> None:
-        self.add_verdict_and_findings_to_totals(
-            run.verdict, run.reason, (found.name for found in run.anomalies), run.situations
-        )
+        self.add_to_totals(run.verdict, run.reason, (found.name for found in run.anomalies), run.situations)
 
-    def add_verdict_and_findings_to_totals(
+    def add_to_totals(
         self, verdict: Verdict, reason: str | None, found: Iterable[str], situations: Mapping[str, int]
     ) -> None:
         """Count one run in the totals, given its verdict, reason, anomalies and coverage as separate
@@ -63,7 +61,7 @@ class Tally:
             return Verdict.INVALID
         return Verdict.UNKNOWN if self.unknown or not self.runs else Verdict.VALID
 
-    def find_required_states_no_run_reached(self, wanted: Iterable[str]) -> list[str]:
+    def unreached_requirements(self, wanted: Iterable[str]) -> list[str]:
         """Return the names of the required system conditions (situations) in `wanted` that no run reached."""
         return [name for name in wanted if not self.reached[name]]
 
@@ -79,10 +77,10 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 def summarize_runs(runs: Iterable[RunLine]) -> Summary:
     lines = tuple(sorted(runs, key=lambda r: r.seed))
     tally = Tally.from_runs(lines)
-    return Summary(verdict=tally.verdict, reason=_explain_combined_verdict_of_runs(lines, tally), runs=lines)
+    return Summary(verdict=tally.verdict, reason=_explain_verdict(lines, tally), runs=lines)
 
 
-def _explain_combined_verdict_of_runs(lines: tuple[RunLine, ...], tally: Tally) -> str | None:
+def _explain_verdict(lines: tuple[RunLine, ...], tally: Tally) -> str | None:
     if not lines:
         return "no run finished"
     if len(lines) == 1:

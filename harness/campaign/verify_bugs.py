@@ -11,10 +11,10 @@ from typing import Literal
 
 import msgspec
 
-from ..api.catalogue import Entry, make_run_spec_with_random_faults, make_run_spec_with_scripted_faults
+from ..api.catalogue import Entry, make_run_spec_with_random_faults, make_scripted_spec
 from ..api.results import Blame, Verdict
 from ..api.spec import Spec
-from ..run.random_settings import mark_unset_settings_for_random_choice
+from ..run.random_settings import mark_random_settings
 from .engine import Engine
 from .runs import Finding, RunLine
 
@@ -45,11 +45,9 @@ class DetectionStats(msgspec.Struct, kw_only=True):
         hits = [found for found in run.anomalies if found.name in entry.expect]
         if hits:
             self.caught += 1
-            self.misblamed += not any(
-                _is_anomaly_attributed_to_expected_cause(entry, found) for found in hits
-            )
+            self.misblamed += not any(_has_expected_cause(entry, found) for found in hits)
             self.first_seed = run.seed if self.first_seed is None else min(self.first_seed, run.seed)
-            first = min(hits, key=_get_seconds_until_anomaly_detected)
+            first = min(hits, key=_seconds_to_detection)
             if first.detected is not None:
                 self.operations.append(first.detected.operations)
                 self.seconds.append(first.detected.seconds)
@@ -63,7 +61,7 @@ class DetectionStats(msgspec.Struct, kw_only=True):
         return "misnamed" if self.misnamed else "missed"
 
     @property
-    def median_operations_until_detection(self) -> int | None:
+    def median_detection_ops(self) -> int | None:
         return round(median(self.operations)) if self.operations else None
 
     @property
@@ -163,10 +161,10 @@ def _generate_verification_runs(
 
 def _build_verification_spec(system: str, asked: _RunRequest) -> Spec:
     if not asked.scripted:
-        return mark_unset_settings_for_random_choice(
+        return mark_random_settings(
             make_run_spec_with_random_faults(asked.entry, system, asked.seed, wrong=asked.wrong)
         )
-    spec = make_run_spec_with_scripted_faults(asked.entry, system, asked.seed, wrong=asked.wrong)
+    spec = make_scripted_spec(asked.entry, system, asked.seed, wrong=asked.wrong)
     assert spec is not None
     return spec
 
@@ -184,7 +182,7 @@ def _record_verification_result(proof: BugVerification, asked: _RunRequest, run:
         proof.random.add(asked.entry, run)
 
 
-def _is_anomaly_attributed_to_expected_cause(entry: Entry, found: Finding) -> bool:
+def _has_expected_cause(entry: Entry, found: Finding) -> bool:
     """Return True if the anomaly is attributed to the right cause: to the server if the catalogue lists a
     server bug, and to something else otherwise.
 
@@ -194,5 +192,5 @@ def _is_anomaly_attributed_to_expected_cause(entry: Entry, found: Finding) -> bo
     return not found.blame or (Blame.SERVER in found.blame) == (entry.kind == "mutant")
 
 
-def _get_seconds_until_anomaly_detected(found: Finding) -> float:
+def _seconds_to_detection(found: Finding) -> float:
     return found.detected.seconds if found.detected is not None else float("inf")

@@ -14,16 +14,14 @@ import msgspec
 
 from ..api.spec import Spec
 from ..run.execute import execute_spec
-from .process_pool import call_post_run_hook_and_encode_summary
+from .process_pool import finish_run
 
 
 def main() -> None:
     root, after = sys.argv[1:]
     for asked in sys.stdin.buffer.read().splitlines():
         outcome = execute_spec(msgspec.json.decode(asked, type=Spec), root=Path(root) if root else None)
-        sys.stdout.buffer.write(
-            call_post_run_hook_and_encode_summary(outcome, resolve_name(after) if after else None) + b"\n"
-        )
+        sys.stdout.buffer.write(finish_run(outcome, resolve_name(after) if after else None) + b"\n")
         sys.stdout.buffer.flush()
 
 

@@ -49,7 +49,7 @@ class AnomalyWatcher:
         self._process.communicate()
 
 
-def print_anomaly_counts_until_stdin_closes(folder: Path) -> None:
+def watch_anomalies(folder: Path) -> None:
     """Print the anomaly count periodically, one per line, until standard input closes because the parent
     process has exited.
     """
@@ -79,4 +79,4 @@ def count_anomalies(folder: Path) -> int:
 
 
 if __name__ == "__main__":
-    print_anomaly_counts_until_stdin_closes(Path(sys.argv[1]))
+    watch_anomalies(Path(sys.argv[1]))

@@ -8,14 +8,14 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from ...reports.hooks import write_report_or_remove_valid_run, write_report_unless_verdict_is_valid
+from ...reports.hooks import write_report_or_remove_valid_run, write_unless_valid
 from ..api.settings import ANY
 from ..app.comparison import DeliveryGuarantee
 from ..app.options import DEFAULTS, NEMESIS, SYSTEMS
 from ..campaign.definition import Test
 from ..campaign.engine import Engine
 from ..campaign.process_pool import ProcessPool
-from ..campaign.resolution import build_application_test_from_user_options
+from ..campaign.resolution import build_app_test
 from ..run import store
 from . import options
 from .exploration import explore_application
@@ -180,7 +180,7 @@ EXCLUDED_FIELDS = frozenset(
     metavar="URL",
     help="Schema registry: bundled, or the URL of your own. The address is passed in SCHEMA_REGISTRY_URL and replaces {registry} in PROGRAM.",
 )
-@options.make_decorator_adding_all_test_options(DEFAULT_TEST, without=EXCLUDED_FIELDS, told=HELP_TEXTS)
+@options.with_test_options(DEFAULT_TEST, without=EXCLUDED_FIELDS, told=HELP_TEXTS)
 @click.option(
     "--out",
     type=click.Path(path_type=Path),
@@ -205,9 +205,7 @@ def command(
     source = click.get_current_context().get_parameter_source
     given |= {name: value for name, value in app.items() if source(name) is not ParameterSource.DEFAULT}
     defaults = None if explore is None else {"nemesis": ANY}
-    test = options.print_chosen_defaults_and_warnings(
-        build_application_test_from_user_options(program, given, Test(), defaults=defaults)
-    )
+    test = options.print_chosen_defaults(build_app_test(program, given, Test(), defaults=defaults))
     if explore is not None:
         return explore_application(test.to_run_spec(), explore, out, as_json)
     if test.seeds > 1:
@@ -216,7 +214,7 @@ def command(
         engine = Engine(
             ProcessPool(None if simulated else 1, of_command=True),
             root=out,
-            after=write_report_or_remove_valid_run if simulated else write_report_unless_verdict_is_valid,
+            after=write_report_or_remove_valid_run if simulated else write_unless_valid,
         )
         return run_many_seeds(test.to_run_spec(), test.seeds, engine, (), (), as_json)
     return run_single_seed(test.to_run_spec(), out, (), (), as_json)

@@ -133,15 +133,12 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
     The exit code is 1 if data is lost under a failure that must be tolerated, and 3 if such a failure could not
     be tested conclusively.
     """
-    audit = Audit(_build_audit_request_from_options(files, given))
+    audit = Audit(_request_from_options(files, given))
     configuration = audit.subject.configuration
     for warning in configuration.warnings if configuration else ():
         print_warning(warning)
     if not as_json:
-        click.echo(
-            audit_text.format_audit_inputs_and_assumptions(configuration, audit.subject.list_assumptions())
-            + "\n"
-        )
+        click.echo(audit_text.format_audit_inputs(configuration, audit.subject.list_assumptions()) + "\n")
     result, page = run_audit(audit, out, cores, quiet=as_json)
     if as_json:
         click.echo(store.encode_pretty_json(result).decode(), nl=False)
@@ -185,7 +182,7 @@ def _create_progress_display(progress: Progress) -> Callable[[AuditProgress], No
     return show_progress
 
 
-def _build_audit_request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> AuditRequest:
+def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> AuditRequest:
     return AuditRequest(
         files=ReadOptions(
             files,

@@ -18,7 +18,7 @@ from ..campaign.journal import Journal
 from ..campaign.process_pool import ProcessPool
 from ..campaign.published_bugs.record import load_track_record
 from ..campaign.verify_bugs import BugVerification, DetectionStats, VerificationOptions, run_bug_verification
-from ..run.random_settings import mark_unset_settings_for_random_choice
+from ..run.random_settings import mark_random_settings
 from ..run.repro import format_repro_command as reproduce
 from . import options
 from .help_sections import SectionedCommand
@@ -136,7 +136,7 @@ def command(
         if is_reproducing:
             return reproduce_published_bugs(names, runs, seed, out, as_json)
         return list_published_bugs(names, as_json)
-    system = system or _find_system_whose_catalogue_lists_bugs(names)
+    system = system or _find_owning_system(names)
     entries = _load_catalogue_entries(system, names)
     if verify:
         ask = VerificationOptions(
@@ -172,7 +172,7 @@ def _are_published_bugs(names: tuple[str, ...]) -> bool:
     return bool(names) and {*names} <= {bug.name for bug in load_track_record().bugs}
 
 
-def _find_system_whose_catalogue_lists_bugs(names: tuple[str, ...]) -> str:
+def _find_owning_system(names: tuple[str, ...]) -> str:
     """Return a system whose catalogue has all the named bugs, preferring the default system."""
     having = [
         name
@@ -204,9 +204,7 @@ def _print_catalogue_entry(system: str, entry: Entry) -> None:
         "source": entry.source,
         "kind": f"{entry.kind}, priority {entry.priority}",
         "anomaly": " or ".join(entry.expect),
-        "exposed by": reproduce(
-            mark_unset_settings_for_random_choice(make_run_spec_with_random_faults(entry, system, 0))
-        ),
+        "exposed by": reproduce(mark_random_settings(make_run_spec_with_random_faults(entry, system, 0))),
         "fix": entry.remedy,
         "directed": ""
         if entry.directed is None
@@ -275,8 +273,8 @@ def _format_detection_stats(seen: DetectionStats) -> str:
     told = f"{seen.caught}/{seen.runs}"
     if seen.first_seed is not None and seen.caught < seen.runs:
         told += f" (first seed {seen.first_seed})"
-    if seen.median_operations_until_detection is not None:
-        told += f" (median {seen.median_operations_until_detection} operations, {seen.median_seconds_until_detection:g} s)"
+    if seen.median_detection_ops is not None:
+        told += f" (median {seen.median_detection_ops} operations, {seen.median_seconds_until_detection:g} s)"
     if seen.misblamed:
         told += f" (wrongly blamed {seen.misblamed})"
     if seen.names:

@@ -14,11 +14,11 @@ from ..api.errors import UserError
 from ..api.history.history import History
 from ..api.results import LEFT_OUT
 from ..api.spec import Spec
-from ..app.settings import RECHECK_CONTRACT, convert_recheck_options_to_settings
+from ..app.settings import RECHECK_CONTRACT, recheck_settings
 from ..campaign.exit_codes import BAD_INPUT
 from ..campaign.expected_results import (
     compute_exit_code,
-    describe_whether_anomalies_match_expected,
+    describe_expectation,
     validate_expected_anomalies,
 )
 from ..campaign.runs import RunLine, summarize_run
@@ -32,18 +32,18 @@ from ..run import repro, store
 from ..run.check_history import check_history, find_checkers_for_model
 from ..run.check_options import reject_unused_options
 from ..run.check_settings import (
-    parse_checker_settings_for_stored_run,
     parse_json_or_text,
     parse_settings_for_history_file,
+    stored_checker_settings,
     validate_check_options,
 )
 from ..run.checklist.results import assign_anomalies_to_scenarios
-from ..run.execute import Outcome, run_checkers_and_explain_anomalies
+from ..run.execute import Outcome, check_and_explain
 from ..run.runner import Problem, Recording
-from ..run.setting_ablation import copy_findings_of_safe_setting_reruns
+from ..run.setting_ablation import copy_rerun_findings
 from ..run.stored_code import (
-    format_notices_about_executing_user_code,
-    load_system_plugin_without_running_user_code,
+    format_code_notices,
+    load_system_safely,
 )
 from ..run.verdict import RunResult
 from . import mapping_options, options
@@ -53,9 +53,7 @@ from .output import format_summary_json, print_run_summary
 from .unused_options import print_warning, warn_about_ineffective_flags
 
 
-def print_available_data_models_and_exit(
-    context: click.Context, option: click.Parameter, wanted: bool
-) -> None:
+def print_models(context: click.Context, option: click.Parameter, wanted: bool) -> None:
     """Print every data model that a history can be checked against, with its description and checker, then
     exit. This is the callback of `--list-models`.
     """
@@ -113,7 +111,7 @@ def print_available_data_models_and_exit(
     is_flag=True,
     expose_value=False,
     is_eager=True,
-    callback=print_available_data_models_and_exit,
+    callback=print_models,
     help="List the available models and exit.",
 )
 @click.option(
@@ -156,7 +154,7 @@ def print_available_data_models_and_exit(
 @options.settings
 @options.add_json_option
 @options.add_debug_option
-@mapping_options.add_history_field_mapping_options
+@mapping_options.add_mapping_options
 def command(
     what: Path,
     checkers: tuple[str, ...],
@@ -196,7 +194,7 @@ def command(
         raise UserError(f"{what}: no such file or directory: expected a run directory or a history file")
     folder, drawing = _find_run_directory(what), list[str]()
     read_as: MappingReport | None = None
-    judged, expect = convert_recheck_options_to_settings(
+    judged, expect = recheck_settings(
         {"match": match, "each": each, "sum": sum_, "count": count}
         | {"contract": contract, "where": where, "totals": totals, "per": per},
         expect,
@@ -263,7 +261,7 @@ def command(
         print_run_summary(outcome, None)
         for line_drawn in drawing:
             click.echo(f"  {line_drawn}")
-        sentence = describe_whether_anomalies_match_expected(summary, expect)
+        sentence = describe_expectation(summary, expect)
         if sentence is not None:
             click.echo(sentence)
     left_out = [line for result in outcome.result.results for line in result.measures.get(LEFT_OUT, ())]
@@ -295,10 +293,10 @@ def _write_html_report(
     report: Path, what: Path, folder: Path | None, history: History, result: RunResult
 ) -> None:
     from ...reports.html import write_report_html_to_path
-    from ...reports.run_directory import build_report_input_from_check_result
+    from ...reports.run_directory import input_from_check
 
     try:
-        write_report_html_to_path(build_report_input_from_check_result(what, folder, history, result), report)
+        write_report_html_to_path(input_from_check(what, folder, history, result), report)
     except OSError as error:
         raise UserError(f"{report}: {error.strerror}") from None
 
@@ -319,9 +317,9 @@ def _recheck_stored_run(
     settings: Mapping[str, str],
 ) -> Outcome:
     spec = store.read_run_spec(folder)
-    for notice in format_notices_about_executing_user_code(spec, to_run=False):
+    for notice in format_code_notices(spec, to_run=False):
         click.echo(notice, err=True)
-    system = load_system_plugin_without_running_user_code(spec.system)
+    system = load_system_safely(spec.system)
     recording = Recording(events=store.read_node_events(folder))
     before = _read_stored_result(folder)
     if before is not None:
@@ -341,12 +339,10 @@ def _recheck_stored_run(
     except UserError as error:
         # Not an error, because one script may check the runs of several workloads with the same options.
         print_warning(str(error))
-    told, foreign = parse_checker_settings_for_stored_run(
-        settings, [registry.load("checkers", name) for name in judges]
-    )
+    told, foreign = stored_checker_settings(settings, [registry.load("checkers", name) for name in judges])
     scheduled = len(store.read_fault_schedule(folder).faults) if (folder / store.SCHEDULE).exists() else 0
     judged = msgspec.structs.replace(spec, config={**spec.config, **told})
-    result = run_checkers_and_explain_anomalies(judged, system, judges, history, recording, scheduled, asked)
+    result = check_and_explain(judged, system, judges, history, recording, scheduled, asked)
     if before is not None:
         for name in (
             "interrupted",
@@ -369,7 +365,7 @@ def _recheck_stored_run(
             if (result.verdict, len(result.anomalies)) == (before.verdict, len(before.anomalies)):
                 result.remarks = before.remarks
         if not told:
-            copy_findings_of_safe_setting_reruns(before, result)
+            copy_rerun_findings(before, result)
     else:
         result.sim_seconds = round(history.end_ns / 1e9, 3)
         if not (checkers or told):

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from ...reports.hooks import write_report_if_invalid_else_remove_run, write_report_unless_verdict_is_valid
+from ...reports.hooks import report_or_remove, write_unless_valid
 from ..api.errors import UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
@@ -27,11 +27,11 @@ from ..campaign.runs import RunLine
 from ..campaign.shrink.case import Case, count_operations, replace_spec_fields
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search
 from ..run import store
-from ..run.build_id import hash_chaos_source_and_python_version
+from ..run.build_id import hash_build
 from ..run.execute import Outcome
 from ..run.plan import resolve_plan
 from . import options
-from .ci_audits import load_configuration_audits_of_suite, run_configuration_audits_of_suite
+from .ci_audits import load_suite_audits, run_suite_audits
 from .help_sections import SectionedCommand
 from .progress import Progress
 from .unused_options import print_warning
@@ -80,10 +80,10 @@ def command(
     """
     started = time.monotonic()
     path = suite.find_suite_file(file, Path())
-    asked = suite.load_suite(path, options.print_chosen_defaults_and_warnings)
+    asked = suite.load_suite(path, options.print_chosen_defaults)
     index, count = (1, 1) if shard is None else _parse_shard_option(shard)
     tests = run.select_tests_for_shard(asked.tests, index, count)
-    audits = load_configuration_audits_of_suite(asked, path)[index - 1 :: count]
+    audits = load_suite_audits(asked, path)[index - 1 :: count]
     folder = path.parent / asked.corpus
     if asked.corpus != suite.CORPUS and not folder.is_dir() and not record:
         raise UserError(
@@ -99,44 +99,42 @@ def command(
     seconds = None
     if limit is not None:
         seconds = options.parse_duration_ms(str(limit), "--budget" if budget else "budget") / 1000
-    _create_and_check_output_directories(junit, summary, html)
+    _prepare_directories(junit, summary, html)
     left = Budget(seconds)
     with progress:
         with ProcessPool(asked.cores, of_command=True) as cores:
             root = (path.parent / asked.out).resolve()
-            engine = Engine(cores, root=root, after=delete_run_if_valid_else_write_report, budget=left)
+            engine = Engine(cores, root=root, after=delete_or_report, budget=left)
             gate = run.SuiteRunner(
                 asked,
                 tuple(test for test in tests if test.explore is None),
                 engine,
                 show_progress,
-                write_report_if_invalid_else_remove_run,
+                report_or_remove,
             )
             answers = gate.replay_regression_corpus(entries)
             for answer in answers:
                 _print_test_result(answer, progress, as_json)
-            for answer in [*gate.run(), *gate.resume_searches_for_recorded_failures()]:
+            for answer in [*gate.run(), *gate.resume_searches()]:
                 answers.append(answer)
                 _print_test_result(answer, progress, as_json)
         for test in tests:
             if test.explore is not None and not engine.interrupted:
                 progress.draw_progress_line(f"exploring {test.name}")
-                answers.append(
-                    run_search_of_test(test, left, root, asked.cores, write_report_unless_verdict_is_valid)
-                )
+                answers.append(run_search_of_test(test, left, root, asked.cores, write_unless_valid))
                 _print_test_result(answers[-1], progress, as_json)
-        for answer in run_configuration_audits_of_suite(audits, root, asked.cores, engine, quiet=as_json):
+        for answer in run_suite_audits(audits, root, asked.cores, engine, quiet=as_json):
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
         if record and not engine.interrupted:
-            _record_failures_in_regression_corpus(folder, left, tests, answers, progress, as_json)
+            _record_failures(folder, left, tests, answers, progress, as_json)
     _write_ci_reports(answers, time.monotonic() - started, junit, summary, html)
     if as_json:
         click.echo(msgspec.json.encode({"tests": answers}).decode())
-    return INTERRUPTED if engine.interrupted else _compute_exit_code_from_test_results(answers)
+    return INTERRUPTED if engine.interrupted else _exit_code_of(answers)
 
 
-def delete_run_if_valid_else_write_report(outcome: Outcome) -> tuple[str, ...]:
+def delete_or_report(outcome: Outcome) -> tuple[str, ...]:
     """Delete the directory of a valid run, to save disk space on CI machines. Write the report for any
     other run.
     """
@@ -145,7 +143,7 @@ def delete_run_if_valid_else_write_report(outcome: Outcome) -> tuple[str, ...]:
     if outcome.folder is not None and outcome.result.verdict is Verdict.VALID:
         shutil.rmtree(outcome.folder, ignore_errors=True)
         return ()
-    return write_report_unless_verdict_is_valid(outcome)
+    return write_unless_valid(outcome)
 
 
 def _parse_shard_option(text: str) -> tuple[int, int]:
@@ -171,7 +169,7 @@ def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json:
             click.echo(f"  kept       {failure.run.dir}")
 
 
-def _record_failures_in_regression_corpus(
+def _record_failures(
     folder: Path,
     budget: Budget,
     tests: tuple[suite.Test, ...],
@@ -221,9 +219,9 @@ def _record_failures_in_regression_corpus(
             summary=found.summary,
             spec=shrunk.case.spec,
             asked=spec,
-            build=hash_chaos_source_and_python_version(),
+            build=hash_build(),
         )
-        path = corpus.write_failure_to_regression_corpus(folder, entry)
+        path = corpus.write_corpus_entry(folder, entry)
         progress.clear()
         if not as_json:
             click.echo(f"recorded {path}: {shrunk.final_size}")
@@ -235,7 +233,7 @@ def _read_spec_of_stored_run(finished: RunLine) -> Spec:
     return replace_spec_fields(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
 
 
-def _create_and_check_output_directories(junit: Path | None, summary: Path | None, html: Path | None) -> None:
+def _prepare_directories(junit: Path | None, summary: Path | None, html: Path | None) -> None:
     """Create the directories of the output files. Raise `UserError` now for a file that could not be
     written after the suite has run.
     """
@@ -284,7 +282,7 @@ def _write_ci_reports(
             click.echo(line)
 
 
-def _compute_exit_code_from_test_results(answers: list[run.SuiteTestResult]) -> int:
+def _exit_code_of(answers: list[run.SuiteTestResult]) -> int:
     outcomes = {answer.outcome for answer in answers}
     if run.FAILED in outcomes:
         return INVALID

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 OUTCOMES = {Verdict.VALID: PASSED, Verdict.INVALID: FAILED, Verdict.UNKNOWN: UNKNOWN}
 
 
-def load_configuration_audits_of_suite(suite: Suite, path: Path) -> list[tuple[str, Audit]]:
+def load_suite_audits(suite: Suite, path: Path) -> list[tuple[str, Audit]]:
     """Read the files of every audit in the suite, and return the audits with their names. Raises `UserError` for bad input."""
     if not suite.audits:
         return []
@@ -42,7 +42,7 @@ def load_configuration_audits_of_suite(suite: Suite, path: Path) -> list[tuple[s
     return list(audits.items())
 
 
-def run_configuration_audits_of_suite(
+def run_suite_audits(
     audits: Sequence[tuple[str, Audit]], root: Path, cores: int | None, engine: Engine, *, quiet: bool
 ) -> Iterator[SuiteTestResult]:
     """Run the suite's configuration audits until the time budget of `engine` is spent. An audit that has

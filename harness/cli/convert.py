@@ -12,7 +12,7 @@ import click
 from ..api.errors import UserError
 from ..api.history import history
 from ..api.history.history import History
-from ..api.history.successors import move_abandoned_operations_to_new_process_ids
+from ..api.history.successors import renumber_abandoned
 from ..files.atomic_write import write_atomically
 from ..histories import reading
 from ..histories.formats import edn_writer, porcupine
@@ -46,7 +46,7 @@ FORMATS: Final[dict[str, Callable[[History], Iterable[bytes]]]] = {
     help="Write to FILE instead of standard output.",
 )
 @options.add_debug_option
-@mapping_options.add_history_field_mapping_options
+@mapping_options.add_mapping_options
 def command(what: Path, format: str, out: Path | None, mapping: HistoryMapping) -> int:
     """Convert a history in any format that `chaos check` reads to chaos JSON Lines, Jepsen EDN or Porcupine
     JSON.
@@ -70,7 +70,7 @@ def command(what: Path, format: str, out: Path | None, mapping: HistoryMapping) 
             "chaos: the converted values are [key value] pairs: in Jepsen, check them with jepsen.independent/checker",
             err=True,
         )
-    lines = FORMATS[format](History(move_abandoned_operations_to_new_process_ids(found.ops)))
+    lines = FORMATS[format](History(renumber_abandoned(found.ops)))
     if out is None:
         sys.stdout.buffer.writelines(lines)
         return 0

@@ -15,7 +15,7 @@ from ..api.errors import UserError
 from ..api.formatting import format_count, shorten_path
 from ..api.results import Verdict
 from ..api.spec import Spec
-from ..campaign.coverage import describe_how_to_reach_system_state, select_situations_of_workload
+from ..campaign.coverage import describe_how_to_reach, select_situations_of_workload
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
@@ -130,7 +130,7 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
     if never:
         click.echo("never reached:")
     for name in never:
-        click.echo(f"  {describe_how_to_reach_system_state(name, system, spec.workload, spec.nemesis)}")
+        click.echo(f"  {describe_how_to_reach(name, system, spec.workload, spec.nemesis)}")
     for finding, folder in exploration.found:
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
         if folder:

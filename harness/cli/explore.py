@@ -19,7 +19,7 @@ from ..campaign.journal import Journal, is_journal_of_runs
 from ..campaign.process_pool import ProcessPool
 from ..campaign.resolution import build_test_from_user_options
 from ..run import store
-from ..run.random_settings import mark_unset_settings_for_random_choice
+from ..run.random_settings import mark_random_settings
 from . import options
 from .exploration import BAR_WIDTH, draw_search_progress, report_exploration, write_report_if_invalid  # noqa: F401
 from .help_sections import SectionedCommand
@@ -32,9 +32,7 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 
 
 @click.command("explore", cls=SectionedCommand)
-@options.make_decorator_adding_all_test_options(
-    BRANCHING_DEFAULTS, without=("seeds", "expect", "situations", "episodes")
-)
+@options.with_test_options(BRANCHING_DEFAULTS, without=("seeds", "expect", "situations", "episodes"))
 @click.option("--budget", default="10m", show_default=True, help="Wall-clock time limit.")
 @click.option(
     "--runs",
@@ -94,9 +92,7 @@ def command(
     """
     is_branching = _should_branch(given, strategy, journal)
     test = build_test_from_user_options(given, BRANCHING_DEFAULTS if is_branching else DEFAULT_TEST)
-    spec = mark_unset_settings_for_random_choice(
-        options.print_chosen_defaults_and_warnings(test).to_run_spec()
-    )
+    spec = mark_random_settings(options.print_chosen_defaults(test).to_run_spec())
     limit = Budget(options.parse_duration_ms(budget, "--budget") / 1000, runs)
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
         observe = partial(draw_search_progress, progress)
@@ -122,7 +118,7 @@ def command(
             )
             exploration = Search(spec, engine, observe).run()
     if keep is not None:
-        _save_schedules_that_added_coverage(keep, exploration)
+        _save_novel_schedules(keep, exploration)
     return report_exploration(exploration, spec, as_json)
 
 
@@ -142,7 +138,7 @@ def _should_branch(given: dict[str, Any], strategy: str | None, journal: Path | 
     return not reason
 
 
-def _save_schedules_that_added_coverage(folder: Path, exploration: Exploration) -> None:
+def _save_novel_schedules(folder: Path, exploration: Exploration) -> None:
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for kept in exploration.kept:

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from ..api import registry
-from ..api.anomalies import get_anomaly_definition, get_anomaly_descriptions_of_checker
+from ..api.anomalies import checker_anomalies, get_anomaly_definition
 from ..api.errors import UserError
 from ..api.fault_kind import fault_kinds
 from ..api.settings import ANY, Setting, Value
@@ -62,7 +62,7 @@ def command(what: str | None, system: str, workload: str, as_json: bool) -> int:
         )
         whole = {name: {**chosen, **clients.get(name, {})} for name, chosen in profiles.items()}
         _print_tables(
-            {what: {name: _format_settings_as_key_value_pairs(chosen) for name, chosen in whole.items()}},
+            {what: {name: _format_setting_pairs(chosen) for name, chosen in whole.items()}},
             as_json,
         )
     elif what in SYSTEM_DETAILS:
@@ -74,9 +74,7 @@ def command(what: str | None, system: str, workload: str, as_json: bool) -> int:
     elif what == "anomalies":
         checkers = (checker for _, checker in registry.load_available("checkers"))
         found = {
-            name: meaning
-            for checker in checkers
-            for name, meaning in get_anomaly_descriptions_of_checker(checker).items()
+            name: meaning for checker in checkers for name, meaning in checker_anomalies(checker).items()
         }
         _print_tables(
             {what: {name: get_anomaly_definition(name).meaning or found[name] for name in sorted(found)}},
@@ -106,7 +104,7 @@ def _describe_plugins(group: registry.Group) -> dict[str, str]:
     return described
 
 
-def _format_settings_as_key_value_pairs(settings: Mapping[str, Value]) -> str:
+def _format_setting_pairs(settings: Mapping[str, Value]) -> str:
     return " ".join(f"{k}={str(v).lower() if isinstance(v, bool) else v}" for k, v in settings.items())
 
 

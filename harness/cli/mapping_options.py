@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from ..histories.mapping.model import CHOICES, MEANINGS, ROLES, parse_mapping_from_command_line_options
+from ..histories.mapping.model import CHOICES, MEANINGS, ROLES, mapping_from_options
 from ..histories.readers import READERS
 
 _OPTIONS: Final = {
@@ -41,19 +41,17 @@ _OPTIONS: Final = {
 FLAGS: Final = " ".join(_OPTIONS)
 
 
-def add_history_field_mapping_options(command: Callable[..., int]) -> Callable[..., int]:
+def add_mapping_options(command: Callable[..., int]) -> Callable[..., int]:
     """Add the options that describe a history file's fields to a command. The command receives them
     together as its `mapping` parameter.
     """
     names = {flag: f"mapping_{flag.removeprefix('--').replace('-', '_')}" for flag in _OPTIONS}
 
     @functools.wraps(command)
-    def call_command_with_parsed_field_mapping(**given: Any) -> int:
+    def call_with_mapping(**given: Any) -> int:
         pairs = [(flag, value) for flag, name in names.items() for value in given.pop(name)]
-        return command(**given, mapping=parse_mapping_from_command_line_options(pairs))
+        return command(**given, mapping=mapping_from_options(pairs))
 
     for flag, (metavar, text) in reversed(_OPTIONS.items()):
-        click.option(flag, names[flag], multiple=True, metavar=metavar, help=text)(
-            call_command_with_parsed_field_mapping
-        )
-    return call_command_with_parsed_field_mapping
+        click.option(flag, names[flag], multiple=True, metavar=metavar, help=text)(call_with_mapping)
+    return call_with_mapping

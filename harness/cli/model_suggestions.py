@@ -24,7 +24,7 @@ def make_missing_model_error(what: Path, mapping: HistoryMapping | None = None) 
     operations, or else all checkers.
     """
     fitting = list(
-        _find_data_models_compatible_with_history(
+        _compatible_models(
             History(load_history(what, (), CheckContext(foreign=True), mapping).ops[:SAMPLE_EVENTS])
         )
     )
@@ -40,7 +40,7 @@ def make_missing_model_error(what: Path, mapping: HistoryMapping | None = None) 
     )
 
 
-def _find_data_models_compatible_with_history(history: History) -> Iterator[str]:
+def _compatible_models(history: History) -> Iterator[str]:
     models = dict.fromkeys(
         model for _, checker in registry.load_available("checkers") for model in checker.models
     )

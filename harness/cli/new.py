@@ -29,7 +29,7 @@ def command(what: str, name: str | None) -> int:
     file = Path(name if name.endswith(".py") else f"{name}.py")
     if not re.fullmatch(r"[\w-]+", file.stem):
         raise UserError(f"{name!r} is not a valid name: use only letters, digits, - and _")
-    path = prefix_bare_filename_with_dot_slash(file)
+    path = with_dot_slash(file)
     if what == "app":
         text = _read_template("app.contract").replace("CONTRACT_FILE", file.name)
         advice = f"edit it to describe your application, then pass `--contract {file}` to `chaos app`"
@@ -53,6 +53,6 @@ def _read_template(package: str) -> str:
     return files(f"chaos_harness.harness.{package}").joinpath("template.txt").read_text()
 
 
-def prefix_bare_filename_with_dot_slash(file: Path) -> str:
+def with_dot_slash(file: Path) -> str:
     """Return the path with a leading `./` if it has no directory part."""
     return str(file) if "/" in str(file) else f"./{file}"

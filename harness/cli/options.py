@@ -24,7 +24,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T", bound=Test)
 
 
-def print_chosen_defaults_and_warnings(resolution: Resolution[T]) -> T:
+def print_chosen_defaults(resolution: Resolution[T]) -> T:
     """Print the defaults that were chosen for a test and any warnings about its options. Return the test."""
     for choice in resolution.choices:
         click.echo(choice, err=bool(click.get_current_context().params.get("as_json")))
@@ -82,7 +82,7 @@ class AliasedOption(click.Option):
         self.opts = told
 
 
-def make_decorator_adding_all_test_options(
+def with_test_options(
     start: Test, *, without: Collection[str] = (), told: Mapping[str, str] | None = None
 ) -> Callable[[F], F]:
     """Return a decorator that adds a command-line option for each field of a test definition. The test
@@ -99,7 +99,7 @@ def make_decorator_adding_all_test_options(
 
     def add_options_to_command(command: F) -> F:
         @functools.wraps(command)
-        def call_command_with_explicitly_set_options(**options: Any) -> Any:
+        def call_with_given_options(**options: Any) -> Any:
             source = click.get_current_context().get_parameter_source
             every = {field: options.pop(field.name) for field in taken}
             given = {
@@ -113,25 +113,21 @@ def make_decorator_adding_all_test_options(
             return command(given=given, **options)
 
         for field in reversed(taken):
-            call_command_with_explicitly_set_options = _make_click_option_for_test_field(
+            call_with_given_options = _make_click_option(
                 field, getattr(start, field.name), (told or {}).get(field.name)
-            )(call_command_with_explicitly_set_options)
-        return call_command_with_explicitly_set_options  # type: ignore[return-value]
+            )(call_with_given_options)
+        return call_with_given_options  # type: ignore[return-value]
 
     return add_options_to_command
 
 
-def make_decorator_adding_one_test_option(
-    name: str, default: Any = None, told: str | None = None
-) -> Callable[[F], F]:
+def with_test_option(name: str, default: Any = None, told: str | None = None) -> Callable[[F], F]:
     """Return a decorator that adds the option for the single test field `name`."""
     [field] = [field for field in list_user_settable_spec_fields(Test) if field.name == name]
-    return _make_click_option_for_test_field(
-        field, getattr(Test(), name) if default is None else default, told
-    )
+    return _make_click_option(field, getattr(Test(), name) if default is None else default, told)
 
 
-def _make_click_option_for_test_field(field: Field, default: Any, told: str | None) -> Callable[[F], F]:
+def _make_click_option(field: Field, default: Any, told: str | None) -> Callable[[F], F]:
     asked = field.asked
     assert asked is not None
     kind: Any = unwrap_annotated_type(field.type)
@@ -162,5 +158,5 @@ def _make_click_option_for_test_field(field: Field, default: Any, told: str | No
     )
 
 
-settings = make_decorator_adding_one_test_option("settings")
-profile = make_decorator_adding_one_test_option("profile")
+settings = with_test_option("settings")
+profile = with_test_option("profile")

@@ -18,7 +18,7 @@ from ..campaign.tally import summarize_runs
 from ..run import store
 from ..run.determinism import find_history_difference
 from ..run.plan import resolve_plan
-from ..run.stored_code import format_notices_about_executing_user_code
+from ..run.stored_code import format_code_notices
 from . import options
 from .output import format_summary_json, print_run_summary
 from .single_run import execute_run_with_progress_line
@@ -46,7 +46,7 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     """
     folder = store.find_run_directory(run).resolve()
     spec = msgspec.structs.replace(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
-    for notice in format_notices_about_executing_user_code(spec, to_run=True):
+    for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
     # The replay records the current version, but must use the configuration of the original run.
     plan = resolve_plan(spec)
@@ -77,12 +77,12 @@ def command(run: Path, out: Path, as_json: bool) -> int:
             f"backend {spec.backend} is not deterministic, so the histories are not compared", err=as_json
         )
         return code
-    same, sentence = _compare_recorded_and_replayed_runs(folder, outcome.folder)
+    same, sentence = _compare_replay(folder, outcome.folder)
     click.echo(sentence, err=as_json)
     return code if same or code == INTERRUPTED else UNKNOWN
 
 
-def _compare_recorded_and_replayed_runs(old: Path, new: Path) -> tuple[bool, str]:
+def _compare_replay(old: Path, new: Path) -> tuple[bool, str]:
     """Compare a recorded run with its replay. Return whether they are identical, and a sentence that
     describes the comparison.
     """

@@ -20,12 +20,12 @@ def command(runs: tuple[Path, ...], show: bool) -> int:
     """Write report.html into each run directory and print its path.  [default: chaos-runs/latest]"""
     from ...reports.html import write_report
     from ..run.execute import load_stored_run_outcome
-    from ..run.setting_ablation import verify_suspected_settings_of_stored_run
+    from ..run.setting_ablation import verify_stored_suspects
 
     for asked in runs or (store.DEFAULT_ROOT / "latest",):
         folder = store.find_run_directory(asked).resolve()
         if (run := load_stored_run_outcome(folder)) is not None:
-            verify_suspected_settings_of_stored_run(run)
+            verify_stored_suspects(run)
         try:
             path = write_report(folder)
         except OSError as error:

@@ -18,7 +18,7 @@ from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shrink.case import (
     Case,
-    build_case_to_shrink_from_failed_run,
+    case_from_run,
     does_run_show_anomaly,
     replace_spec_fields,
 )
@@ -31,7 +31,7 @@ from ..run import store
 from ..run.execute import Outcome, load_stored_run_outcome
 from ..run.plan import get_chaos_version
 from ..run.run_secrets import expand_environment_references
-from ..run.stored_code import format_notices_about_executing_user_code
+from ..run.stored_code import format_code_notices
 from . import options
 from .progress import Progress
 from .unused_options import warn_about_ineffective_flags
@@ -78,7 +78,7 @@ def command(
     """
     folder, out = store.find_run_directory(run).resolve(), out.resolve()
     spec = store.read_run_spec(folder)
-    for notice in format_notices_about_executing_user_code(spec, to_run=True):
+    for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
     expand_environment_references(spec.settings, to_run=True)
     found, operations = _read_recorded_findings(folder)
@@ -87,7 +87,7 @@ def command(
     settings = {k: v for k, v in spec.settings.items() if k != "client"}
     schedule = store.read_fault_schedule(folder)
     case = Case(replace_spec_fields(spec, schedule=schedule, nemesis="none", settings=settings), operations)
-    case = _add_stored_failure_details_to_case(folder, case, kept) or case
+    case = _add_stored_details(folder, case, kept) or case
     real, alone = spec.backend != "sim", registry.load("backends", spec.backend).one_at_a_time
     if alone:
         warn_about_ineffective_flags(
@@ -129,7 +129,7 @@ def command(
     return VALID if does_run_show_anomaly(final, kept) and (after.failed or not after.runs) else UNKNOWN
 
 
-def _add_stored_failure_details_to_case(folder: Path, case: Case, anomaly: str) -> Case | None:
+def _add_stored_details(folder: Path, case: Case, anomaly: str) -> Case | None:
     """Return the failing case with details added from its stored `result.json`: which faults were involved
     in the anomaly, and when the history first proved the anomaly.
 
@@ -138,7 +138,7 @@ def _add_stored_failure_details_to_case(folder: Path, case: Case, anomaly: str) 
     before = load_stored_run_outcome(folder)
     if before is None:
         return None
-    found = build_case_to_shrink_from_failed_run(
+    found = case_from_run(
         case.spec,
         summarize_run(msgspec.structs.replace(before, history=store.read_run_history(folder))),
         anomaly,
@@ -214,7 +214,7 @@ def _write_pytest_file(folder: Path, shrunk: ShrinkResult, final: RunLine, often
             render_test_file(
                 shrunk.anomaly,
                 summary,
-                _load_anomaly_timeline_including_faults(folder, shrunk.anomaly),
+                _load_timeline(folder, shrunk.anomaly),
                 spec,
                 often,
             ),
@@ -225,7 +225,7 @@ def _write_pytest_file(folder: Path, shrunk: ShrinkResult, final: RunLine, often
     return path
 
 
-def _load_anomaly_timeline_including_faults(folder: Path, anomaly: str) -> list[TimelineEntry]:
+def _load_timeline(folder: Path, anomaly: str) -> list[TimelineEntry]:
     """Load the timeline of the first anomaly named `anomaly` in a stored run, and add the run's faults
     that the timeline does not yet mention.
     """

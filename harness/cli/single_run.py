@@ -11,7 +11,7 @@ from ..api.spec import Spec
 from ..run.execute import Outcome, execute_and_check_planned_run
 from ..run.failure_conditions import find_faults_required_for_failure
 from ..run.plan import Plan
-from ..run.setting_ablation import check_whether_settings_caused_anomalies
+from ..run.setting_ablation import test_suspected_settings
 from .progress import Progress
 
 
@@ -32,7 +32,7 @@ def execute_run_with_progress_line(
         progress.draw_progress_line(
             "rerunning the seed with safe settings, to test whether a setting is the cause"
         )
-        outcome = check_whether_settings_caused_anomalies(plan, outcome)
+        outcome = test_suspected_settings(plan, outcome)
         if why:
             progress.draw_progress_line(
                 "rerunning without faults and with other seeds, to find which faults the failure requires"

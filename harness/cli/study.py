@@ -17,8 +17,8 @@ from .help_sections import SectionedCommand
 from .sweep import (
     add_sweep_options,
     build_matrix_from_options,
-    load_sweep_matrix_and_apply_options,
-    reject_options_incompatible_with_resume,
+    load_matrix_with_options,
+    reject_resume_conflicts,
     run_sweep_with_progress,
     write_sweep_report,
 )
@@ -72,12 +72,12 @@ def _find_or_create_sweep(question: str, given: Mapping[str, Any], vary: tuple[s
     a new one.
     """
     if Path(question).is_dir():
-        reject_options_incompatible_with_resume(question, "question")
+        reject_resume_conflicts(question, "question")
         return Path(question).resolve()
     if question.strip().endswith("?"):
         asked = msgspec.structs.replace(build_matrix_from_options(given, vary), question=question)
     else:
-        asked = load_sweep_matrix_and_apply_options(question, given)
+        asked = load_matrix_with_options(question, given)
     if not asked.question and not asked.about:
         raise UserError(
             f'{question} has no question for the study to answer: add a line such as question = "Does acks=1 lose data?"'

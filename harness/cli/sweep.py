@@ -37,7 +37,7 @@ def add_sweep_options(command: F) -> F:
     """Add the options that `chaos sweep` and `chaos study` share."""
     for option in reversed(
         (
-            options.make_decorator_adding_all_test_options(
+            options.with_test_options(
                 DEFAULT_MATRIX,
                 without=("episodes",),
                 told={
@@ -120,11 +120,11 @@ def command(
             click.echo(f"{name:<14}{matrix.load_matrix(name).about.split('. ')[0]}")
         return VALID
     if resume is not None:
-        reject_options_incompatible_with_resume("--resume", "resume")
+        reject_resume_conflicts("--resume", "resume")
         return _run_and_print_sweep(resume.resolve(), where, cores, as_json)
     if named:
         asked = [
-            load_sweep_matrix_and_apply_options(name, given)
+            load_matrix_with_options(name, given)
             for name in (matrix.list_bundled_sweep_definitions() if named == (ALL,) else named)
         ]
     else:
@@ -143,7 +143,7 @@ def command(
     return next(code for code in (INTERRUPTED, INVALID, UNKNOWN, VALID) if code in codes)
 
 
-def load_sweep_matrix_and_apply_options(name: str, given: Mapping[str, Any]) -> matrix.Matrix:
+def load_matrix_with_options(name: str, given: Mapping[str, Any]) -> matrix.Matrix:
     """Load a sweep definition (matrix) that comes with chaos or from a TOML file, and apply the
     command-line options to it.
     """
@@ -160,19 +160,17 @@ def build_matrix_from_options(given: Mapping[str, Any], vary: tuple[str, ...]) -
         warn_about_ineffective_flags(
             "--nemesis", "with --schedule, which lists all the faults: remove one of them"
         )
-    asked = options.print_chosen_defaults_and_warnings(
+    asked = options.print_chosen_defaults(
         build_test_from_user_options(columns, msgspec.structs.replace(DEFAULT_MATRIX, nemeses=()))
     )
     return msgspec.structs.replace(
         asked,
         name=asked.workload,
-        rows=matrix.build_rows_for_setting_combinations(
-            _parse_setting_values_to_compare(vary, asked.settings)
-        ),
+        rows=matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings)),
     )
 
 
-def reject_options_incompatible_with_resume(option: str, *but: str) -> None:
+def reject_resume_conflicts(option: str, *but: str) -> None:
     every = {parameter.name or "" for parameter in click.get_current_context().command.params}
     _reject_conflicting_options(
         every - {*but, "out", *RESUME_COMPATIBLE_OPTIONS},
@@ -245,7 +243,7 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
         click.echo(msgspec.json.encode({"dir": str(folder), "cells": cells}).decode())
         return
     from ...reports.html import write_report
-    from ...reports.matrix import render_sweep_results_as_markdown_table
+    from ...reports.matrix import render_markdown_table
 
     for path in dict.fromkeys(e.dir for cell in cells for e in cell.examples if e.dir is not None):
         try:
@@ -256,11 +254,7 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
                 f"chaos: the report of {path} could not be written: {type(error).__name__}: {error}", err=True
             )
     told = [msgspec.to_builtins(cell) for cell in cells]
-    click.echo(
-        render_sweep_results_as_markdown_table(
-            msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), told
-        )
-    )
+    click.echo(render_markdown_table(msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), told))
     for cell in cells:
         for sentence in cell.disagreements:
             click.echo(f"{cell.row} under {cell.nemesis}: {sentence}")
@@ -273,10 +267,10 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
     """Write the sweep's table as an HTML page and return its path. Raises `UserError` if it cannot be
     written.
     """
-    from ...reports.matrix import write_sweep_results_as_csv_and_html
+    from ...reports.matrix import write_matrix_files
 
     try:
-        path: Path = write_sweep_results_as_csv_and_html(folder, summarize_study(cells))
+        path: Path = write_matrix_files(folder, summarize_study(cells))
         return path
     except OSError as error:
         raise UserError(

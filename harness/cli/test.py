@@ -9,17 +9,17 @@ import click
 import msgspec
 
 from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
-from ...reports.hooks import write_report_unless_verdict_is_valid
+from ...reports.hooks import write_unless_valid
 from ..api.spec import Spec
 from ..campaign.coverage import (
-    downgrade_verdict_if_required_states_unreached,
-    get_system_states_that_runs_must_reach,
+    downgrade_if_unreached,
+    required_situations,
 )
 from ..campaign.definition import Test
 from ..campaign.exit_codes import UNKNOWN
 from ..campaign.expected_results import (
     compute_exit_code,
-    describe_whether_anomalies_match_expected,
+    describe_expectation,
     validate_expected_anomalies,
 )
 from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 
 @click.command("test", cls=SectionedCommand)
-@options.make_decorator_adding_all_test_options(Test())
+@options.with_test_options(Test())
 @click.option(
     "--cores", type=click.IntRange(min=1), help="Number of parallel runs for --seeds.  [default: all cores]"
 )
@@ -88,7 +88,7 @@ def command(
 
     Example: chaos test --nemesis partition+kill --workload eos --set acks=1 --seeds 20
     """
-    test = options.print_chosen_defaults_and_warnings(build_test_from_user_options(given, Test()))
+    test = options.print_chosen_defaults(build_test_from_user_options(given, Test()))
     _warn_about_unused_options(test, verify_determinism, journal)
     validate_expected_anomalies(test.expect)
     spec = test.to_run_spec()
@@ -105,7 +105,7 @@ def command(
         engine = Engine(
             ProcessPool(cores, of_command=True),
             root=out,
-            after=write_report_unless_verdict_is_valid,
+            after=write_unless_valid,
             journal=kept,
             reaching=guided,
         )
@@ -147,18 +147,18 @@ def run_single_seed(
 ) -> int:
     """Run one seed, print its result and return the exit code."""
     plan = resolve_plan(spec)
-    wanted = get_system_states_that_runs_must_reach(plan.system, spec.nemesis, 1, sometimes)
+    wanted = required_situations(plan.system, spec.nemesis, 1, sometimes)
     outcome, report = execute_run_with_progress_line(plan, spec, out, quiet=as_json, why=why)
-    summary = downgrade_verdict_if_required_states_unreached(
+    summary = downgrade_if_unreached(
         summarize_runs([summarize_run(outcome)]), plan.system, wanted, spec.workload, spec.nemesis
     )
     if as_json:
         click.echo(format_summary_json(summary))
     else:
         print_run_summary(outcome, report)
-        if Tally.from_runs(summary.runs).find_required_states_no_run_reached(wanted):
+        if Tally.from_runs(summary.runs).unreached_requirements(wanted):
             click.echo(f"unknown: {summary.reason}")
-        _print_comparison_with_expected_anomalies(describe_whether_anomalies_match_expected(summary, expect))
+        _print_expectation(describe_expectation(summary, expect))
     return compute_exit_code(summary, expect)
 
 
@@ -177,7 +177,7 @@ def run_many_seeds(
     HTML reports are written only for runs that are not valid. Use `chaos report` for the others.
     """
     plan = resolve_plan(spec)
-    wanted = get_system_states_that_runs_must_reach(plan.system, spec.nemesis, runs, sometimes)
+    wanted = required_situations(plan.system, spec.nemesis, runs, sometimes)
     progress = Progress(quiet=as_json)
     lines: list[RunLine] = []
 
@@ -198,19 +198,17 @@ def run_many_seeds(
         print_run(run)
 
     with progress:
-        engine.run(steering.generate_coverage_guided_run_specs(), handle_finished_run, cut_short=print_run)
-    summary = downgrade_verdict_if_required_states_unreached(
-        summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis
-    )
+        engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
+    summary = downgrade_if_unreached(summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis)
     if as_json:
         click.echo(format_summary_json(summary))
     else:
         click.echo(format_campaign_summary(summary))
-        _print_comparison_with_expected_anomalies(describe_whether_anomalies_match_expected(summary, expect))
+        _print_expectation(describe_expectation(summary, expect))
     return compute_exit_code(summary, expect)
 
 
-def _print_comparison_with_expected_anomalies(sentence: str | None) -> None:
+def _print_expectation(sentence: str | None) -> None:
     if sentence is not None:
         click.echo(sentence)
 

@@ -78,7 +78,7 @@ class TaskHost:
         self._tasks[task] = None
         task.add_done_callback(lambda t: self._tasks.pop(t, None))
 
-    def register_transport_to_abort_on_kill(self, transport: asyncio.BaseTransport) -> None:
+    def abort_on_kill(self, transport: asyncio.BaseTransport) -> None:
         self._transports = [t for t in self._transports if not t.is_closing()] + [transport]
 
 
@@ -101,7 +101,7 @@ class ClientTracking(_LoopBase):
 
     def __init__(self) -> None:
         super().__init__()
-        self.set_task_factory(_create_task_tracked_by_client_host)
+        self.set_task_factory(_create_tracked_task)
         self.route: Route | None = None
         self.create_direct_socket: Callable[[Address], tuple[socket.socket, Address] | None] | None = None
         """Given the address of a proxy that may be bypassed, returns a new socket and the address behind the
@@ -122,7 +122,7 @@ class ClientTracking(_LoopBase):
                 host, port, kwargs["sock"] = None, None, await self._connect_socket(*direct)
         transport, protocol = await super().create_connection(protocol_factory, host, port, **kwargs)
         if here is not None:
-            here.register_transport_to_abort_on_kill(transport)
+            here.abort_on_kill(transport)
         return transport, protocol
 
     async def _connect_socket(self, end: socket.socket, address: Address) -> socket.socket:
@@ -148,7 +148,7 @@ def create_client_loop(config: Mapping[str, Any]) -> ClientTracking:
     return cast(ClientTracking, type("UvClientLoop", (ClientTracking, uvloop.Loop), {})())
 
 
-def _create_task_tracked_by_client_host(
+def _create_tracked_task(
     loop: asyncio.AbstractEventLoop, coroutine: Any, *, context: Any = None, **kwargs: Any
 ) -> asyncio.Task[Any]:
     task: asyncio.Task[Any] = asyncio.Task(coroutine, loop=loop, context=context, **kwargs)

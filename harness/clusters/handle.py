@@ -15,7 +15,7 @@ from ..api.node import Address, NodeEvent
 from ..api.node_process import NodeFile
 from ..api.topology import NodeInfo
 from ..nodes import control, faketime
-from ..nodes.node_file import build_env_vars_for_secret_settings, encode_node_environment_file
+from ..nodes.node_file import encode_node_environment_file, secret_variables
 
 POLL_S = 0.05
 
@@ -86,7 +86,7 @@ class NodeHandle(ABC):
         """Send a control request, such as a clock change, to the node. A request that must survive
         restarts is remembered for the node's later processes.
         """
-        self.standing.remember_request_if_it_survives_restart(request)
+        self.standing.remember_if_persistent(request)
         await self.send_control(request)
 
     @abstractmethod
@@ -147,7 +147,7 @@ class AgentManagedNode(NodeHandle):
         await self.ask(
             "start",
             command=[self.python, *self.command, "--environment", f"{self.home}/environment.json"],
-            environment=self.environment | build_env_vars_for_secret_settings(file.config),
+            environment=self.environment | secret_variables(file.config),
             file=encode_node_environment_file(file).decode(),
         )
 
@@ -156,10 +156,10 @@ class AgentManagedNode(NodeHandle):
 
     async def kill(self) -> int | None:
         code: int | None = await self.ask("kill")
-        await self._remove_libfaketime_shared_memory()
+        await self._remove_faketime_memory()
         return code
 
-    async def _remove_libfaketime_shared_memory(self) -> None:
+    async def _remove_faketime_memory(self) -> None:
         if self._uses_faketime:
             await self.ask("remove_faketime_files")
 
@@ -179,12 +179,12 @@ class AgentManagedNode(NodeHandle):
 
     async def stop(self) -> None:
         await self.ask("end")
-        await self._remove_libfaketime_shared_memory()
+        await self._remove_faketime_memory()
 
     async def stop_gracefully(self, patience_s: float) -> None:
         """Send SIGTERM to the process, and kill it after `patience_s`."""
         await self.ask("end", patience_s=patience_s)
-        await self._remove_libfaketime_shared_memory()
+        await self._remove_faketime_memory()
 
     async def describe_state(self) -> str:
         return str(await self.ask("state"))

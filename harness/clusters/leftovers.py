@@ -88,7 +88,7 @@ def _find_leftover_disk_images() -> Iterable[Leftover]:
 
 
 def _find_leftover_namespaces() -> Iterable[Leftover]:
-    for line in _run_command_and_read_output_lines("ip", "netns", "list"):
+    for line in _command_lines("ip", "netns", "list"):
         name = line.split()[0] if line.split() else ""
         named = NAMESPACE.match(name)
         if named is not None:
@@ -102,7 +102,7 @@ def _find_leftover_namespaces() -> Iterable[Leftover]:
 def _find_leftover_firewall_rules() -> Iterable[Leftover]:
     for tool in ("iptables", "ip6tables"):
         table = ""
-        for line in _run_command_and_read_output_lines(f"{tool}-save"):
+        for line in _command_lines(f"{tool}-save"):
             table = line[1:] if line.startswith("*") else table
             named = RULE.search(line)
             if named is not None and line.startswith("-A "):
@@ -114,7 +114,7 @@ def _find_leftover_firewall_rules() -> Iterable[Leftover]:
                 )
 
 
-def _run_command_and_read_output_lines(*command: str) -> list[str]:
+def _command_lines(*command: str) -> list[str]:
     """Run a command and return its output lines. Return no lines if the command is missing or not
     permitted, because no run can then have used it.
     """

@@ -80,9 +80,7 @@ class Network:
 
     async def cut(self, source: str, target: str, how: CutMode) -> Evidence:
         links = self._get_links_that_are_cut_together(source, target)
-        used = (
-            min(self.proxies.get_seconds_since_last_send_on_link(*link) for link in links) < RECENT_TRAFFIC_S
-        )
+        used = min(self.proxies.link_idle_seconds(*link) for link in links) < RECENT_TRAFFIC_S
         connections = sum([self.proxies.cut(*link, how) for link in links])
         what = f"{how} from {source} to {target}, {connections} open connections"
         return Evidence(True, what) if used else Evidence(None, f"{what}, nothing sent lately", felt=False)
@@ -106,7 +104,7 @@ class Network:
         link that was not impaired until now, recent traffic counts.
         """
         since, now = self._degraded_at.pop(link, None), time.monotonic()
-        idle_s = self.proxies.get_seconds_since_last_send_on_link(*link)
+        idle_s = self.proxies.link_idle_seconds(*link)
         self.proxies.degrade(*link, quality)
         if quality != UNIMPAIRED:
             self._degraded_at[link] = now

@@ -37,7 +37,7 @@ class NodeEventMonitor:
         self._follower: asyncio.Task[None] | None = None
         self._under_way: dict[asyncio.Future[None], None] = {}
 
-    def set_whether_node_should_be_running(self, node: str, *, up: bool) -> None:
+    def set_expected_running(self, node: str, *, up: bool) -> None:
         """Record whether the node is expected to be running from now on."""
         if up:
             self._up[node] = None
@@ -67,10 +67,8 @@ class NodeEventMonitor:
             if event.kind == control.REPORTED:
                 self.proofs.record_node_state_report(event)
             elif event.kind == control.STEP_REACHED:
-                holding = self.steps.run_actions_for_reached_failpoint(event.node, str(event.fields["step"]))
-                self._run_in_background(
-                    self._keep_node_suspended_at_failpoint(self._nodes[event.node], holding)
-                )
+                holding = self.steps.run_failpoint_actions(event.node, str(event.fields["step"]))
+                self._run_in_background(self._hold_at_failpoint(self._nodes[event.node], holding))
             else:
                 self._publish_event(event)
 
@@ -79,9 +77,7 @@ class NodeEventMonitor:
         for callback in self.callbacks:
             callback(event)
 
-    async def _keep_node_suspended_at_failpoint(
-        self, node: NodeHandle, holding: Sequence[asyncio.Future[None]]
-    ) -> None:
+    async def _hold_at_failpoint(self, node: NodeHandle, holding: Sequence[asyncio.Future[None]]) -> None:
         """Keep a node suspended at a protocol step (a named failpoint) until the actions triggered by that
         step finish. A node that a fault has paused stays paused afterwards.
         """
@@ -106,7 +102,7 @@ class NodeEventMonitor:
                     error = str(gone)
                 self._publish_event(NodeEvent(self._now_ns(), node.name, "exited", {"error": error}))
 
-    async def wait_for_node_exit_after_resource_fault(self, node: NodeHandle, limit_s: float) -> None:
+    async def wait_for_resource_exit(self, node: NodeHandle, limit_s: float) -> None:
         """Wait up to `limit_s` for a node to exit after running out of disk or memory, so the exit is
         attributed to the fault.
         """

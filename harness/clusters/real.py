@@ -241,7 +241,7 @@ class RealCluster(Generic[Node]):
     async def _start_node(self, name: str) -> None:
         node = self._nodes[name]
         node.incarnation += 1
-        ports = {use: self._get_listen_advertised_and_peer_addresses(node, use) for use in node.ports}
+        ports = {use: self._node_addresses(node, use) for use in node.ports}
         main = ports.pop("")
         self._files[name] = NodeFile(
             name=name,
@@ -262,9 +262,9 @@ class RealCluster(Generic[Node]):
             members=self.members,
         )
         await node.start(self._files[name])
-        self._news.set_whether_node_should_be_running(name, up=True)
+        self._news.set_expected_running(name, up=True)
 
-    def _get_listen_advertised_and_peer_addresses(self, node: Node, use: str) -> Port:
+    def _node_addresses(self, node: Node, use: str) -> Port:
         dialled = self._network.dialled
         return Port(
             listen=node.get_listen_address(use),
@@ -295,7 +295,7 @@ class RealCluster(Generic[Node]):
     # ── faults of processes ──────────────────────────────────────────────────────────────────────────
 
     async def kill(self, node: str) -> Evidence:
-        self._news.set_whether_node_should_be_running(node, up=False)
+        self._news.set_expected_running(node, up=False)
         # A crash-at fault runs this coroutine eagerly up to its first suspension. The rest must run in a
         # task.
         await asyncio.sleep(0)
@@ -386,7 +386,7 @@ class RealCluster(Generic[Node]):
         await there.request(control.Disk(full, slow.latency_ms, slow.jitter_ms))
         proof = await self._news.proofs.verify_full_disk(there, full=full)
         if not full:
-            await self._news.wait_for_node_exit_after_resource_fault(there, self.aftermath_s)
+            await self._news.wait_for_resource_exit(there, self.aftermath_s)
         return proof
 
     async def slow_disk(self, node: str, *, latency_ms: float, jitter_ms: float) -> Evidence:

@@ -60,17 +60,17 @@ class SimClientHost:
         answer: asyncio.Future[T] = world.loop.create_future()
         kernel = world.loop.kernel.context
 
-        def fail_future_when_client_is_killed() -> None:
+        def fail_on_kill() -> None:
             if not answer.done():
                 answer.set_exception(ConnectionAbortedError(f"the client process on {self.name} was killed"))
 
         def clean_up_client_task(done: asyncio.Future[T]) -> None:
-            if fail_future_when_client_is_killed in process.on_death:
-                process.on_death.remove(fail_future_when_client_is_killed)
+            if fail_on_kill in process.on_death:
+                process.on_death.remove(fail_on_kill)
             if done.cancelled() and not task.done():
                 task.cancel()
 
-        process.on_death.append(fail_future_when_client_is_killed)
+        process.on_death.append(fail_on_kill)
         task.add_done_callback(lambda done: _copy_task_result_to_future(done, answer), context=kernel)
         answer.add_done_callback(clean_up_client_task, context=kernel)
         return answer
@@ -136,7 +136,7 @@ class SimCluster:
         for client in topology.clients:
             world.get_or_create_host(client)
         world.network.on_late_delivery = lambda fields: self._emit_event("network", "late-delivery", fields)
-        world.loop.handle_call_outside_simulation = self._handle_call_unsupported_in_simulation  # type: ignore[method-assign]
+        world.loop.handle_call_outside_simulation = self._handle_unsupported  # type: ignore[method-assign]
         world.loop.default_exception_handler = self._report_unhandled_exception  # type: ignore[method-assign]
 
     # lifecycle
@@ -352,7 +352,7 @@ class SimCluster:
     ) -> Evidence:
         self._get_host(source), self._get_host(target)
         for end in (source, target):
-            self._get_injected_message_delays_for_node(end).set(
+            self._message_delays(end).set(
                 source, target, kind, latency_s=latency_ms / 1e3, jitter_s=jitter_ms / 1e3
             )
         self._write_event_to_trace_file(
@@ -366,7 +366,7 @@ class SimCluster:
     def add_message_hold(self, source: str, target: str, hold: MessageHold) -> None:
         self.message_holds[hold] = None
         for end in (source, target):
-            hold.watch_link(self._get_injected_message_delays_for_node(end).get_link_holds(source, target))
+            hold.watch_link(self._message_delays(end).get_link_holds(source, target))
 
     async def skew(self, node: str, *, offset_ms: float, rate: float = 1.0) -> Evidence:
         clock = self._get_host(node).clock
@@ -413,7 +413,7 @@ class SimCluster:
         process = self._get_host(name).process
         return None if process is None or process.state == DEAD else process
 
-    def _get_injected_message_delays_for_node(self, node: str) -> MessageDelays:
+    def _message_delays(self, node: str) -> MessageDelays:
         if node not in self._delays:
             uniform = self._world.choices.uniform
             self._delays[node] = MessageDelays(lambda: uniform(MESSAGE_DELAY), self._record_delayed_message)
@@ -432,13 +432,13 @@ class SimCluster:
             info=self._topology.get_node(node),
             topology=self._topology,
             process=process,
-            rng=self._world.choices.create_independent_random_generator(f"node/{node}/{process.incarnation}"),
+            rng=self._world.choices.independent_random(f"node/{node}/{process.incarnation}"),
             config=self._config,
             bugs=self._bugs,
             on_emit=self._emit_event,
             on_step=self._on_protocol_step_reached,
             founder=self._members[node],
-            delays=self._get_injected_message_delays_for_node(node),
+            delays=self._message_delays(node),
         )
         main = self._mains[node] = self._world.spawn(process, self._run_node_program(environment, delay_s))
         main.add_done_callback(
@@ -476,7 +476,7 @@ class SimCluster:
         for listener in self._listeners:
             self._world.run_callback_as_harness_process(listener, event)
 
-    def _handle_call_unsupported_in_simulation(self, error: BaseException) -> None:
+    def _handle_unsupported(self, error: BaseException) -> None:
         """Handle a simulated program's call to something that the simulator does not support, such as a
         real socket or thread.
 

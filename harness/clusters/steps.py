@@ -42,7 +42,7 @@ class StepTriggers:
 
         return remove_step_trigger
 
-    def run_actions_for_reached_failpoint(self, node: str, step: str) -> list[asyncio.Future[None]]:
+    def run_failpoint_actions(self, node: str, step: str) -> list[asyncio.Future[None]]:
         """Run the actions that are registered for this node and protocol step. Return the futures that
         must complete before the node continues.
         """

@@ -43,9 +43,7 @@ def explain_counter_anomaly(
     if name == MISSING:
         return _explain_lost_increment(additions, said, of_client)
     if name == TOO_MANY:
-        return _explain_increment_duplicated_by_retry(
-            additions, said, of_client
-        ) or _explain_counter_too_high_after_restart(said, reloads)
+        return _explain_retry(additions, said, of_client) or _explain_restart(said, reloads)
     return []
 
 
@@ -59,8 +57,8 @@ class _ReadModifyWrite(NamedTuple):
 
     def to_timeline_steps(self) -> list[RankedEntry]:
         return [
-            _convert_node_event_to_timeline_entry(self.read),
-            _convert_node_event_to_timeline_entry(self.write),
+            _event_entry(self.read),
+            _event_entry(self.write),
         ]
 
 
@@ -76,10 +74,7 @@ def _find_read_modify_writes(
         served = list(_select_events_for_operation(change, said, of_client))
         reads = [s for s in served if isinstance(s.meaning, RequestServed) and not s.meaning.changed]
         writes = [s for s in served if isinstance(s.meaning, RequestServed) and s.meaning.changed]
-        if (
-            len(reads) == len(writes) == 1
-            and len(found := set(_get_replica_values_from_request_event(reads[0]))) == 1
-        ):
+        if len(reads) == len(writes) == 1 and len(found := set(_replica_values(reads[0]))) == 1:
             yield _ReadModifyWrite(change, reads[0], writes[0], found.pop())
 
 
@@ -98,8 +93,8 @@ def _explain_lost_increment(
             one
             if _did_any_node_overwrite_value(
                 said,
-                _get_replica_values_from_request_event(one.write),
-                _get_replica_values_from_request_event(before.write),
+                _replica_values(one.write),
+                _replica_values(before.write),
             )
             else before
         )
@@ -148,7 +143,7 @@ def explain_lost_update(
     return []
 
 
-def _get_replica_values_from_request_event(served: DescribedEvent) -> Sequence[str]:
+def _replica_values(served: DescribedEvent) -> Sequence[str]:
     return list(served.meaning.replicas.values()) if isinstance(served.meaning, RequestServed) else []
 
 
@@ -168,7 +163,7 @@ def _did_any_node_overwrite_value(
     return False
 
 
-def _explain_increment_duplicated_by_retry(
+def _explain_retry(
     additions: Sequence[Operation], said: Sequence[DescribedEvent], of_client: ClientAddressMatcher
 ) -> list[RankedEntry]:
     """Return timeline steps for an increment that its client retried and that the servers counted more
@@ -189,19 +184,15 @@ def _explain_increment_duplicated_by_retry(
         for request in asked:
             # If another client sent the same amount to the same node, the count cannot be attributed to
             # either client.
-            own = next(
-                (s for s in counted if s not in found and _is_increment_applied_for_request(s, request)), None
-            )
+            own = next((s for s in counted if s not in found and _is_applied_increment(s, request)), None)
             if own is not None and not any(
-                s not in asked
-                and request.time <= s.time <= own.time
-                and _is_increment_applied_for_request(own, s)
+                s not in asked and request.time <= s.time <= own.time and _is_applied_increment(own, s)
                 for s in forwarded
             ):
                 found.append(own)
                 beats += [
-                    _convert_node_event_to_timeline_entry(request),
-                    _convert_node_event_to_timeline_entry(own),
+                    _event_entry(request),
+                    _event_entry(own),
                 ]
         if len(found) > 1:
             text = (
@@ -212,7 +203,7 @@ def _explain_increment_duplicated_by_retry(
     return []
 
 
-def _is_increment_applied_for_request(counted: DescribedEvent, request: DescribedEvent) -> bool:
+def _is_applied_increment(counted: DescribedEvent, request: DescribedEvent) -> bool:
     return (
         isinstance(counted.meaning, IncrementApplied)
         and isinstance(request.meaning, IncrementForwarded)
@@ -221,9 +212,7 @@ def _is_increment_applied_for_request(counted: DescribedEvent, request: Describe
     )
 
 
-def _explain_counter_too_high_after_restart(
-    said: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent]
-) -> list[RankedEntry]:
+def _explain_restart(said: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent]) -> list[RankedEntry]:
     """Return timeline steps for a node that loaded a higher total from disk than it had ever stored."""
     key = said[0].subject
     for reload in reloads:
@@ -237,7 +226,7 @@ def _explain_counter_too_high_after_restart(
             most = max(had, key=int)
             text = f"{reload.node} restarts and loads {now} for {key} from disk, but it never stored more than {most}"
             return [
-                _convert_node_event_to_timeline_entry(had[most]),
+                _event_entry(had[most]),
                 RankedEntry(TimelineEntry(reload.time, text, node=reload.node)),
             ]
     return []
@@ -259,5 +248,5 @@ def _select_events_for_operation(
             yield one
 
 
-def _convert_node_event_to_timeline_entry(said: DescribedEvent) -> RankedEntry:
+def _event_entry(said: DescribedEvent) -> RankedEntry:
     return RankedEntry(TimelineEntry(said.time, said.text, node=said.node))

@@ -33,8 +33,8 @@ def explain_replica_divergence(
     versions = {what for what, _ in last.values() if what}
     if not versions or ({what for what, _ in last.values()} == versions and len(versions) == 1):
         return None
-    newest = max(versions, key=lambda what: _find_time_value_was_first_stored(what, said))
-    since = _find_time_value_was_first_stored(newest, said)
+    newest = max(versions, key=lambda what: _first_stored_time(what, said))
+    since = _first_stored_time(newest, said)
     beats: list[RankedEntry] = []
     for node, (what, one) in last.items():
         if one is None:
@@ -81,7 +81,7 @@ def _find_final_replica_values(
     return last
 
 
-def _find_time_value_was_first_stored(what: str, said: Sequence[DescribedEvent]) -> int:
+def _first_stored_time(what: str, said: Sequence[DescribedEvent]) -> int:
     """Return the time at which any replica first stored the value `what`, or -1."""
     return next(
         (one.time for one in said if isinstance(one.meaning, ValueStored) and one.meaning.what == what), -1

@@ -19,7 +19,7 @@ class _GenerationReset(DescribedEvent, frozen=True):
     """A node event in which a consumer group began a generation number that it had already used."""
 
 
-def mark_consumer_group_generation_resets(said: Sequence[DescribedEvent]) -> list[DescribedEvent]:
+def mark_generation_resets(said: Sequence[DescribedEvent]) -> list[DescribedEvent]:
     """Return the node events, marking each event in which a consumer group's generation number failed to
     increase.
     """
@@ -36,7 +36,7 @@ def mark_consumer_group_generation_resets(said: Sequence[DescribedEvent]) -> lis
     return told
 
 
-def build_consumer_group_timeline_entries(said: Sequence[DescribedEvent]) -> list[RankedEntry]:
+def group_entries(said: Sequence[DescribedEvent]) -> list[RankedEntry]:
     """Convert consumer group events to steps of an anomaly's timeline. If the group's generation number
     went backwards, that step and the preceding coordinator change get the highest importance.
     """

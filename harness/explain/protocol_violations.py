@@ -68,7 +68,7 @@ class ProtocolViolations:
     def find_first_violation(self, places: Iterable[str]) -> ProtocolViolation | None:
         return next(filter(None, map(self.of, places)), None)
 
-    def find_violation_explaining_missing_output_records(self, anomaly: Anomaly) -> ProtocolViolation | None:
+    def violation_for_missing(self, anomaly: Anomaly) -> ProtocolViolation | None:
         """For an anomaly about missing output records, return the protocol violation that a node reported
         for the partition of the first missing record, or None.
         """
@@ -79,9 +79,7 @@ class ProtocolViolations:
                 return proof
         return None
 
-    def find_node_reported_violation_for_anomaly(
-        self, anomaly: Anomaly, places: Iterable[str]
-    ) -> ProtocolViolation | None:
+    def violation_for_anomaly(self, anomaly: Anomaly, places: Iterable[str]) -> ProtocolViolation | None:
         """Return a protocol violation that could have caused the anomaly, and that a node reported for one
         of the keys or partitions in `places`. Return None if there is none.
 
@@ -132,7 +130,7 @@ class ProtocolViolations:
         return ProtocolViolation(f"{event.node} {rule.did}{also}", (event,))
 
 
-def attach_protocol_violations_to_anomalies(
+def attach_violations(
     results: Iterable[Result],
     context: CheckContext,
     proofs: ProtocolViolations,
@@ -142,7 +140,7 @@ def attach_protocol_violations_to_anomalies(
     its keys or partitions, if there is one.
     """
     given = tuple(results)
-    if not any(_can_attach_protocol_violation_to_anomaly(a) for result in given for a in result.anomalies):
+    if not any(_can_attach(a) for result in given for a in result.anomalies):
         return given
     partitions = {event.fields.get("partition") for event in context.events}
     done = (
@@ -151,18 +149,16 @@ def attach_protocol_violations_to_anomalies(
     values = {op.index: op.value for op in done}
 
     def attach_violation_to_anomaly(anomaly: Anomaly) -> Anomaly:
-        if not _can_attach_protocol_violation_to_anomaly(anomaly):
+        if not _can_attach(anomaly):
             return anomaly
         named = [place for place in _iter_json_strings(anomaly.data) if place in partitions]
         places = dict.fromkeys([*([anomaly.where] if anomaly.where else []), *named])
-        proof = proofs.find_violation_explaining_missing_output_records(
-            anomaly
-        ) or proofs.find_node_reported_violation_for_anomaly(anomaly, places)
+        proof = proofs.violation_for_missing(anomaly) or proofs.violation_for_anomaly(anomaly, places)
         if proof is None and proofs.did_any_node_report_violation:
             # If a transaction's output was lost, the violation is in a partition that the transaction wrote
             # to.
             touched = (value for index in anomaly.ops for value in _iter_json_strings(values.get(index)))
-            proof = proofs.find_node_reported_violation_for_anomaly(
+            proof = proofs.violation_for_anomaly(
                 anomaly, [place for place in dict.fromkeys(touched) if place in partitions]
             )
         if proof is None and not get_anomaly_definition(anomaly.name).causes.isdisjoint(
@@ -182,7 +178,7 @@ def has_node_events_in_timeline(anomaly: Anomaly) -> bool:
     return any(moment.node and moment.op is None for moment in anomaly.story)
 
 
-def _can_attach_protocol_violation_to_anomaly(anomaly: Anomaly) -> bool:
+def _can_attach(anomaly: Anomaly) -> bool:
     return (
         not anomaly.allowed
         and not anomaly.proof

@@ -33,7 +33,7 @@ def get_replica_value_at_time(
     return held
 
 
-def build_table_of_replica_values_over_time(
+def replica_value_table(
     subject: str,
     said: Sequence[DescribedEvent],
     reloads: Sequence[DescribedEvent],
@@ -53,7 +53,7 @@ def build_table_of_replica_values_over_time(
     return {"subject": subject, "nodes": nodes, "rows": rows}
 
 
-def annotate_write_acks_with_storing_replicas(
+def annotate_write_acks(
     subject: str, said: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent]
 ) -> list[DescribedEvent]:
     """Return the node events, adding to each write acknowledgement a description of which replicas store
@@ -78,14 +78,12 @@ def annotate_write_acks_with_storing_replicas(
                 for node, holds in meaning.replicas.items()
                 if versioned and held.get(node) and held[node] != holds
             }
-            one = msgspec.structs.replace(
-                one, text=one.text + _describe_which_replicas_have_write(meaning, other)
-            )
+            one = msgspec.structs.replace(one, text=one.text + _describe_holders(meaning, other))
         told.append(one)
     return told
 
 
-def _describe_which_replicas_have_write(served: RequestServed, other: Mapping[str, str]) -> str:
+def _describe_holders(served: RequestServed, other: Mapping[str, str]) -> str:
     having = [node for node in served.replicas if node not in other]
     clauses = []
     if having:
@@ -104,7 +102,7 @@ def _describe_which_replicas_have_write(served: RequestServed, other: Mapping[st
     return f": {'; '.join(clauses)}"
 
 
-def did_node_return_value_to_any_read(said: Iterable[DescribedEvent], node: str, what: str) -> bool:
+def did_return_value(said: Iterable[DescribedEvent], node: str, what: str) -> bool:
     """Return True if `node` supplied the value `what` in response to some read."""
     return any(
         isinstance(one.meaning, RequestServed)
@@ -114,9 +112,7 @@ def did_node_return_value_to_any_read(said: Iterable[DescribedEvent], node: str,
     )
 
 
-def explain_where_read_values_came_from(
-    said: Sequence[DescribedEvent], answer: DescribedEvent
-) -> list[RankedEntry]:
+def explain_read_sources(said: Sequence[DescribedEvent], answer: DescribedEvent) -> list[RankedEntry]:
     """Return timeline steps that show where each version of a value that a read returned came from.
 
     That is the acknowledgement of its write or, if the write was never acknowledged, the first replica that

@@ -14,7 +14,7 @@ from ..api.results import Anomaly, Result, TimelineEntry
 MAX_PAIRS_IN_SUMMARY = 3
 
 
-def annotate_anomalies_with_contacted_nodes(result: Result, history: History) -> Result:
+def annotate_target_nodes(result: Result, history: History) -> Result:
     told = {moment.op for found in result.anomalies for moment in found.story if moment.op is not None}
     if not told:
         return result
@@ -25,17 +25,15 @@ def annotate_anomalies_with_contacted_nodes(result: Result, history: History) ->
     anomalies = tuple(
         msgspec.structs.replace(
             found,
-            summary=found.summary + _describe_which_node_each_client_contacted(found, asked, processes),
-            story=tuple(_add_contacted_node_to_timeline_entry(moment, asked) for moment in found.story),
+            summary=found.summary + _describe_targets(found, asked, processes),
+            story=tuple(_add_target_node(moment, asked) for moment in found.story),
         )
         for found in result.anomalies
     )
     return msgspec.structs.replace(result, anomalies=anomalies)
 
 
-def _describe_which_node_each_client_contacted(
-    found: Anomaly, asked: Mapping[int, str], processes: Mapping[int, object]
-) -> str:
+def _describe_targets(found: Anomaly, asked: Mapping[int, str], processes: Mapping[int, object]) -> str:
     """Return text to append to an anomaly's summary that lists which client process used which node. The
     text is added only if a few processes are involved and they used different nodes.
 
@@ -52,7 +50,7 @@ def _describe_which_node_each_client_contacted(
     return f" ({', '.join(told)})"
 
 
-def _add_contacted_node_to_timeline_entry(moment: TimelineEntry, asked: Mapping[int, str]) -> TimelineEntry:
+def _add_target_node(moment: TimelineEntry, asked: Mapping[int, str]) -> TimelineEntry:
     node = None if moment.op is None else asked.get(moment.op)
     if moment.node is not None or node is None or node in moment.text:
         return moment

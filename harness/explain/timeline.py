@@ -42,23 +42,23 @@ from ..histories.timeline import (
     ESSENTIAL,
     TELLING,
     RankedEntry,
-    build_timeline_entries_for_faults,
-    build_timeline_from_most_important_entries,
+    build_short_timeline,
+    fault_entries,
 )
 from . import counters, divergence
-from .groups import build_consumer_group_timeline_entries, mark_consumer_group_generation_resets
+from .groups import group_entries, mark_generation_resets
 from .protocol_violations import (
     ProtocolViolations,
     ViolationFinder,
-    attach_protocol_violations_to_anomalies,
+    attach_violations,
     has_node_events_in_timeline,
 )
 from .replica_states import (
-    annotate_write_acks_with_storing_replicas,
-    build_table_of_replica_values_over_time,
-    did_node_return_value_to_any_read,
-    explain_where_read_values_came_from,
+    annotate_write_acks,
+    did_return_value,
+    explain_read_sources,
     get_replica_value_at_time,
+    replica_value_table,
 )
 
 MAX_EXPLAINED_PER_NAME = 12
@@ -83,7 +83,7 @@ MAX_EARLIER_GROUP_EVENTS = 4
 """The number of group events from before the anomaly that are included as context."""
 
 
-def add_server_events_to_anomaly_timelines(
+def add_server_events(
     results: Iterable[Result],
     history: History,
     context: CheckContext,
@@ -97,7 +97,7 @@ def add_server_events_to_anomaly_timelines(
     clients; the process in slot 2 and its successors run on the host `client-2`.
     """
     proofs = ProtocolViolations(context.events, unpermitted, history)
-    given = attach_protocol_violations_to_anomalies(results, context, proofs, history.operations)
+    given = attach_violations(results, context, proofs, history.operations)
     chosen = _select_anomalies_to_explain(given) if context.events else []
     if not chosen:
         return given
@@ -154,7 +154,7 @@ class _TimelineBuilder:
             if op is not None and op.index in wanted
         }
         self._faults = find_fault_intervals(history)
-        subjects = {subject for a in anomalies for subject in self._list_affected_keys_and_partitions(a)}
+        subjects = {subject for a in anomalies for subject in self._affected_locations(a)}
         self._said: dict[str, list[DescribedEvent]] = {}
         self._ended: dict[str, int] = {}
         """Maps a transactional id to the time at which its last transaction was committed or aborted."""
@@ -201,21 +201,18 @@ class _TimelineBuilder:
                 self._groups.append(said)
             elif isinstance(said.meaning, Holds) and said.meaning.holder == said.node:
                 led.append(said)
-        self._said = {
-            key: annotate_write_acks_with_storing_replicas(key, said, self._reloads)
-            for key, said in self._said.items()
-        }
+        self._said = {key: annotate_write_acks(key, said, self._reloads) for key, said in self._said.items()}
         # The leader of a group's offsets partition may serve the group before it announces that it is the
         # coordinator.
         self._groups += [said for said in led if said.subject in logs]
-        self._groups = mark_consumer_group_generation_resets(sorted(self._groups, key=lambda said: said.time))
+        self._groups = mark_generation_resets(sorted(self._groups, key=lambda said: said.time))
 
     def explain_anomaly(self, anomaly: Anomaly) -> Anomaly:
         """Return the anomaly with three additions: server events in its timeline, the step that caused the
         anomaly, and a table of the values on each replica.
         """
         operations = self._get_anomaly_operations(anomaly)
-        subjects = self._list_affected_keys_and_partitions(anomaly)
+        subjects = self._affected_locations(anomaly)
         start = anomaly.story[0].time
         end = max([m.time for m in anomaly.story] + [o.completion.time for o in operations if o.completion])
         beats = [RankedEntry(moment) for moment in anomaly.story]
@@ -240,7 +237,7 @@ class _TimelineBuilder:
                 beats += example
             if anomaly.name == counters.UNDONE and operations:
                 beats += self._explain_lost_update(operations[0], subject, end)
-            beats += self._build_timeline_entries_for_key_or_partition(
+            beats += self._entries_for_location(
                 subject, start, end, offsets, aside=anomaly.name in GROUP_ANOMALIES
             )
             for operation in operations:
@@ -249,7 +246,7 @@ class _TimelineBuilder:
                     nodes.add(served.node)
                     answers.add(served.text)
                     if isinstance(served.meaning, RequestServed) and not served.meaning.changed:
-                        beats += explain_where_read_values_came_from(self._said.get(subject, ()), served)
+                        beats += explain_read_sources(self._said.get(subject, ()), served)
                     if isinstance(served.meaning, RequestServed) and served.meaning.by:
                         leading.add(served.meaning.by)
             for said in self._said.get(subject, ()):
@@ -260,7 +257,7 @@ class _TimelineBuilder:
         if self._program or any(_is_consumer_group_operation(operation) for operation in operations):
             before = [said for said in self._groups if said.time < start][-MAX_EARLIER_GROUP_EVENTS:]
             meanwhile = _select_events_in_time_range(self._groups, start, end + AFTERWARDS_NS)
-            beats += build_consumer_group_timeline_entries([*before, *meanwhile])
+            beats += group_entries([*before, *meanwhile])
         leaders = [
             said
             for said in self._leaders
@@ -277,9 +274,7 @@ class _TimelineBuilder:
             beats += [
                 b
                 for subject in subjects
-                for b in self._find_replica_that_discarded_concurrent_value(
-                    subject, operations[0].invoke.value
-                )
+                for b in self._find_discarding_replica(subject, operations[0].invoke.value)
             ]
         if nodes:
             beats += [
@@ -287,7 +282,7 @@ class _TimelineBuilder:
                 for said in self._ring.values()
                 if start <= said.time <= end
             ]
-        beats += build_timeline_entries_for_faults(self._faults, faults_from, end, concerned=nodes)
+        beats += fault_entries(self._faults, faults_from, end, concerned=nodes)
         steps = [
             beat.moment
             for beat in beats
@@ -295,25 +290,21 @@ class _TimelineBuilder:
             and beat.moment not in anomaly.story
             and beat.moment.text not in answers
         ]
-        proof = self._proofs.find_node_reported_violation_for_anomaly(
-            anomaly, subjects
-        ) or self._proofs.find_first_violation(subjects)
+        proof = self._proofs.violation_for_anomaly(anomaly, subjects) or self._proofs.find_first_violation(
+            subjects
+        )
         if proof is not None:
             shown = describe_events(self._system, proof.shown, details=subjects)
             beats += [
-                _convert_event_to_timeline_step(self._find_write_ack_annotated_with_replicas(said), ESSENTIAL)
-                for said in shown
+                _convert_event_to_timeline_step(self._find_annotated_ack(said), ESSENTIAL) for said in shown
             ]
-        story = build_timeline_from_most_important_entries(beats)
+        story = build_short_timeline(beats)
         data = dict(anomaly.data)
         if steps:
             # The last essential step is the decisive one: after it, the anomaly was unavoidable.
             step = sorted(steps, key=lambda moment: moment.time)[-1]
             data["decisive"] = {"time": step.time, "text": step.text}
-        held = (
-            build_table_of_replica_values_over_time(s, self._said.get(s, ()), self._reloads, story)
-            for s in subjects
-        )
+        held = (replica_value_table(s, self._said.get(s, ()), self._reloads, story) for s in subjects)
         if (first := next(filter(None, held), None)) is not None:
             data["copies"] = first
         told = msgspec.structs.replace(anomaly, story=story, data=data)
@@ -325,7 +316,7 @@ class _TimelineBuilder:
         assert isinstance(elected.meaning, Holds)
         return self._votes.get((elected.meaning.subject, elected.meaning.epoch), ())
 
-    def _find_write_ack_annotated_with_replicas(self, said: DescribedEvent) -> DescribedEvent:
+    def _find_annotated_ack(self, said: DescribedEvent) -> DescribedEvent:
         """Given a write acknowledgement event, return its annotated copy, which lists the replicas that
         stored the write. Return the event unchanged if it has no such copy.
         """
@@ -341,7 +332,7 @@ class _TimelineBuilder:
         found = [self._operations[m.op] for m in anomaly.story if m.op in self._operations]
         return list({o.invoke.index: o for o in found}.values())
 
-    def _list_affected_keys_and_partitions(self, anomaly: Anomaly) -> list[str]:
+    def _affected_locations(self, anomaly: Anomaly) -> list[str]:
         """Return the keys and partitions that the anomaly's operations refer to, and the anomaly's location.
 
         An operation's `cell` field overrides its key. It is the system's name for the data if one key covers
@@ -415,7 +406,7 @@ class _TimelineBuilder:
             self._is_address_of_operation_client,
         )
 
-    def _build_timeline_entries_for_key_or_partition(
+    def _entries_for_location(
         self, subject: str, start: int, end: int, offsets: Sequence[int], *, aside: bool
     ) -> list[RankedEntry]:
         """Return timeline steps for the server events on one key or partition, `subject`, between `start`
@@ -462,9 +453,7 @@ class _TimelineBuilder:
                 said.meaning.kept.get(subject, ""),
             )
             if before != now:
-                read = bool(before) and did_node_return_value_to_any_read(
-                    self._said.get(subject, ()), said.node, before
-                )
+                read = bool(before) and did_return_value(self._said.get(subject, ()), said.node, before)
                 back.setdefault((before, now, read), []).append(said)
         for (before, now, read), nodes in back.items():
             who = join_names_as_english_list([said.node for said in nodes])
@@ -474,9 +463,9 @@ class _TimelineBuilder:
                 text += ", and had returned that value to a client"
             node = nodes[0].node if len(nodes) == 1 else None
             beats.append(RankedEntry(TimelineEntry(nodes[-1].time, text, node=node), ESSENTIAL))
-        return beats + self._find_replicas_reverting_to_old_values(subject, start, end)
+        return beats + self._find_reverted_replicas(subject, start, end)
 
-    def _find_replicas_reverting_to_old_values(self, subject: str, start: int, end: int) -> list[RankedEntry]:
+    def _find_reverted_replicas(self, subject: str, start: int, end: int) -> list[RankedEntry]:
         """Return timeline steps for replicas that went back to a version that they had already replaced."""
         beats: list[RankedEntry] = []
         had: dict[str, list[str]] = {}
@@ -498,7 +487,7 @@ class _TimelineBuilder:
                 before.append(what)
         return beats
 
-    def _find_replica_that_discarded_concurrent_value(self, subject: str, value: Any) -> list[RankedEntry]:
+    def _find_discarding_replica(self, subject: str, value: Any) -> list[RankedEntry]:
         """Return a timeline step for the first replica that discarded `value`, one of the concurrent
         values (siblings) of a key.
         """

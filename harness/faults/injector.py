@@ -161,7 +161,7 @@ class Injector:
         wait_ms, struck = fault.params.get("wait_ms"), self._loop.create_future()
         for step in [] if kind.only_arms else kind.get_param_values(fault.params, "step"):
             part_ms = None if fault.duration_ms is None else fault.duration_ms * _STEP_WAIT_FRACTION
-            await self._wait_until_node_reaches_failpoint(step, wait_ms or part_ms, struck, fault.selector)
+            await self._wait_for_failpoint(step, wait_ms or part_ms, struck, fault.selector)
             began = self._loop.time() if wait_ms else began
         asked = self._loop.time()
         try:
@@ -186,7 +186,7 @@ class Injector:
         await asyncio.shield(anticipate())
         await asyncio.sleep(due - self._loop.time())
 
-    async def _wait_until_node_reaches_failpoint(
+    async def _wait_for_failpoint(
         self, step: str, limit_ms: float | None, struck: asyncio.Future[None], selector: str
     ) -> None:
         """Wait until a node reaches the given protocol step (a named failpoint in its code), or until
@@ -223,14 +223,14 @@ class Injector:
 
     async def end(self, position: int) -> None:
         if position in self._changes:
-            await self._undo_membership_or_leadership_change(position)
+            await self._undo_change(position)
             return
         async with self._lock:
             await self._undo_fault(position)
         if position in self._starting:
             await self._starting[position]
 
-    async def _undo_membership_or_leadership_change(self, position: int) -> None:
+    async def _undo_change(self, position: int) -> None:
         await asyncio.wait([self._changes[position]])
         async with self._one_change_at_a_time:
             await self._undo_fault(position)
@@ -254,7 +254,7 @@ class Injector:
         for position, active in list(self._active.items()):
             await self._changes[position]
             if only is None and active.scheduled.duration_ms is not None:
-                await self._undo_membership_or_leadership_change(position)
+                await self._undo_change(position)
         async with self._one_change_at_a_time:
             # Holding the lock guarantees that any undo that started earlier has also finished.
             self._active.clear()
@@ -267,9 +267,7 @@ class Injector:
             f, what = active.kind.undo, active.end_event_value
             self._append_fault_event_to_history("invoke", f, what)
             which = f"{f} of fault {active.position} ({active.scheduled.selector})"
-            await self._record_fault_recovery_once_nodes_restart(
-                active, what | {"targets": [node]}, evidence, which
-            )
+            await self._record_recovery(active, what | {"targets": [node]}, evidence, which)
 
     async def _inject_fault_unless_run_ended(self, position: int, fault: Fault) -> None:
         """Inject a fault unless the run has ended. Callers must protect this coroutine with
@@ -303,13 +301,11 @@ class Injector:
             return
         self._active[position] = active
         if kind.changes_cluster:
-            self._changes[position] = asyncio.ensure_future(
-                self._run_membership_or_leadership_change(active, what)
-            )
+            self._changes[position] = asyncio.ensure_future(self._run_change(active, what))
         else:
             await self._apply_fault_and_record_result(active, what)
 
-    async def _run_membership_or_leadership_change(self, active: ActiveFault, what: dict[str, Any]) -> None:
+    async def _run_change(self, active: ActiveFault, what: dict[str, Any]) -> None:
         """Run a membership or leadership change in the background, because other faults may block it until
         they end.
         """
@@ -333,7 +329,7 @@ class Injector:
         self._append_fault_event_to_history(
             "ok",
             name,
-            what | active.details | _convert_fault_evidence_to_history_fields(active.links, evidence),
+            what | active.details | _evidence_fields(active.links, evidence),
         )
 
     async def _undo_fault(self, position: int, *, only: frozenset[str] | None = None) -> None:
@@ -355,12 +351,12 @@ class Injector:
             self._record_fault_error(f, what, error, which)
             return
         if active.starting:
-            rest = self._record_fault_recovery_once_nodes_restart(active, what, evidence, which)
+            rest = self._record_recovery(active, what, evidence, which)
             self._starting[position] = asyncio.ensure_future(rest)
             return
-        self._record_fault_recovery_in_history(active, what, evidence, links, which)
+        self._record_healed(active, what, evidence, links, which)
 
-    async def _record_fault_recovery_once_nodes_restart(
+    async def _record_recovery(
         self, active: ActiveFault, what: dict[str, Any], evidence: Evidence, which: str
     ) -> None:
         try:
@@ -368,11 +364,9 @@ class Injector:
         except Exception as error:
             self._record_fault_error(active.kind.undo, what, error, which)
             return
-        self._record_fault_recovery_in_history(
-            active, what, combine_fault_effect_evidence([evidence, *proofs]), (), which
-        )
+        self._record_healed(active, what, combine_fault_effect_evidence([evidence, *proofs]), (), which)
 
-    def _record_fault_recovery_in_history(
+    def _record_healed(
         self, active: ActiveFault, what: dict[str, Any], evidence: Evidence, links: Sequence[Link], which: str
     ) -> None:
         refused = active.kind.changes_cluster and evidence.verified is False
@@ -380,7 +374,7 @@ class Injector:
             self.unproven_heals.append(f"{which}: {evidence.detail}")
         felt = {} if evidence.felt is None else {"felt": evidence.felt}
         self._append_fault_event_to_history(
-            "ok", active.kind.undo, what | _convert_fault_evidence_to_history_fields(links, evidence) | felt
+            "ok", active.kind.undo, what | _evidence_fields(links, evidence) | felt
         )
 
     def _record_fault_error(self, f: str, what: dict[str, Any], error: Exception, which: str) -> None:
@@ -394,7 +388,7 @@ class Injector:
         self._writer.append(NEMESIS, type, f, value=value, error=error)
 
 
-def _convert_fault_evidence_to_history_fields(links: Sequence[Link], evidence: Evidence) -> dict[str, Any]:
+def _evidence_fields(links: Sequence[Link], evidence: Evidence) -> dict[str, Any]:
     told: dict[str, Any] = {"verified": evidence.verified}
     if links:
         told["links"] = [list(link) for link in links]

@@ -23,30 +23,30 @@ from .formats.table import DecimalText
 from .mapping.alternatives import Alternative, list_mapping_ambiguities
 from .mapping.catalog import Catalog
 from .mapping.conversion import (
-    convert_decimal_text_to_numbers_or_strings,
-    convert_records_to_standard_events,
+    convert_decimals,
     is_identity_mapping,
+    to_standard_events,
 )
 from .mapping.interleaving import TieBreak
 from .mapping.model import HistoryMapping
 from .mapping.proposal import (
     infer_missing_field_mappings,
     list_unused_field_paths,
-    match_user_field_paths_to_file_spelling,
+    match_spelling,
 )
 from .mapping.report import MappingReport, find_inferred_part_of_mapping
 from .normalize.events import build_imported_history
 from .normalize.misnamed_fields import (
     reject_inconsistent_keys,
     reject_key_stored_in_wrong_field,
-    reject_value_stored_in_wrong_field,
+    reject_misplaced_value,
 )
-from .normalize.result_fields import reject_ok_events_with_failure_fields
+from .normalize.result_fields import reject_failure_fields
 from .readers import (
     JEPSEN_FORMATS,
     Records,
-    detect_format_and_parse_history_text,
-    extract_records_from_nested_documents,
+    extract_nested_records,
+    parse_history_text,
 )
 
 
@@ -94,11 +94,11 @@ class HistorySource:
         """Parse `raw`, which holds all or only the first bytes of the history file at `path`."""
         try:
             text, warnings = decode_text(raw)
-            log = container_logs.extract_program_output_from_container_log(text)
+            log = container_logs.extract_program_output(text)
             if log is None:
-                format, records = detect_format_and_parse_history_text(text, stated, suffix=path.suffix)
+                format, records = parse_history_text(text, stated, suffix=path.suffix)
             else:
-                format, records = detect_format_and_parse_history_text(log.text, stated, is_log=True)
+                format, records = parse_history_text(log.text, stated, is_log=True)
                 warnings += log.warnings
         except UserError as error:
             raise UserError(f"{path}: {error}") from None
@@ -127,7 +127,7 @@ class HistorySource:
         records = Records(found)
         if not all(isinstance(event, dict) and "type" in event for _, event in found):
             records = records._replace(word="operation")
-        return cls("", None, extract_records_from_nested_documents(records))
+        return cls("", None, extract_nested_records(records))
 
     @cached_property
     def field_catalog(self) -> Catalog:
@@ -158,7 +158,7 @@ class HistorySource:
             return Reading(History(()), MappingReport())
         inferred = HistoryMapping()
         try:
-            stated = match_user_field_paths_to_file_spelling(self.field_catalog, stated)
+            stated = match_spelling(self.field_catalog, stated)
             given = self.records.implied.copy_with_overrides(stated).copy_with_overrides(
                 HistoryMapping(format=self.format)
             )
@@ -166,7 +166,7 @@ class HistorySource:
             inferred = find_inferred_part_of_mapping(mapping, stated)
             history, tie_breaks = self._build_history(mapping, tie_break or TieBreak(), has_initial_value)
             if validate:
-                reject_contradictory_or_misnamed_fields(history.ops, mapping, stated)
+                reject_suspicious_fields(history.ops, mapping, stated)
         except UserError as error:
             options = MappingReport(inferred=inferred).format_lines()
             raise UserError(f"{self.name}{error}{''.join(f' ({line})' for line in options)}") from None
@@ -188,24 +188,22 @@ class HistorySource:
     ) -> tuple[History, list[TieBreak]]:
         found, warnings, word, _ = self.records
         if mapping.format != "edn" and any(DecimalText in map(type, record.values()) for _, record in found):
-            found = convert_decimal_text_to_numbers_or_strings(found, mapping)
-        events, tie_breaks = convert_records_to_standard_events(
+            found = convert_decimals(found, mapping)
+        events, tie_breaks = to_standard_events(
             found, mapping, word, tie_break, empty_is_null=not has_initial_value
         )
         history = build_imported_history(
             events, warnings, trusted=_is_mapping_for_jepsen_file(mapping), word=word, order=mapping.order
         )
         if self._log is not None:
-            container_logs.reject_log_with_unknown_event_order(history, self._log)
+            container_logs.reject_unordered_log(history, self._log)
         if not self.name and mapping.layout == "events" and not mapping.fields.get("time"):
             numbered = (msgspec.structs.replace(op, time=place) for place, op in enumerate(history.ops))
             history = History(numbered, history.warnings)
         return history, tie_breaks
 
 
-def reject_contradictory_or_misnamed_fields(
-    ops: Sequence[Op], mapping: HistoryMapping, stated: HistoryMapping
-) -> None:
+def reject_suspicious_fields(ops: Sequence[Op], mapping: HistoryMapping, stated: HistoryMapping) -> None:
     """Raise `UserError` if an event's fields contradict each other, or if the events' key or value appears
     to be in a field that the import ignores.
     """
@@ -215,9 +213,9 @@ def reject_contradictory_or_misnamed_fields(
     if "key" not in stated.fields:
         reject_key_stored_in_wrong_field(ops)
     if "argument" not in stated.fields or "result" not in stated.fields:
-        reject_value_stored_in_wrong_field(ops)
+        reject_misplaced_value(ops)
     if mapping.layout == "events":
-        reject_ok_events_with_failure_fields(ops)
+        reject_failure_fields(ops)
 
 
 def _is_mapping_for_jepsen_file(mapping: HistoryMapping) -> bool:

@@ -48,13 +48,13 @@ def _parse_python_literal(text: str, _: HistoryMapping) -> Records:
     whole = parse_python_collection_literal(text.strip())
     if not isinstance(whole, list | dict):
         raise UserError("not a Python list or dictionary")
-    return extract_records_from_nested_documents(
+    return extract_nested_records(
         Records([*enumerate(whole if isinstance(whole, list) else [whole], 1)], (), "operation")
     )
 
 
 def _parse_json(text: str, _: HistoryMapping) -> Records:
-    return extract_records_from_nested_documents(Records(*json_events.read(text)))
+    return extract_nested_records(Records(*json_events.read(text)))
 
 
 def _parse_delimited_table(text: str, stated: HistoryMapping) -> Records:
@@ -68,22 +68,20 @@ def _parse_delimited_table(text: str, stated: HistoryMapping) -> Records:
 
 
 def _parse_application_log(text: str, stated: HistoryMapping) -> Records:
-    return extract_records_from_nested_documents(
-        Records(*log_lines.read(text, _list_user_specified_field_paths(stated)))
-    )
+    return extract_nested_records(Records(*log_lines.read(text, _list_user_specified_field_paths(stated))))
 
 
 def _list_user_specified_field_paths(stated: HistoryMapping) -> list[str]:
     return [path for role in stated.fields for path in stated.get_field_paths_for_role(role)]
 
 
-def _wrap_records_without_real_time_order(found: list[Found]) -> Records:
+def _wrap_unordered(found: list[Found]) -> Records:
     return Records(found, implied=HistoryMapping(order="process"))
 
 
 def _parse_dbcop_format_history(text: str, stated: HistoryMapping) -> Records:
     if dbcop_polysi.is_dbcop_text(text):
-        return _wrap_records_without_real_time_order(dbcop_polysi.read_dbcop_text(text))
+        return _wrap_unordered(dbcop_polysi.read_dbcop_text(text))
     return _parse_json(text, stated)
 
 
@@ -93,7 +91,7 @@ READERS: Final = {
     ),
     "polysi": Reader(
         dbcop_polysi.is_polysi_text,
-        lambda text, _: _wrap_records_without_real_time_order(dbcop_polysi.read_polysi_text(text)),
+        lambda text, _: _wrap_unordered(dbcop_polysi.read_polysi_text(text)),
         40,
     ),
     "dbcop": Reader(dbcop_polysi.is_dbcop_text, _parse_dbcop_format_history, 40),
@@ -118,7 +116,7 @@ READERS: Final = {
     ),
     "yaml": Reader(
         yaml_events.is_yaml_history,
-        lambda text, _: extract_records_from_nested_documents(Records(yaml_events.read(text))),
+        lambda text, _: extract_nested_records(Records(yaml_events.read(text))),
         70,
     ),
     "log": Reader(log_lines.does_log_contain_history_events, _parse_application_log, 20),
@@ -126,7 +124,7 @@ READERS: Final = {
 """The readers by the name that `--format` takes, in the order in which they are tried."""
 
 
-def detect_format_and_parse_history_text(
+def parse_history_text(
     text: str, stated: HistoryMapping, *, suffix: str = "", is_log: bool = False
 ) -> tuple[str, Records]:
     """Return the format of the text and its records. Raise `UserError` if it is malformed or has no known format.
@@ -146,7 +144,7 @@ def detect_format_and_parse_history_text(
         if (
             stated.format
             or not (name == "yaml" or (name == "json" and is_log))
-            or not log_lines.does_log_contain_client_operations(text)
+            or not log_lines.has_client_operations(text)
         ):
             raise
     return "log", READERS["log"].parse(text, stated)
@@ -156,7 +154,7 @@ def _detect_format(text: str, suffix: str) -> str:
     name = next((name for name, reader in READERS.items() if reader.recognizes(text)), None)
     if suffix == ".edn" and name in (None, "json", "python"):
         return "edn"
-    if name is None and table.find_header_row_with_arbitrary_column_names(text) is not None:
+    if name is None and table.find_custom_header(text) is not None:
         return "csv"
     if name is None:
         start = text.strip().split("\n", 1)[0][:40]
@@ -166,16 +164,14 @@ def _detect_format(text: str, suffix: str) -> str:
     return name
 
 
-def extract_records_from_nested_documents(records: Records) -> Records:
+def extract_nested_records(records: Records) -> Records:
     """Extract the operation records that are nested in JSON-like documents, such as a list under the key
     `history` or the spans of OpenTelemetry traces.
     """
     forms = [form for _, form in records.found]
     whole: Any = forms[0] if len(forms) == 1 else forms
     if dbcop_polysi.is_dbcop_json(whole):
-        return _wrap_records_without_real_time_order(dbcop_polysi.read_dbcop_json(whole))._replace(
-            warnings=records.warnings
-        )
+        return _wrap_unordered(dbcop_polysi.read_dbcop_json(whole))._replace(warnings=records.warnings)
     inner = (
         next((whole[name] for name in _WRAPPERS if name in whole), None) if isinstance(whole, dict) else whole
     )

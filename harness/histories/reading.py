@@ -35,7 +35,7 @@ def find_history_file(folder: Path) -> Path:
     )
 
 
-def is_first_line_in_chaos_history_format(path: Path) -> bool:
+def starts_in_chaos_format(path: Path) -> bool:
     """Return True if the first line of the file is an event in chaos's own `history.jsonl` format. Raise
     `UserError` if the file has that format but is too large.
     """
@@ -57,7 +57,7 @@ def is_native_format(path: Path) -> bool:
     """Return True if the file begins like chaos's own `history.jsonl` format, so that its fields need no
     translation.
     """
-    return is_first_line_in_chaos_history_format(path) and inspect_first_records(path) is not None
+    return starts_in_chaos_format(path) and inspect_first_records(path) is not None
 
 
 def read_first_events(path: Path) -> list[Op]:
@@ -69,7 +69,7 @@ def read_first_events(path: Path) -> list[Op]:
     return ops
 
 
-def read_history_from_file_or_directory(path: Path) -> History:
+def read_history_path(path: Path) -> History:
     """Read a history from a file or from a directory that contains one. Raise `UserError` if it is
     invalid.
     """
@@ -89,7 +89,7 @@ def read(path: Path, *, initial_is_told: bool = False, mapping: HistoryMapping |
     )
 
 
-def build_history_from_in_memory_events(events: Sequence[Any], *, initial_is_told: bool = False) -> History:
+def history_from_events(events: Sequence[Any], *, initial_is_told: bool = False) -> History:
     """Build a history from in-memory events in any of the supported JSON formats."""
     source = HistorySource.from_events(events)
     return source.read(HistoryMapping(), has_initial_value=initial_is_told, validate=False).history

@@ -17,9 +17,9 @@ from ..api.errors import UserError
 from ..api.history.columns import ColumnarHistory, Columns
 from ..api.history.file_history import FileHistory
 from ..api.history.history import History
-from ..api.history.limits import MAX_LINE_BYTES, check_value_nesting_and_size_limits
+from ..api.history.limits import MAX_LINE_BYTES, check_value_limits
 from ..api.history.tables import Table, TableHistory
-from .importing import HistorySource, reject_contradictory_or_misnamed_fields
+from .importing import HistorySource, reject_suspicious_fields
 from .mapping import vocabulary
 from .mapping.conversion import is_identity_mapping
 from .mapping.model import HistoryMapping
@@ -78,33 +78,33 @@ def inspect_first_records(path: Path, formats: Collection[str] = ("json", "edn")
     return report
 
 
-def list_fields_fast_loader_may_ignore(report: MappingReport) -> frozenset[str]:
+def ignorable_fields(report: MappingReport) -> frozenset[str]:
     """Return the nonstandard fields that a fast loader may ignore, given the `report` on the file's first
     records.
     """
     return vocabulary.CHECKER_FIELDS.union(report.unused_fields) - {"error"}
 
 
-def would_general_reader_produce_same_history(history: History, report: MappingReport) -> bool:
+def matches_general_reader(history: History, report: MappingReport) -> bool:
     """Return True if a history from a checker's fast loader can be trusted: the slower, general reader
     would accept the same file and produce the same history.
     """
     try:
         if isinstance(history, ColumnarHistory):
-            return _are_column_values_and_keys_valid(history)
+            return _are_columns_valid(history)
         if isinstance(history, FileHistory):
             return not isinstance(history, TableHistory) or _are_operation_keys_consistent(history.table)
-        skippable = list_fields_fast_loader_may_ignore(report)
-        check_value_nesting_and_size_limits([op.value for op in history.ops], count_elements=False)
-        reject_contradictory_or_misnamed_fields(history.ops, report.applied, HistoryMapping())
+        skippable = ignorable_fields(report)
+        check_value_limits([op.value for op in history.ops], count_elements=False)
+        reject_suspicious_fields(history.ops, report.applied, HistoryMapping())
         return all(skippable.issuperset(op.extra) for op in history.ops)
     except UserError:
         return False
 
 
-def _are_column_values_and_keys_valid(history: ColumnarHistory) -> bool:
+def _are_columns_valid(history: ColumnarHistory) -> bool:
     columns = history.columns
-    check_value_nesting_and_size_limits(columns.values, count_elements=False)
+    check_value_limits(columns.values, count_elements=False)
     if any(
         isinstance(value, str) and vocabulary.FAILURE_RESULT.fullmatch(value.strip())
         for value in columns.values

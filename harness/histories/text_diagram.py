@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ..api.formatting import quote_if_mistakable_for_non_string
+from ..api.formatting import quote_if_ambiguous
 from ..api.history.history import History
 from ..api.history.ops import Operation
 from ..api.results import Anomaly
@@ -82,9 +82,5 @@ def _describe_operation(operation: Operation) -> str:
 
 
 def _format_value(value: Any) -> str:
-    text = (
-        quote_if_mistakable_for_non_string(value)
-        if isinstance(value, str)
-        else msgspec.json.encode(value).decode()
-    )
+    text = quote_if_ambiguous(value) if isinstance(value, str) else msgspec.json.encode(value).decode()
     return "".join(character if character.isprintable() else "�" for character in text)

@@ -27,7 +27,7 @@ class RankedEntry(msgspec.Struct, frozen=True):
     weight: int = ESSENTIAL
 
 
-def build_timeline_from_most_important_entries(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, ...]:
+def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, ...]:
     """Build an anomaly's timeline from candidate entries: sort them by time and keep only the most
     important ones, at most `MOST_MOMENTS`.
 
@@ -38,7 +38,7 @@ def build_timeline_from_most_important_entries(beats: Iterable[RankedEntry]) -> 
         sorted(_deduplicate_entries(beats), key=lambda beat: beat.moment.time)
     )
     if len(ordered) > MOST_MOMENTS:
-        ordered = _keep_first_and_last_of_recurring_entries(ordered)
+        ordered = _collapse_repeats(ordered)
     if len(ordered) <= MOST_MOMENTS:
         return tuple(beat.moment for beat in ordered)
     proof = [beat.moment.time for beat in ordered if beat.weight == ESSENTIAL]
@@ -97,7 +97,7 @@ def _merge_rapidly_repeated_entries(ordered: Sequence[RankedEntry]) -> list[Rank
     return told
 
 
-def _keep_first_and_last_of_recurring_entries(ordered: Sequence[RankedEntry]) -> list[RankedEntry]:
+def _collapse_repeats(ordered: Sequence[RankedEntry]) -> list[RankedEntry]:
     """Shorten a timeline by keeping only the first and last occurrence of each recurring entry. The first
     occurrence shows the count.
     """
@@ -118,7 +118,7 @@ def _keep_first_and_last_of_recurring_entries(ordered: Sequence[RankedEntry]) ->
     return told
 
 
-def build_timeline_entries_for_faults(
+def fault_entries(
     faults: Sequence[Outage],
     start: int,
     end: int,

@@ -67,7 +67,7 @@ class PersistentRequests:
     def __init__(self) -> None:
         self._requests: dict[tuple[str, ...], Request] = {}
 
-    def remember_request_if_it_survives_restart(self, request: Request) -> None:
+    def remember_if_persistent(self, request: Request) -> None:
         match request:
             case Clock() | Disk():
                 self._requests[str(type(request).__struct_config__.tag),] = request

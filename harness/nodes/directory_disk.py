@@ -45,7 +45,7 @@ class DirectoryDisk:
     def append(self, name: str, data: bytes) -> int:
         self._raise_if_disk_is_full(name)
         self._dirty[name] = None
-        file = self._get_file_descriptor_for_appending(name)
+        file = self._append_descriptor(name)
         view = memoryview(data)
         while view:
             view = view[os.write(file, view) :]
@@ -82,15 +82,15 @@ class DirectoryDisk:
             await asyncio.sleep(self.latency_s + self.jitter_s * random.random())
         self._dirty.pop(name, None)
         # Duplicate the descriptor, because a concurrent rename may close the cached one.
-        file = os.dup(self._get_file_descriptor_for_appending(name))
+        file = os.dup(self._append_descriptor(name))
         try:
             await asyncio.get_running_loop().run_in_executor(
-                None, self._fsync_file_and_parent_directories, file, self._get_path_of_file(name).parent
+                None, self._fsync_with_parents, file, self._get_path_of_file(name).parent
             )
         finally:
             os.close(file)
 
-    def _fsync_file_and_parent_directories(self, file: int, folder: Path) -> None:
+    def _fsync_with_parents(self, file: int, folder: Path) -> None:
         os.fsync(file)
         while True:
             handle = os.open(folder, os.O_RDONLY)
@@ -109,7 +109,7 @@ class DirectoryDisk:
     def _get_path_of_file(self, name: str) -> Path:
         return self._root / name
 
-    def _get_file_descriptor_for_appending(self, name: str) -> int:
+    def _append_descriptor(self, name: str) -> int:
         if name not in self._open:
             path = self._get_path_of_file(name)
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -29,7 +29,7 @@ def resume_self_when_parent_exits() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGCONT)
 
 
-def become_parent_of_orphaned_descendants() -> None:
+def become_subreaper() -> None:
     """Make this process the parent of its orphaned descendants, so that they stay in its process tree
     (Linux only).
     """

@@ -31,7 +31,7 @@ from ..api.system import System
 from . import control
 from .durable_setup import make_changes_durable
 from .end_with_parent import (
-    become_parent_of_orphaned_descendants,
+    become_subreaper,
     kill_self_when_parent_exits,
     resume_self_when_parent_exits,
 )
@@ -70,7 +70,7 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode]) -> None:
         )
     except UserError as error:
         sys.exit(str(error))
-    become_parent_of_orphaned_descendants()
+    become_subreaper()
     resume_self_when_parent_exits()
     program = subprocess.Popen(
         command if clock is None else clock.add_libfaketime_to_command(command),

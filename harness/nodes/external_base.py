@@ -36,7 +36,7 @@ class ServerNode:
         """
         return None
 
-    def remember_value_and_check_if_changed(self, name: str, said: object) -> bool:
+    def update_if_changed(self, name: str, said: object) -> bool:
         """Remember the value `said` under the key `name`, and return True if it differs from the value
         previously remembered for that key.
         """

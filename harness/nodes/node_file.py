@@ -21,7 +21,7 @@ def encode_node_environment_file(file: NodeFile) -> bytes:
     return msgspec.json.encode(msgspec.structs.replace(file, config=mask_secrets_in_settings(file.config)))
 
 
-def build_env_vars_for_secret_settings(config: Mapping[str, Any]) -> dict[str, str]:
+def secret_variables(config: Mapping[str, Any]) -> dict[str, str]:
     """Return the environment variables that pass secret settings to a node, because those settings are
     masked in the node's `environment.json`.
     """

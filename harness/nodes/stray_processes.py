@@ -50,7 +50,7 @@ def kill_descendants() -> None:
             )
 
 
-def kill_processes_with_environment_value(variable: str, value: str) -> None:
+def kill_marked_processes(variable: str, value: str) -> None:
     """Kill every process that has this value in its environment, with its descendants."""
     killed: list[int] = []
     for process in psutil.process_iter():
@@ -61,4 +61,4 @@ def kill_processes_with_environment_value(variable: str, value: str) -> None:
 
 
 if __name__ == "__main__":
-    kill_processes_with_environment_value(*sys.argv[1:])
+    kill_marked_processes(*sys.argv[1:])

@@ -44,9 +44,7 @@ def space_out_app_faults(schedule: Schedule, copies: Collection[str] = ()) -> Sc
     placed: list[Fault] = named
     left_alone: list[tuple[int, int]] = []
     free = 0
-    for at_ms, fault in zip(
-        [fault.at_ms for fault in own], _interleave_restarting_and_non_restarting_faults(own), strict=True
-    ):
+    for at_ms, fault in zip([fault.at_ms for fault in own], _interleave_faults(own), strict=True):
         told = _move_fault_to_start_time(fault, max(at_ms, free), end)
         if told is None:
             continue
@@ -54,32 +52,26 @@ def space_out_app_faults(schedule: Schedule, copies: Collection[str] = ()) -> Sc
             told = msgspec.structs.replace(told, selector=spared[0])
         free = told.at_ms + max(told.duration_ms or 0, SESSION_EXPIRY_MS) + RESUME_WORK_MS
         placed.append(told)
-        if _does_fault_leave_process_running(fault):
+        if _keeps_process_alive(fault):
             left_alone.append((told.at_ms, free))
-    placed += [
-        told
-        for fault in others
-        if (told := _move_server_fault_out_of_reserved_time_ranges(fault, left_alone, end)) is not None
-    ]
+    placed += [told for fault in others if (told := _move_to_free_time(fault, left_alone, end)) is not None]
     return Schedule(tuple(sorted(placed, key=_get_fault_start_ms)))
 
 
-def _interleave_restarting_and_non_restarting_faults(faults: Iterable[Fault]) -> Iterator[Fault]:
+def _interleave_faults(faults: Iterable[Fault]) -> Iterator[Fault]:
     """Yield the faults in an order that alternates between faults that leave the application's process
     running and faults that restart it.
     """
     faults = list(faults)
     sleeping, dying = (
-        [f for f in faults if _does_fault_leave_process_running(f)],
-        [f for f in faults if not _does_fault_leave_process_running(f)],
+        [f for f in faults if _keeps_process_alive(f)],
+        [f for f in faults if not _keeps_process_alive(f)],
     )
     for pair in itertools.zip_longest(sleeping, dying):
         yield from (fault for fault in pair if fault is not None)
 
 
-def _move_server_fault_out_of_reserved_time_ranges(
-    fault: Fault, left_alone: Iterable[tuple[int, int]], end: int
-) -> Fault | None:
+def _move_to_free_time(fault: Fault, left_alone: Iterable[tuple[int, int]], end: int) -> Fault | None:
     """Postpone or shorten a server fault so that it avoids the time ranges in `left_alone`. Later faults
     are postponed by the same amount, which keeps their relative timing.
     """
@@ -103,7 +95,7 @@ def _move_fault_to_start_time(fault: Fault, at_ms: int, end: int) -> Fault | Non
     return msgspec.structs.replace(fault, at_ms=at_ms, duration_ms=fault.duration_ms and lasts)
 
 
-def _does_fault_leave_process_running(fault: Fault) -> bool:
+def _keeps_process_alive(fault: Fault) -> bool:
     return get_fault_kind(fault.kind).leaves != "stopped"
 
 

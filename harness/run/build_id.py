@@ -17,7 +17,7 @@ PACKAGES = ("harness", "systems", "workloads", "nemeses", "checkers")
 
 
 @functools.cache
-def hash_chaos_source_and_python_version() -> str:
+def hash_build() -> str:
     """Return a hash of the source code of chaos and the Python version. Unlike the version number, it also
     changes when a checkout is edited or updated without being reinstalled.
     """
@@ -29,12 +29,12 @@ def hash_chaos_source_and_python_version() -> str:
     return digest.hexdigest()
 
 
-def describe_chaos_build_if_different(version: str, digest: str = "") -> str | None:
+def describe_other_build(version: str, digest: str = "") -> str | None:
     """Return a phrase that says which build recorded a failure, or None if it was this one. `digest` is
     empty in records of chaos 0.2 and earlier.
     """
     if version != get_chaos_version():
         return f"recorded by another version of chaos ({version or 'unknown'}, now {get_chaos_version()})"
-    if digest and digest != hash_chaos_source_and_python_version():
+    if digest and digest != hash_build():
         return f"recorded by another build of chaos {version}, or with another version of Python"
     return None

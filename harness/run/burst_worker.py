@@ -45,14 +45,14 @@ class BurstWorker(Worker):
             burst = _Burst(op, self._now_ns())
             future = self._host.spawn(self._run_burst(burst, position, client, generator, start_ns))
             try:
-                await self._wait_until_burst_ends_or_operation_is_overdue(burst, future)
+                await self._wait_for_burst(burst, future)
             except asyncio.CancelledError:
                 # The phase has stopped waiting. A process with an open operation must not act again.
                 if burst.open is not None:
                     self._record_history_event(
                         self._process, "info", burst.open.f, key=burst.open.key, error=PHASE_ENDED
                     )
-                await self._kill_client_and_advance_process_id()
+                await self._replace_client()
                 raise
             step: NextStep = AGAIN
             if burst.open is not None:
@@ -66,14 +66,12 @@ class BurstWorker(Worker):
             else:
                 step = future.result()
             if burst.retire:
-                await self._kill_client_and_advance_process_id()
+                await self._replace_client()
             return step
         finally:
             self.busy = False
 
-    async def _wait_until_burst_ends_or_operation_is_overdue(
-        self, burst: _Burst, future: asyncio.Future[Any]
-    ) -> None:
+    async def _wait_for_burst(self, burst: _Burst, future: asyncio.Future[Any]) -> None:
         future.add_done_callback(mark_exception_as_retrieved)
         timeout_s = left_s = self._op_timeout_ms / 1000
         try:

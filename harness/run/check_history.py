@@ -58,7 +58,7 @@ def check_history(
     """
 
     def run_checkers_on_history(one: Reading) -> CheckedHistory:
-        return _run_checkers_on_imported_history(one, checkers, context, ignore, strict)
+        return _check_imported(one, checkers, context, ignore, strict)
 
     if isinstance(given, History):
         if mapping != HistoryMapping():
@@ -78,26 +78,22 @@ def check_history(
     if not first.alternatives and not first.tie_breaks:
         del source  # frees the records
         return run_checkers_on_history(first)
-    checked = _check_history_trying_orders_of_tied_timestamps(
-        source, mapping, first, run_checkers_on_history, has_initial
-    )
+    checked = _check_tie_orders(source, mapping, first, run_checkers_on_history, has_initial)
     for alternative in first.alternatives:
         changed = mapping.copy_with_overrides(alternative.other)
         try:
             other = source.read(changed, has_initial_value=has_initial)
-            verdict = _check_history_trying_orders_of_tied_timestamps(
+            verdict = _check_tie_orders(
                 source, changed, other, run_checkers_on_history, has_initial
             ).result.verdict
         except UserError:
             continue  # not a possible reading
         if {verdict, checked.result.verdict} == {Verdict.VALID, Verdict.INVALID}:
-            raise _make_ambiguous_field_mapping_error(
-                source.name, alternative, checked.result.verdict, verdict
-            )
+            raise _ambiguity_error(source.name, alternative, checked.result.verdict, verdict)
     return checked
 
 
-def _run_checkers_on_imported_history(
+def _check_imported(
     one: Reading, checkers: tuple[str, ...], context: CheckContext, ignore: Collection[str], strict: bool
 ) -> CheckedHistory:
     history, notes = drop_ignored_operations(one.history, ignore), []
@@ -117,24 +113,24 @@ def _run_checkers_on_imported_history(
     return CheckedHistory(history, result, msgspec.structs.replace(one.report, assumptions=tuple(notes)))
 
 
-def _check_history_trying_orders_of_tied_timestamps(
+def _check_tie_orders(
     source: HistorySource, mapping: HistoryMapping, first: Reading, check: _Check, has_initial: bool
 ) -> CheckedHistory:
     """Check an imported history. If it is invalid, check it again with other orders of the events that
     have equal timestamps, so that an arbitrary order does not cause the verdict.
     """
 
-    def check_history_with_timestamp_tie_break(tie_break: TieBreak) -> CheckedHistory:
+    def check_with_tie_break(tie_break: TieBreak) -> CheckedHistory:
         return check(source.read(mapping, tie_break, has_initial_value=has_initial))
 
     checked = check(first)
     if checked.result.verdict is not Verdict.INVALID or not first.tie_breaks:
         return checked
     if not first.tie_breaks[0].relaxed:
-        others = map(check_history_with_timestamp_tie_break, first.tie_breaks)
+        others = map(check_with_tie_break, first.tie_breaks)
         return next((other for other in others if other.result.verdict is not Verdict.INVALID), checked)
     for tie_break in first.tie_breaks:
-        checked = check_history_with_timestamp_tie_break(tie_break)
+        checked = check_with_tie_break(tie_break)
         if checked.result.verdict is Verdict.INVALID:
             return checked
     note = (
@@ -144,9 +140,7 @@ def _check_history_trying_orders_of_tied_timestamps(
     return checked._replace(report=msgspec.structs.replace(checked.report, assumptions=(note,)))
 
 
-def _make_ambiguous_field_mapping_error(
-    name: str, alternative: Alternative, proposed: Verdict, other: Verdict
-) -> UserError:
+def _ambiguity_error(name: str, alternative: Alternative, proposed: Verdict, other: Verdict) -> UserError:
     choices = [(alternative.proposed, proposed), (alternative.other, other)]
     options = [f"{mapping.format_as_command_line()} ({verdict})" for mapping, verdict in choices]
     first, second = reversed(options) if alternative.is_likelier else options
@@ -190,7 +184,7 @@ def _open_history_source(
         return HistorySource.from_file(path, stated)
     judge, is_native = (
         registry.load("checkers", checkers[0]),
-        reading.is_first_line_in_chaos_history_format(path),
+        reading.starts_in_chaos_format(path),
     )
     report = MappingReport() if is_run and is_native else sampling.inspect_first_records(path)
     if report is not None:
@@ -208,8 +202,8 @@ def _load_with_fast_loader(
 ) -> History | None:
     """Return the history if the checker's own loader reads it exactly as the general reader would."""
     is_edn = report.applied.format == "edn"
-    skippable = None if is_run or is_edn else sampling.list_fields_fast_loader_may_ignore(report)
-    load = judge.read if reading.is_first_line_in_chaos_history_format(path) else judge.read_external_format
+    skippable = None if is_run or is_edn else sampling.ignorable_fields(report)
+    load = judge.read if reading.starts_in_chaos_format(path) else judge.read_external_format
     try:
         history = load(path, msgspec.structs.replace(context, skippable_fields=skippable))
     except TooLarge:
@@ -219,7 +213,7 @@ def _load_with_fast_loader(
         if path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
             raise
         return None
-    if history is None or not (is_run or sampling.would_general_reader_produce_same_history(history, report)):
+    if history is None or not (is_run or sampling.matches_general_reader(history, report)):
         return None
     return history
 

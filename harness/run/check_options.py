@@ -40,9 +40,7 @@ def reject_unused_options(context: CheckContext, judges: Mapping[str, Checker]) 
         _reject_inapplicable_option(f"--{option}", who, context, hearing)
     for key in context.config:
         if not _find_checkers_using_setting(key).intersection(judges):
-            raise UserError(
-                f"--set {key} has no effect with {who}: {_suggest_alternative_to_unused_setting(key, judges)}"
-            )
+            raise UserError(f"--set {key} has no effect with {who}: {_suggest_alternative(key, judges)}")
         _reject_inapplicable_option(
             key, who, context, [judges[name] for name in judges if name in _find_checkers_using_setting(key)]
         )
@@ -103,7 +101,7 @@ def _find_checkers_using_setting(key: str) -> frozenset[str]:
     return frozenset(readers)
 
 
-def _suggest_alternative_to_unused_setting(key: str, judges: Mapping[str, Checker]) -> str:
+def _suggest_alternative(key: str, judges: Mapping[str, Checker]) -> str:
     """Return advice for an unused setting: the equivalent option, or the checkers that read the setting."""
     option = key.rpartition(".")[2]
     if any(

@@ -26,7 +26,7 @@ def parse_settings_for_history_file(given: Mapping[str, str], checkers: Sequence
     return {key: _parse_setting_value(text, declared[key]) for key, text in given.items()}
 
 
-def parse_checker_settings_for_stored_run(
+def stored_checker_settings(
     given: Mapping[str, str], checkers: Sequence[Checker]
 ) -> tuple[dict[str, Any], tuple[str, ...]]:
     """Parse `--set` values for a stored run. Return the checker settings, and a warning for every other
@@ -55,7 +55,7 @@ def find_setting_declarations(keys: Iterable[str], checkers: Sequence[Checker]) 
     for setting in _iter_settings_of_all_plugins(checkers) if wanted else ():
         declared.setdefault(setting.name, []).append(setting)
     for key in wanted:
-        if key not in declared and all(map(_does_checker_declare_its_settings, checkers)):
+        if key not in declared and all(map(_declares_settings, checkers)):
             if key in OPTIONS:
                 raise UserError(f"unknown --set key '{key}': did you mean --{key}?")
             raise make_unknown_name_error("--set key", key, declared)
@@ -66,7 +66,7 @@ def validate_check_options(given: Iterable[str], checkers: Sequence[Checker]) ->
     """Raise `UserError` for an option that `chaos check` does not have, or for `--initial` if no checker
     uses an initial value.
     """
-    if not all(map(_does_checker_declare_its_settings, checkers)):
+    if not all(map(_declares_settings, checkers)):
         return
     for name in given:
         if name not in OPTIONS:
@@ -98,7 +98,7 @@ def _iter_settings_of_all_plugins(checkers: Sequence[Checker]) -> Iterable[Setti
     yield STRICT_TYPES
 
 
-def _does_checker_declare_its_settings(checker: Checker) -> bool:
+def _declares_settings(checker: Checker) -> bool:
     """Return True if the checker reads only declared settings. Older third-party checkers declare none and
     may read any key.
     """

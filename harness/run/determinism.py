@@ -51,7 +51,7 @@ class DeterminismResult(msgspec.Struct, frozen=True):
     sentence: str
 
 
-def find_first_differing_line_of_files(first: Path, second: Path) -> Difference | None:
+def first_differing_line(first: Path, second: Path) -> Difference | None:
     """Return the first line in which two files differ, or None if they are byte-identical."""
     with first.open("rb") as one, second.open("rb") as other:
         for number, (a, b) in enumerate(zip_longest(one, other), start=1):
@@ -79,7 +79,7 @@ def find_history_difference(recorded: Path, replayed: Path) -> Difference | None
 
 
 def _are_lines_equivalent(recorded: bytes | None, replayed: bytes | None) -> bool:
-    if _strip_descriptions_from_fault_event(recorded) == _strip_descriptions_from_fault_event(replayed):
+    if _strip_descriptions(recorded) == _strip_descriptions(replayed):
         return True
     try:
         old, new = (msgspec.json.decode(line or b"", type=dict) for line in (recorded, replayed))
@@ -89,7 +89,7 @@ def _are_lines_equivalent(recorded: bytes | None, replayed: bytes | None) -> boo
     return bool(added) and old == {name: value for name, value in new.items() if name not in added}
 
 
-def _strip_descriptions_from_fault_event(line: bytes | None) -> bytes | None:
+def _strip_descriptions(line: bytes | None) -> bytes | None:
     """Remove the human-readable descriptions from a history line that holds a fault event. Any other line
     is returned unchanged.
     """
@@ -118,7 +118,7 @@ def verify_determinism(spec: Spec) -> DeterminismResult:
         if digests[0] == digests[1]:
             sentence = f"deterministic: history {history}, trace {trace}"
             return DeterminismResult(spec.seed, True, history, trace, sentence)
-        difference = find_first_differing_line_of_files(
+        difference = first_differing_line(
             *(folder / store.HISTORY for folder in folders)
         ) or _find_trace_difference(spec, Path(root))
         where = difference.description if difference else f"the traces differ ({trace} and {digests[1][1]})"
@@ -130,7 +130,7 @@ def _find_trace_difference(spec: Spec, root: Path) -> Difference | None:
     traced = msgspec.structs.replace(spec, settings={**spec.settings, "sim.trace": True})
     folders = [_run_in_subprocess(traced, root / name) for name in ("first-traced", "second-traced")]
     paths = [folder / TRACE for folder in folders]
-    return find_first_differing_line_of_files(*paths) if all(p.exists() for p in paths) else None
+    return first_differing_line(*paths) if all(p.exists() for p in paths) else None
 
 
 def _run_in_subprocess(spec: Spec, root: Path) -> Path:

@@ -62,8 +62,8 @@ def build_schedule_from_fault_groups(
 
     `draw` generates the schedule for a seed.
     """
-    own = tuple(split_faults_into_groups_at_quiet_periods(seed, draw(seed).faults))
-    wanted = list(_find_fault_episodes_by_seed_and_index(parse_seed_and_index_pairs(names), draw))
+    own = tuple(split_into_episodes(seed, draw(seed).faults))
+    wanted = list(_load_episodes(parse_seed_and_index_pairs(names), draw))
     if not wanted:
         return ComposedSchedule(Schedule(tuple(fault for one in own for fault in one.faults)), own)
     rng = random.Random(f"{seed}:episodes:{names}")
@@ -71,20 +71,17 @@ def build_schedule_from_fault_groups(
     over_ms = max(one.end_ms for one in (*own, *wanted))
     placed: list[Episode] = []
     for one in (
-        *(
-            _move_fault_episode_to_start_time(_randomly_lengthen_fault_episode(one, rng), first_ms)
-            for one in wanted
-        ),
+        *(_move_episode(_randomly_lengthen_fault_episode(one, rng), first_ms) for one in wanted),
         *own,
     ):
-        again = _move_fault_episode_to_start_time(one, max(free_ms, one.begins_ms))
+        again = _move_episode(one, max(free_ms, one.begins_ms))
         if again.end_ms <= over_ms or not placed:
             placed.append(again)
             free_ms = again.end_ms
     return ComposedSchedule(Schedule(tuple(fault for one in placed for fault in one.faults)), tuple(placed))
 
 
-def split_faults_into_groups_at_quiet_periods(seed: int, faults: Sequence[Fault]) -> Iterator[Episode]:
+def split_into_episodes(seed: int, faults: Sequence[Fault]) -> Iterator[Episode]:
     """Split a list of faults into groups (episodes). A new group begins after every period of at least
     `QUIET_MS` milliseconds without faults.
     """
@@ -98,26 +95,20 @@ def split_faults_into_groups_at_quiet_periods(seed: int, faults: Sequence[Fault]
     for place, group in enumerate(groups):
         begins_ms = group[0].at_ms
         last = group is groups[-1]
-        ends_ms = (
-            max(_get_time_of_last_fault_action_ms(fault) for fault in faults)
-            if last
-            else groups[place + 1][0].at_ms
-        )
+        ends_ms = max(_last_action_ms(fault) for fault in faults) if last else groups[place + 1][0].at_ms
         yield Episode(f"{seed}.{place}", begins_ms, max(1, ends_ms - begins_ms), tuple(group))
 
 
-def find_last_fault_group_started_by_time(episodes: Iterable[Episode], time_ms: float) -> str:
+def episode_at(episodes: Iterable[Episode], time_ms: float) -> str:
     """Return the name of the last episode (group of faults) that began at or before `time_ms`, or an empty
     string if none had begun.
     """
     return next((one.name for one in reversed(tuple(episodes)) if one.begins_ms <= time_ms), "")
 
 
-def _find_fault_episodes_by_seed_and_index(
-    wanted: Iterable[tuple[int, int]], draw: Callable[[int], Schedule]
-) -> Iterator[Episode]:
+def _load_episodes(wanted: Iterable[tuple[int, int]], draw: Callable[[int], Schedule]) -> Iterator[Episode]:
     for seed, place in wanted:
-        found = tuple(split_faults_into_groups_at_quiet_periods(seed, draw(seed).faults))
+        found = tuple(split_into_episodes(seed, draw(seed).faults))
         if not 0 <= place < len(found):
             raise UserError(
                 f"--episodes {seed}.{place}: seed {seed} has {len(found)} episodes, numbered from {seed}.0"
@@ -140,7 +131,7 @@ def _randomly_lengthen_fault_episode(episode: Episode, rng: random.Random) -> Ep
     )
 
 
-def _move_fault_episode_to_start_time(episode: Episode, begins_ms: int) -> Episode:
+def _move_episode(episode: Episode, begins_ms: int) -> Episode:
     by_ms = begins_ms - episode.begins_ms
     faults = tuple(msgspec.structs.replace(fault, at_ms=fault.at_ms + by_ms) for fault in episode.faults)
     return episode._replace(begins_ms=begins_ms, faults=faults)
@@ -150,5 +141,5 @@ def _get_fault_end_ms(fault: Fault) -> float:
     return float("inf") if fault.duration_ms is None else fault.at_ms + fault.duration_ms
 
 
-def _get_time_of_last_fault_action_ms(fault: Fault) -> int:
+def _last_action_ms(fault: Fault) -> int:
     return fault.at_ms + (fault.duration_ms or 0)

@@ -19,7 +19,7 @@ VARIANT_FIELDS = ("reason", "stage")
 """The event fields that distinguish variants of one event kind."""
 
 
-def find_node_event_pairs_close_in_time(system: System, events: Iterable[NodeEvent]) -> dict[str, int]:
+def find_event_pairs(system: System, events: Iterable[NodeEvent]) -> dict[str, int]:
     """Find the pairs of node events that occurred shortly after one another. Return each pair with the
     time of its first occurrence, in nanoseconds since the run began.
     """

@@ -30,15 +30,15 @@ from ..api.spec import Spec
 from ..api.system import System
 from ..app.scenarios import list_scenarios
 from ..client_log import ClientLog, capture_client_log
-from ..explain.timeline import add_server_events_to_anomaly_timelines
+from ..explain.timeline import add_server_events
 from ..faults.ticks import TickedInjector
 from ..files.server_logs import find_server_failures
 from ..nodes.external import STARTED
 from . import repro, store
 from .checklist.results import assign_anomalies_to_scenarios, summarize_executions
-from .episodes import find_last_fault_group_started_by_time
-from .event_pairs import find_node_event_pairs_close_in_time
-from .fault_windows import find_time_spans_of_effective_faults
+from .episodes import episode_at
+from .event_pairs import find_event_pairs
+from .fault_windows import effective_spans
 from .nemesis_selection import list_requested_fault_kinds
 from .node_data import remove_node_data
 from .plan import Plan, resolve_plan
@@ -47,10 +47,10 @@ from .run_secrets import (
     expand_environment_references,
     mask_secrets_in_event,
     mask_secrets_in_spec,
-    provide_spec_with_unmasked_secrets,
+    unmasked_spec,
 )
 from .runner import Interrupt, Problem, Recording, Runner, RunProgress
-from .shared_servers import lock_external_servers_against_other_runs
+from .shared_servers import lock_shared_servers
 from .tested import (
     Tested,
     count_faults_by_kind,
@@ -112,22 +112,22 @@ def execute_and_check_planned_run(
     try:
         with (
             expand_run_directory_placeholder(plan, folder) as placed,
-            provide_spec_with_unmasked_secrets(placed.spec, folder) as supplied,
+            unmasked_spec(placed.spec, folder) as supplied,
         ):
             placed = msgspec.structs.replace(placed, spec=supplied)
             plan.system.prepare_files(supplied.config)
-            with lock_external_servers_against_other_runs(supplied.config):
+            with lock_shared_servers(supplied.config):
                 history = _run_plan_on_backend(placed, folder, recording, interrupt, observe, on_tick)
     except UserError:
         if folder is not None:
-            store.remove_directory_of_unstarted_run(folder)
+            store.remove_unstarted_run(folder)
         raise
-    result = run_checkers_and_explain_anomalies(
+    result = check_and_explain(
         plan.spec, plan.system, plan.workload.checkers, history, recording, len(plan.schedule.faults)
     )
     result.tested = _summarize_faults_reads_and_load(plan, history, recording)
     if recording.scenarios:
-        effective = {window.fault for window in find_time_spans_of_effective_faults(history)}
+        effective = {window.fault for window in effective_spans(history)}
         obstacles = list_scenarios(plan.topology, plan.spec.config)
         result.tested.checklist = summarize_executions(recording.scenarios, obstacles, effective)
         assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
@@ -157,7 +157,7 @@ def execute_and_check_planned_run(
         folder,
         tuple(recording.cleanup),
         history,
-        _map_node_event_pairs_to_preceding_fault_groups(plan, recording),
+        _pairs_by_episode(plan, recording),
     )
 
 
@@ -181,15 +181,15 @@ def _summarize_faults_reads_and_load(plan: Plan, history: History, recording: Re
     )
 
 
-def _map_node_event_pairs_to_preceding_fault_groups(plan: Plan, recording: Recording) -> dict[str, str]:
+def _pairs_by_episode(plan: Plan, recording: Recording) -> dict[str, str]:
     begun_ns = recording.phases.main_ns or 0
     return {
-        name: find_last_fault_group_started_by_time(plan.episodes, (time - begun_ns) / 1e6)
-        for name, time in find_node_event_pairs_close_in_time(plan.system, recording.events).items()
+        name: episode_at(plan.episodes, (time - begun_ns) / 1e6)
+        for name, time in find_event_pairs(plan.system, recording.events).items()
     }
 
 
-def run_checkers_and_explain_anomalies(
+def check_and_explain(
     spec: Spec,
     system: System,
     checkers: tuple[str, ...],
@@ -226,7 +226,7 @@ def run_checkers_and_explain_anomalies(
         scheduled=scheduled if nemesis_on else None,
         problems=recording.problems,
     )
-    result.results = add_server_events_to_anomaly_timelines(
+    result.results = add_server_events(
         result.results, history, context, spec.concurrency, system.find_protocol_violations
     )
     result.situations = system.count_situations(recording.events)
@@ -258,14 +258,14 @@ def _run_plan_on_backend(
             log.now_ns = now_ns
         return made
 
-    def write_node_event_with_secrets_masked(event: NodeEvent) -> None:
+    def write_masked_event(event: NodeEvent) -> None:
         if events is not None:
             events.append(mask_secrets_in_event(event))
 
     runner = Runner(
         plan,
         writer=create_history_writer,
-        record_event=write_node_event_with_secrets_masked,
+        record_event=write_masked_event,
         interrupt=interrupt,
         recording=recording,
         observe=observe,

@@ -20,7 +20,7 @@ from ..api.nemesis import Nemesis
 from ..api.schedule import Fault, Schedule
 from ..api.settings import Scope
 from ..api.topology import Topology
-from .episodes import split_faults_into_groups_at_quiet_periods
+from .episodes import split_into_episodes
 
 SETTING = Scope("harness")(
     "fault.frequency",
@@ -32,7 +32,7 @@ SETTING = Scope("harness")(
 )
 
 
-def generate_schedule_at_configured_frequency(
+def schedule_at_frequency(
     nemesis: Nemesis,
     topology: Topology,
     time_limit_ms: int,
@@ -78,6 +78,6 @@ def _compress_fault(fault: Fault, factor: float) -> Fault:
 
 def _keep_share_of_episodes(schedule: Schedule, share: float) -> Schedule:
     """Keep evenly spaced episodes, beginning with the first."""
-    episodes = enumerate(split_faults_into_groups_at_quiet_periods(0, schedule.faults))
+    episodes = enumerate(split_into_episodes(0, schedule.faults))
     kept = (one for index, one in episodes if math.floor(index * share) > math.floor((index - 1) * share))
     return Schedule(tuple(fault for episode in kept for fault in episode.faults))

@@ -32,7 +32,7 @@ class _Begun(msgspec.Struct):
     effective: bool = False
 
 
-def find_time_spans_of_effective_faults(history: History) -> list[FaultWindow]:
+def effective_spans(history: History) -> list[FaultWindow]:
     """Return the time span of every fault that is known to have taken effect. A fault counts if its start
     event has the `verified` flag or its end event has the `felt` flag.
 
@@ -55,7 +55,7 @@ def find_time_spans_of_effective_faults(history: History) -> list[FaultWindow]:
                 begun = _Begun(
                     position,
                     targets,
-                    _list_node_and_link_states_caused_by_fault(op),
+                    _fault_states(op),
                     op.value.get("verified"),
                     op.time,
                 )
@@ -67,7 +67,7 @@ def find_time_spans_of_effective_faults(history: History) -> list[FaultWindow]:
                 window = FaultWindow(position, ended.since_ns, op.time, ended.targets)
                 if ended.effective:
                     windows.append(window)
-                    _mark_overlapping_faults_effective(ended, list(active.values()), op.time)
+                    _mark_overlapping(ended, list(active.values()), op.time)
                 elif ended.verified is not False:
                     unproven[position] = window
         elif op.type == "ok" and op.value.get("felt") is True and position in unproven:
@@ -79,7 +79,7 @@ def find_time_spans_of_effective_faults(history: History) -> list[FaultWindow]:
     ]
 
 
-def _mark_overlapping_faults_effective(ended: _Begun, active: list[_Begun], now_ns: int) -> None:
+def _mark_overlapping(ended: _Begun, active: list[_Begun], now_ns: int) -> None:
     """When the fault `ended` is healed, mark other active faults as having taken effect if they keep one
     of its nodes down or paused, or one of its links cut.
     """
@@ -90,7 +90,7 @@ def _mark_overlapping_faults_effective(ended: _Begun, active: list[_Begun], now_
             released -= other.holds
 
 
-def _list_node_and_link_states_caused_by_fault(op: Op) -> frozenset[Any]:
+def _fault_states(op: Op) -> frozenset[Any]:
     """Return the states that a fault imposes while it lasts, such as a stopped node or a cut link. Return
     an empty set for a kind of fault that has an effect even on a target that is already in that state.
     """

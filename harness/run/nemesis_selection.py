@@ -20,7 +20,7 @@ from ..api.fault_kind import fault_kinds, get_fault_kind
 from ..api.nemesis import Nemesis
 from ..api.permitted_anomalies import Cost, Strain
 from ..api.schedule import Schedule, merge
-from ..api.selectors import can_selector_text_match_client_hosts
+from ..api.selectors import may_select_clients
 from ..api.settings import ANY
 from ..api.spec import Spec
 from ..api.system import System
@@ -30,7 +30,7 @@ from ..faults.injector import validate_fault_schedule
 from ..nodes.faketime import can_skew_clocks, reject_unsupported_clock_faults
 from .app_fault_spacing import space_out_app_faults
 from .disk_images import needs_disk_images
-from .fault_frequency import generate_schedule_at_configured_frequency
+from .fault_frequency import schedule_at_frequency
 from .nemesis_names import normalize_nemesis_names
 
 NEMESIS_COUNT_CHOICES: Final = (1, 2, 2, 3)
@@ -70,9 +70,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         rng.shuffle(others)
         drawn: list[str] = []
         for name in others:
-            if self._do_guarantees_hold_with_added_nemesis(
-                [*given, *drawn], name
-            ) and self._is_nemesis_applicable(name, seed):
+            if self._guarantees_hold_with([*given, *drawn], name) and self._is_nemesis_applicable(name, seed):
                 drawn.append(name)
             if len(drawn) == wanted:
                 break
@@ -110,7 +108,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                 )
         kinds = schedule.kinds.union(*(one.needs - one.optional for _, one in _load_nemeses(nemesis)))
         _check_system_supports_faults(self.spec, self.system, self.topology, schedule, kinds)
-        _check_backend_supports_faults_on_clients(self.spec.backend, self.backend, self.topology, schedule)
+        _check_client_faults(self.spec.backend, self.backend, self.topology, schedule)
         reject_unsupported_clock_faults(self.spec.system, self.system, self.config, schedule, self.backend)
         needed = schedule.required_capabilities.union(
             *(get_fault_kind(kind).get_required_capabilities({}) for kind in kinds)
@@ -130,9 +128,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         # nodes.
         spared = nemesis.needs == {"pause"} and "pause" not in self.backend.client_faults
         seen = msgspec.structs.replace(self.topology, clients=()) if spared else self.topology
-        schedule = generate_schedule_at_configured_frequency(
-            nemesis, seen, self.spec.time_limit_ms, rng, self.config, seed
-        )
+        schedule = schedule_at_frequency(nemesis, seen, self.spec.time_limit_ms, rng, self.config, seed)
         omitted = nemesis.optional - self.backend.get_capabilities_for(self.system)
         return Schedule(tuple(fault for fault in schedule.faults if fault.kind not in omitted))
 
@@ -145,7 +141,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         # Only a test that asks for a power fault may need root.
         return bool(schedule.faults) and not needs_disk_images(self.system, schedule.kinds)
 
-    def _do_guarantees_hold_with_added_nemesis(self, others: list[str], name: str) -> bool:
+    def _guarantees_hold_with(self, others: list[str], name: str) -> bool:
         """Return True if the system's configured guarantees still hold when the nemesis `name` is added to
         the nemeses in `others`.
 
@@ -243,9 +239,7 @@ def _check_system_supports_faults(
                 raise registry.unknown_name_error_for_system(system, "protocol step", step, lambda s: s.steps)
 
 
-def _check_backend_supports_faults_on_clients(
-    name: str, backend: Backend, topology: Topology, schedule: Schedule
-) -> None:
+def _check_client_faults(name: str, backend: Backend, topology: Topology, schedule: Schedule) -> None:
     """Raise `UserError` for a fault that targets a client in a way that the backend does not support.
 
     On most backends, clients run inside the harness and have no clock or disk of their own.
@@ -254,7 +248,7 @@ def _check_backend_supports_faults_on_clients(
         name for name, kind in fault_kinds().items() if kind.can_target_clients
     )
     for position, fault in enumerate(schedule.faults):
-        if fault.kind not in done and can_selector_text_match_client_hosts(fault.selector, topology):
+        if fault.kind not in done and may_select_clients(fault.selector, topology):
             raise UserError(
                 f"fault {position} ({fault.kind} at {fault.at_ms} ms): selector '{fault.selector}' names a client; on "
                 f"backend '{name}' clients support only {', '.join(sorted(done))}: target a node instead"

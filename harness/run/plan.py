@@ -30,7 +30,7 @@ from .disk_images import enable_disk_images_if_needed
 from .episodes import Episode, build_schedule_from_fault_groups
 from .high_load import choose_event_loop, validate_load_options
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
-from .random_settings import choose_values_for_randomized_settings
+from .random_settings import draw_random_settings
 from .replica_reads import validate_final_reads_setting
 from .run_secrets import expand_environment_references
 
@@ -105,11 +105,11 @@ def resolve_plan(spec: Spec) -> Plan:
     if any(s.name == "client" for s in declared):
         settings.setdefault("client", spec.client)
     chosen = merge_profile_with_user_settings(spec.profile, settings, spec.system, system, workload)
-    _reject_settings_of_other_systems_or_workloads(chosen, declared)
+    _reject_unrelated_settings(chosen, declared)
     defaults = _get_real_defaults(spec, workload)
     spec = msgspec.structs.replace(spec, rate=spec.rate or defaults.rate)
     chosen = {**defaults.settings, **system.get_dependent_defaults(chosen), **chosen}
-    draws = choose_values_for_randomized_settings(chosen, declared, system, workload, spec.seed)
+    draws = draw_random_settings(chosen, declared, system, workload, spec.seed)
     config = dict(resolve_settings(declared, {**chosen, **draws}))
     # The plan keeps the references, so that they are what gets stored.
     expanded = expand_environment_references(config, to_run=False)
@@ -121,7 +121,7 @@ def resolve_plan(spec: Spec) -> Plan:
         )
     concurrency = spec.concurrency or defaults.concurrency or workload.default_concurrency
     topology = Topology(
-        nodes=_list_cluster_nodes_including_spares(system, spec.nodes, expanded),
+        nodes=_nodes_with_spares(system, spec.nodes, expanded),
         clients=make_client_host_names(concurrency),
         subjects=dict(system.subjects(config)) | workload.subjects(config),
         message_kinds=tuple(sorted(system.message_kinds)),
@@ -167,9 +167,7 @@ def _get_real_defaults(spec: Spec, workload: Workload) -> RealDefaults:
     return workload.real_defaults if declared else RealDefaults()
 
 
-def _reject_settings_of_other_systems_or_workloads(
-    given: Mapping[str, Any], declared: tuple[Setting, ...]
-) -> None:
+def _reject_unrelated_settings(given: Mapping[str, Any], declared: tuple[Setting, ...]) -> None:
     """Raise `UserError` for a setting that belongs to a different system or workload."""
     groups: tuple[registry.Group, ...] = ("systems", "workloads")
     known = {s.name for s in declared}
@@ -182,9 +180,7 @@ def _reject_settings_of_other_systems_or_workloads(
                     )
 
 
-def _list_cluster_nodes_including_spares(
-    system: System, count: int, config: dict[str, Any]
-) -> tuple[NodeInfo, ...]:
+def _nodes_with_spares(system: System, count: int, config: dict[str, Any]) -> tuple[NodeInfo, ...]:
     """Return the nodes of the cluster, followed by as many spare nodes as the setting `spares` requests."""
     spares = int(config["spares"])
     if not spares:

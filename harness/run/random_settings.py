@@ -22,7 +22,7 @@ from ..api.system import System
 from ..api.workload import Workload
 
 
-def mark_unset_settings_for_random_choice(spec: Spec) -> Spec:
+def mark_random_settings(spec: Spec) -> Spec:
     """Return the run specification with every randomizable setting set to `any`, which means "choose from
     the seed". Settings that the specification or its profile already sets are kept.
     """
@@ -33,7 +33,7 @@ def mark_unset_settings_for_random_choice(spec: Spec) -> Spec:
     return msgspec.structs.replace(spec, settings={**spec.settings, **able})
 
 
-def choose_values_for_randomized_settings(
+def draw_random_settings(
     given: Mapping[str, Any], declared: Iterable[Setting], system: System, workload: Workload, seed: int
 ) -> dict[str, Value]:
     """Choose a value for each setting in `given` that is set to `any`. Raises `UserError` if such a

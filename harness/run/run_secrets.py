@@ -30,7 +30,7 @@ def expand_environment_references(config: Mapping[str, Any], *, to_run: bool) ->
     A secret that chaos masked is required only `to_run` the test, so that a stored test can be validated
     without it.
     """
-    expanded, missing = masking.expand_environment_variables_in_settings(config)
+    expanded, missing = masking.expand_settings(config)
     for setting, variable in missing:
         if not variable.startswith(masking.VARIABLE_PREFIX):
             raise UserError(f"{setting}: environment variable {variable} is not set: set it and try again")
@@ -61,7 +61,7 @@ def mask_secrets_in_event(event: NodeEvent) -> NodeEvent:
 
 
 @contextlib.contextmanager
-def provide_spec_with_unmasked_secrets(spec: Spec, folder: Path | None) -> Iterator[Spec]:
+def unmasked_spec(spec: Spec, folder: Path | None) -> Iterator[Spec]:
     """Yield the run specification with its real secret values, for running the cluster. On exit, mask
     those secrets in the logs in `folder`.
 

@@ -25,7 +25,7 @@ from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS
 from ..api.node import NodeEvent
 from ..api.pinning import PinnedSystem
-from ..api.registry import copy_missing_members_from_base_class
+from ..api.registry import copy_missing_members
 from ..api.selectors import list_node_roles
 from ..api.spec import Spec
 from ..api.system import ClusterView, System
@@ -166,7 +166,7 @@ class Runner:
         history cannot be written.
         """
         plan, recording = self._plan, self._recording
-        cluster = copy_missing_members_from_base_class(cluster, Cluster)
+        cluster = copy_missing_members(cluster, Cluster)
         view = plan.system.view(plan.topology)
 
         def handle_node_event(event: NodeEvent) -> None:
@@ -179,7 +179,7 @@ class Runner:
                 and not self._is_node_exit_caused_by_fault(event.node)
             ):
                 why = event.fields.get("error", "without an error")
-                self._record_error_that_prevents_valid_verdict(
+                self._record_blocking_error(
                     f"node {event.node} exited unexpectedly at {event.time / 1e9:.3f} s: {why}",
                     of_cluster=True,
                     code="node-exited",
@@ -207,7 +207,7 @@ class Runner:
 
     def _is_node_exit_caused_by_fault(self, node: str) -> bool:
         """Return True if an injected fault, such as a full disk, explains why the node's program exited."""
-        return self._injector is not None and self._injector.site.record_node_exit_if_caused_by_fault(node)
+        return self._injector is not None and self._injector.site.record_caused_exit(node)
 
     async def _stop_cluster(self, cluster: Cluster) -> None:
         """Stop the cluster and clean up. A failure is recorded but does not change the verdict, because
@@ -255,7 +255,7 @@ class Runner:
             plan.schedule,
             writer,
             seed=spec.seed,
-            problem=self._record_error_that_prevents_valid_verdict,
+            problem=self._record_blocking_error,
             administered=plan.system,
             change_timeout_s=spec.config["membership.timeout.ms"] / 1000,
             simulated=self._simulated,
@@ -270,7 +270,7 @@ class Runner:
                 host=cluster.client_host(host),
                 writer=writer,
                 rng=draws,
-                problem=self._record_error_that_prevents_valid_verdict,
+                problem=self._record_blocking_error,
                 slack_ms=0.0 if self._simulated else TIMER_SLACK_MS,
                 create_remote_client=create_remote_client,
             )
@@ -278,7 +278,7 @@ class Runner:
         ]
         try:
             await self._run_workload_with_faults(cluster, test, workers, injector)
-            await self._heal_faults_and_wait_for_recovery(cluster, injector)
+            await self._heal_and_recover(cluster, injector)
             await self._run_final_phase(cluster, test, workers)
         except UserError:
             # Close the clients, or their libraries would print warnings that bury the error message.
@@ -318,7 +318,7 @@ class Runner:
                 f"the client processes did not start within {timeout_ms / 1000:g} s: increase --set setup.timeout.ms"
             ) from None
 
-    def _record_error_that_prevents_valid_verdict(
+    def _record_blocking_error(
         self, reason: str, trace: str = "", *, of_cluster: bool = False, code: str = ""
     ) -> None:
         """Record an error that prevents the verdict `valid`. An identical error is recorded only once, so
@@ -394,9 +394,7 @@ class Runner:
         self, cluster: Cluster, test: Test, workers: Sequence[Worker], injector: Injector
     ) -> None:
         start_ns = self._recording.phases.main_ns = self._record_start_of_run_phase("run", cluster)
-        generator = self._create_operation_generator_or_record_error(
-            lambda: self._plan.workload.generator(test)
-        )
+        generator = self._create_generator(lambda: self._plan.workload.generator(test))
         if generator is None:
             return
         if limit := test.config["ops.limit"]:
@@ -450,7 +448,7 @@ class Runner:
             plan.system,
             config,
             deadline_ns,
-            lambda reason: self._record_error_that_prevents_valid_verdict(reason, code=INCOMPLETE),
+            lambda reason: self._record_blocking_error(reason, code=INCOMPLETE),
         )
 
     async def _run_client_workers(
@@ -502,7 +500,7 @@ class Runner:
                 raise error
         return finished
 
-    async def _heal_faults_and_wait_for_recovery(self, cluster: Cluster, injector: Injector) -> None:
+    async def _heal_and_recover(self, cluster: Cluster, injector: Injector) -> None:
         spec, phases = self._plan.spec, self._recording.phases
         self._record_start_of_run_phase("heal", cluster)
         if spec.final == "none":
@@ -520,7 +518,7 @@ class Runner:
                 timeout_ms,
             )
         except TimeoutError:
-            self._record_error_that_prevents_valid_verdict(
+            self._record_blocking_error(
                 f"the injected faults had not been healed after {timeout_ms / 1000:g} s: check the node logs, or increase --set heal.timeout.ms",
                 code="heal-timeout",
             )
@@ -528,12 +526,10 @@ class Runner:
         phases.healed_ns = cluster.now_ns()
         self._live.faults = injector.active
         for heal in injector.unproven_heals:
-            self._record_error_that_prevents_valid_verdict(
-                f"healing could not be verified: {heal}", code="heal-unverified"
-            )
+            self._record_blocking_error(f"healing could not be verified: {heal}", code="heal-unverified")
         for node in cluster.members:
             if injector.site.should_node_be_running(node) and not cluster.running(node):
-                self._record_error_that_prevents_valid_verdict(
+                self._record_blocking_error(
                     f"node {node} is not running after all faults were healed: see its log in the run directory",
                     of_cluster=True,
                     code="node-exited",
@@ -554,7 +550,7 @@ class Runner:
             )
         except TimeoutError:
             lacking = f" ({system.lacking})" if system.lacking else ""
-            self._record_error_that_prevents_valid_verdict(
+            self._record_blocking_error(
                 f"the cluster had not recovered {timeout_ms / 1000:g} s after {after}{lacking}",
                 of_cluster=True,
                 code=RECOVERY_TIMEOUT,
@@ -562,9 +558,7 @@ class Runner:
             return False
 
     async def _run_final_phase(self, cluster: Cluster, test: Test, workers: Sequence[Worker]) -> None:
-        generator = self._create_operation_generator_or_record_error(
-            lambda: self._plan.workload.final_generator(test)
-        )
+        generator = self._create_generator(lambda: self._plan.workload.final_generator(test))
         if generator is None:
             return
         phases = self._recording.phases
@@ -575,7 +569,7 @@ class Runner:
         recovered = phases.recovered_ns is not None
         if finished and recovered and reads.succeeded and self._plan.workload.repeatable_final_reads:
             repeated = self._plan.workload.select_final_reads_to_repeat(reads.succeeded)
-            await self._repeat_final_reads_at_each_replica(cluster, test, workers, repeated)
+            await self._read_each_replica(cluster, test, workers, repeated)
 
     async def _run_final_reads(
         self, cluster: Cluster, test: Test, workers: Sequence[Worker], generator: Generator, what: str
@@ -590,12 +584,12 @@ class Runner:
             cluster, test, workers, generator, lambda: cluster.now_ns() >= deadline_ns, deadline_ns
         )
         if not finished and self._plan.spec.final != "none":
-            self._record_error_that_prevents_valid_verdict(
+            self._record_blocking_error(
                 f"{what} did not finish within {timeout_ms / 1000:g} s", code="final-timeout"
             )
         return finished
 
-    async def _repeat_final_reads_at_each_replica(
+    async def _read_each_replica(
         self, cluster: Cluster, test: Test, workers: Sequence[Worker], reads: Sequence[Invocation]
     ) -> None:
         """Repeat the final reads at each replica, as the setting `final.reads` requests."""
@@ -615,7 +609,7 @@ class Runner:
             repeated = replica_reads.ReplicaReads(reads, node, as_leader=as_leader)
             await self._run_final_reads(cluster, test, workers, repeated, f"the final reads at {node}")
             if as_leader and not repeated.answered:
-                self._record_error_that_prevents_valid_verdict(
+                self._record_blocking_error(
                     f"node {node} was made the leader at the end of the run but did not answer any final read: check the node's log",
                     code="leader-unread",
                 )
@@ -623,7 +617,7 @@ class Runner:
     async def _direct_all_workers_to_node(self, test: Test, workers: Sequence[Worker], node: str) -> None:
         pinned = msgspec.structs.replace(test, system=cast(System, PinnedSystem(self._plan.system, node)))
         for worker in workers:
-            await worker.close_client_and_use_new_test_context(pinned)
+            await worker.switch_test(pinned)
 
     async def _wait_for_replicas_to_catch_up(
         self,
@@ -670,20 +664,18 @@ class Runner:
             )
         except TimeoutError:
             lacking = f" ({system.lacking})" if system.lacking else ""
-            self._record_error_that_prevents_valid_verdict(
+            self._record_blocking_error(
                 f"node {node} had not become the leader {timeout_ms / 1000:g} s after chaos began to transfer leadership to it{lacking}",
                 code="leader-unread",
             )
             return False
         return moved and await self._wait_until_cluster_recovers(cluster, f"{node} became the leader")
 
-    def _create_operation_generator_or_record_error(
-        self, make: Callable[[], Generator | None]
-    ) -> Generator | None:
+    def _create_generator(self, make: Callable[[], Generator | None]) -> Generator | None:
         try:
             return make()
         except Exception as error:
-            self._record_error_that_prevents_valid_verdict(
+            self._record_blocking_error(
                 f"generator: {type(error).__name__}: {error}", _format_traceback(error)
             )
             return None
@@ -697,9 +689,7 @@ class Runner:
         except UserError:
             raise
         except Exception as error:
-            self._record_error_that_prevents_valid_verdict(
-                f"{what}: {type(error).__name__}: {error}", _format_traceback(error)
-            )
+            self._record_blocking_error(f"{what}: {type(error).__name__}: {error}", _format_traceback(error))
             return False
         return True
 

@@ -18,7 +18,7 @@ from ..api.results import AblationResult, Anomaly, Verdict
 from . import store
 from .execute import Outcome, execute_spec
 from .plan import Plan, get_chaos_version, resolve_plan
-from .stored_code import describe_user_code_stored_run_would_execute
+from .stored_code import describe_stored_code
 from .verdict import RunResult
 
 MAX_CONTROL_RUNS = 3
@@ -26,25 +26,25 @@ MAX_CONTROL_RUNS = 3
 AnomaliesByName = Mapping[str, Anomaly]
 
 
-def check_whether_settings_caused_anomalies(plan: Plan, outcome: Outcome) -> Outcome:
+def test_suspected_settings(plan: Plan, outcome: Outcome) -> Outcome:
     """Test whether the settings suspected of causing a run's anomalies really cause them, by simulating
     the run again with safe values. Update each anomaly's recorded cause.
 
     Raises `UserError` if the result cannot be stored.
     """
     result = outcome.result
-    suspects = _find_anomalies_to_retest_with_safe_settings(result)
+    suspects = _anomalies_to_retest(result)
     if plan.spec.backend != "sim" or result.interrupted or not suspects:
         return outcome
     runs = _ControlRuns(plan)
-    answers = {name: runs.retest_anomaly_with_safe_settings(suspect) for name, suspect in suspects.items()}
-    _update_result_from_safe_setting_reruns(result, answers)
+    answers = {name: runs.retest_safely(suspect) for name, suspect in suspects.items()}
+    _apply_reruns(result, answers)
     if outcome.folder is not None:
         store.write_result(outcome.folder, result)
     return outcome
 
 
-def verify_suspected_settings_of_stored_run(outcome: Outcome) -> Outcome:
+def verify_stored_suspects(outcome: Outcome) -> Outcome:
     """Test whether the suspected settings caused the anomalies of a stored run. The run's plan is rebuilt
     from its directory.
 
@@ -54,8 +54,8 @@ def verify_suspected_settings_of_stored_run(outcome: Outcome) -> Outcome:
     if (
         outcome.folder is None
         or outcome.spec.backend != "sim"
-        or describe_user_code_stored_run_would_execute(outcome.spec, to_run=True)
-        or not _find_anomalies_to_retest_with_safe_settings(outcome.result)
+        or describe_stored_code(outcome.spec, to_run=True)
+        or not _anomalies_to_retest(outcome.result)
     ):
         return outcome
     made_by = outcome.result.chaos_version, outcome.result.python
@@ -69,51 +69,43 @@ def verify_suspected_settings_of_stored_run(outcome: Outcome) -> Outcome:
     except UserError:
         # The run's system or one of its settings no longer exists, so keep the stored result.
         return outcome
-    return check_whether_settings_caused_anomalies(plan, outcome)
+    return test_suspected_settings(plan, outcome)
 
 
 def _get_major_minor_version(version: str) -> list[str]:
     return version.split(".")[:2]
 
 
-def _find_anomalies_to_retest_with_safe_settings(result: RunResult) -> dict[str, Anomaly]:
+def _anomalies_to_retest(result: RunResult) -> dict[str, Anomaly]:
     """Return the first anomaly of each name that is attributed to a setting but has not yet been retested
     with that setting's safe value.
     """
-    return {
-        a.name: a
-        for a in reversed(result.anomalies)
-        if _is_anomaly_attributed_to_unsafe_setting(a) and a.weighed is None
-    }
+    return {a.name: a for a in reversed(result.anomalies) if _blames_setting(a) and a.weighed is None}
 
 
-def copy_findings_of_safe_setting_reruns(before: RunResult, result: RunResult) -> None:
+def copy_rerun_findings(before: RunResult, result: RunResult) -> None:
     """Copy the conclusions about which settings caused the anomalies from an earlier result of the same
     run (`before`) to `result`. Those conclusions come from reruns with safe settings.
     """
-    _update_result_from_safe_setting_reruns(
-        result, {a.name: a for a in before.anomalies if a.weighed is not None}
-    )
+    _apply_reruns(result, {a.name: a for a in before.anomalies if a.weighed is not None})
 
 
-def _update_result_from_safe_setting_reruns(result: RunResult, answers: Mapping[str, Anomaly | None]) -> None:
+def _apply_reruns(result: RunResult, answers: Mapping[str, Anomaly | None]) -> None:
     result.results = tuple(
         msgspec.structs.replace(
             one,
-            anomalies=tuple(
-                _update_anomaly_from_safe_setting_rerun(a, answers.get(a.name)) for a in one.anomalies
-            ),
+            anomalies=tuple(_apply_rerun(a, answers.get(a.name)) for a in one.anomalies),
         )
         for one in result.results
     )
 
 
-def _is_anomaly_attributed_to_unsafe_setting(anomaly: Anomaly) -> bool:
+def _blames_setting(anomaly: Anomaly) -> bool:
     return not anomaly.allowed and anomaly.permitted_by is not None and anomaly.permitted_by.safe is not None
 
 
-def _update_anomaly_from_safe_setting_rerun(anomaly: Anomaly, answer: Anomaly | None) -> Anomaly:
-    if answer is None or not _is_anomaly_attributed_to_unsafe_setting(anomaly):
+def _apply_rerun(anomaly: Anomaly, answer: Anomaly | None) -> Anomaly:
+    if answer is None or not _blames_setting(anomaly):
         return anomaly
     if answer.weighed is not None and answer.weighed.silent:
         return msgspec.structs.replace(anomaly, weighed=answer.weighed)
@@ -129,7 +121,7 @@ class _ControlRuns:
         self._plan = plan
         self._found: dict[str, AnomaliesByName | None] = {}
 
-    def retest_anomaly_with_safe_settings(self, suspect: Anomaly) -> Anomaly | None:
+    def retest_safely(self, suspect: Anomaly) -> Anomaly | None:
         """Rerun the test, changing the settings suspected of causing an anomaly to safe values one by one,
         until the anomaly disappears or no suspected setting remains.
 

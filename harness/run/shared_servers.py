@@ -28,7 +28,7 @@ def list_external_server_addresses(config: Mapping[str, Any]) -> list[str]:
 
 
 @contextlib.contextmanager
-def lock_external_servers_against_other_runs(config: Mapping[str, Any]) -> Iterator[None]:
+def lock_shared_servers(config: Mapping[str, Any]) -> Iterator[None]:
     """Lock the databases and cluster that the settings name. Wait while another run of this user on this
     machine holds the lock.
     """

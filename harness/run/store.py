@@ -78,7 +78,7 @@ def create_run_directory(root: Path, spec: Spec, schedule: Schedule) -> Path:
     return folder
 
 
-def remove_directory_of_unstarted_run(folder: Path) -> None:
+def remove_unstarted_run(folder: Path) -> None:
     """Remove the directory of a run that failed before it produced any output, so that `latest` still points
     to a real run.
 

@@ -23,19 +23,19 @@ class _UnloadedAdapter:
         return ""
 
 
-def load_system_plugin_without_running_user_code(name: str) -> System:
+def load_system_safely(name: str) -> System:
     """Load the system plugin needed to check a stored run. If the system is a user's adapter file, return
     a placeholder instead of executing that file.
     """
     system: System = (
-        registry.copy_missing_members_from_base_class(_UnloadedAdapter(), System)
+        registry.copy_missing_members(_UnloadedAdapter(), System)
         if registry.is_adapter_file_path(name)
         else registry.load("systems", name)
     )
     return system
 
 
-def describe_user_code_stored_run_would_execute(spec: Spec, *, to_run: bool) -> list[str]:
+def describe_stored_code(spec: Spec, *, to_run: bool) -> list[str]:
     """Describe the user code that would be executed to check a stored run. With `to_run`, describe the
     code that would be executed to repeat the run.
     """
@@ -57,11 +57,11 @@ def describe_user_code_stored_run_would_execute(spec: Spec, *, to_run: bool) -> 
     return found
 
 
-def format_notices_about_executing_user_code(spec: Spec, *, to_run: bool) -> list[str]:
+def format_code_notices(spec: Spec, *, to_run: bool) -> list[str]:
     """Return the notices that tell the user which of the code named in a stored run is about to be
     executed.
     """
     return [
         f"chaos: executing {code}, as the stored run requests"
-        for code in describe_user_code_stored_run_would_execute(spec, to_run=to_run)
+        for code in describe_stored_code(spec, to_run=to_run)
     ]

@@ -13,7 +13,7 @@ from ..api.history.history import History
 from ..api.history.ops import Operation
 from ..api.schedule import Fault
 from .checklist.results import ScenarioResult
-from .fault_windows import find_time_spans_of_effective_faults, get_fault_index_in_schedule
+from .fault_windows import effective_spans, get_fault_index_in_schedule
 from .replica_reads import AS_LEADER
 
 MISSED_RATE_FRACTION = 0.25
@@ -86,7 +86,7 @@ def count_faults_by_kind(
     kinds = {get_fault_index_in_schedule(op.value): op.f for op in reversed(started)}
     fired = {get_fault_index_in_schedule(op.value) for op in started if not fault_kinds()[op.f].only_arms}
     targets: dict[int, dict[str, None]] = {}
-    for window in find_time_spans_of_effective_faults(history):
+    for window in effective_spans(history):
         targets.setdefault(window.fault, {}).update(dict.fromkeys(window.targets))
     planned = Counter(fault.kind for fault in scheduled)
     absent = set(requested) - {op.f for op in started}
@@ -122,12 +122,12 @@ def count_final_reads_per_replica(history: History) -> dict[str, ReplicaTally]:
         if (node := operation.final_at) is not None:
             by_node.setdefault(node, []).append(operation)
     asked = max(
-        (len({_make_key_for_deduplicating_reads(read) for read in reads}) for reads in by_node.values()),
+        (len({_read_identity(read) for read in reads}) for reads in by_node.values()),
         default=0,
     )
     tallies = {}
     for node, reads in by_node.items():
-        answered = len({_make_key_for_deduplicating_reads(read) for read in reads if read.outcome == "ok"})
+        answered = len({_read_identity(read) for read in reads if read.outcome == "ok"})
         errors = [read.completion.error for read in reads if read.completion and read.completion.error]
         tallies[node] = ReplicaTally(
             answered=answered,
@@ -138,7 +138,7 @@ def count_final_reads_per_replica(history: History) -> dict[str, ReplicaTally]:
     return tallies
 
 
-def _make_key_for_deduplicating_reads(read: Operation) -> str:
+def _read_identity(read: Operation) -> str:
     return repr((read.f, read.invoke.key, read.invoke.value))
 
 

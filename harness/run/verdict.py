@@ -22,15 +22,15 @@ from ..api.errors import UserError
 from ..api.fault_kind import fault_kinds, get_fault_kind
 from ..api.formatting import format_value
 from ..api.history.history import History
-from ..api.results import Anomaly, Result, Verdict, combine_verdicts, mark_valid_if_only_coverage_is_low
-from ..explain.target_nodes import annotate_anomalies_with_contacted_nodes
+from ..api.results import Anomaly, Result, Verdict, combine_verdicts, ignore_low_coverage
+from ..explain.target_nodes import annotate_target_nodes
 from ..files.server_logs import LogLine
-from ..histories.normalize.booleans import make_booleans_distinct_from_integers
+from ..histories.normalize.booleans import separate_booleans
 from ..histories.normalize.conventions import normalize_history, reject_unknown_operations
-from ..histories.normalize.numbers_as_text import is_strict_type_comparison_enabled
-from ..histories.normalize.type_mismatches import check_history_read_types_match_write_types
+from ..histories.normalize.numbers_as_text import compares_strictly
+from ..histories.normalize.type_mismatches import check_read_types
 from .fault_windows import FaultWindow as FaultWindow
-from .fault_windows import find_time_spans_of_effective_faults as find_time_spans_of_effective_faults
+from .fault_windows import effective_spans as effective_spans
 from .fault_windows import get_fault_index_in_schedule
 from .runner import RECOVERY_TIMEOUT, Phases, Problem
 from .tested import Tested
@@ -121,7 +121,7 @@ def compute_verdict(
     """
     # A cluster that did not recover explains the other problems, so it comes first.
     found = sorted(problems, key=lambda problem: problem.code not in UNRECOVERED)
-    found = [_add_last_client_error_to_recovery_timeout_message(problem, history) for problem in found]
+    found = [_with_last_client_error(problem, history) for problem in found]
     context = msgspec.structs.replace(context, checkers=tuple(checkers))
     judges = [registry.load("checkers", name) for name in checkers]
     if context.foreign and all(checker.operations for checker in judges):
@@ -135,10 +135,10 @@ def compute_verdict(
     ]
     strict = strict or not history.outcome_counts
     if not strict:
-        results = [mark_valid_if_only_coverage_is_low(result) for result in results]
-    ops = _sum_operation_counts_by_name_or_outcome(1, history.outcome_counts)
-    windows = find_time_spans_of_effective_faults(history)
-    overlapping = _count_faults_overlapping_client_operations(windows, history)
+        results = [ignore_low_coverage(result) for result in results]
+    ops = _sum_counts(1, history.outcome_counts)
+    windows = effective_spans(history)
+    overlapping = _count_overlapping_faults(windows, history)
     faults = {
         "scheduled": scheduled or 0,
         "fired": len(
@@ -152,13 +152,11 @@ def compute_verdict(
         "overlapping": overlapping,
     }
     doubts = list(found)
-    thin = _explain_too_few_successful_operations(history)
+    thin = _explain_few_successes(history)
     if strict:
         doubts += [Problem(text, code="too-few-operations") for text in thin]
         if scheduled is not None:
-            doubts += _explain_ineffective_faults(
-                faults, _find_network_faults_that_blocked_no_traffic(windows, history)
-            )
+            doubts += _explain_ineffective_faults(faults, _idle_network_faults(windows, history))
     verdict, reason = combine_verdicts(results, [doubt.reason for doubt in doubts])
     causes = [*(d.code for d in doubts), *(r.reason_code for r in results if r.verdict is Verdict.UNKNOWN)]
     codes = dict.fromkeys(code or "other" for code in causes if verdict is Verdict.UNKNOWN)
@@ -177,7 +175,7 @@ def compute_verdict(
     )
 
 
-def _add_last_client_error_to_recovery_timeout_message(problem: Problem, history: History) -> Problem:
+def _with_last_client_error(problem: Problem, history: History) -> Problem:
     """Add the error of the last client operation to the message that the cluster did not recover in time,
     if operations were still failing when the run ended.
     """
@@ -201,9 +199,7 @@ def normalize_history_for_checker(
     if not context.foreign or not checker.operations:
         return history
     initial = context.options.get("initial") if checker.has_beginning else None
-    meant = normalize_history(
-        history, checker.operations, initial, strict_types=is_strict_type_comparison_enabled(context)
-    )
+    meant = normalize_history(history, checker.operations, initial, strict_types=compares_strictly(context))
     warnings += [warning for warning in meant.warnings if warning not in warnings]
     return meant
 
@@ -227,7 +223,7 @@ def run_checker(history: History, checker: Checker, context: CheckContext) -> Re
         and checker.operations
         and any(found.name in _UNWRITTEN_VALUE_ANOMALIES for found in result.anomalies)
     ):
-        check_history_read_types_match_write_types(history, context.options.get("initial"))
+        check_read_types(history, context.options.get("initial"))
     if context.foreign and checker.has_beginning and "initial" not in context.options:
         return _add_initial_value_hint(result, history)
     if not context.foreign or "initial" not in context.options:
@@ -235,7 +231,7 @@ def run_checker(history: History, checker: Checker, context: CheckContext) -> Re
     initial = context.options["initial"]
 
     def replace_null_with_initial_value(text: str) -> str:
-        text = text.replace("= null", f"= {make_booleans_distinct_from_integers(initial)!r}")
+        text = text.replace("= null", f"= {separate_booleans(initial)!r}")
         return text.replace("`null`", f"`{initial}`") if checker.operations else text
 
     return msgspec.structs.replace(
@@ -284,7 +280,7 @@ def _run_checker_and_catch_errors(
     name: str, checker: Checker, history: History, context: CheckContext, problems: list[Problem]
 ) -> Result:
     try:
-        return annotate_anomalies_with_contacted_nodes(run_checker(history, checker, context), history)
+        return annotate_target_nodes(run_checker(history, checker, context), history)
     except UserError as error:
         if problems and not history.outcome_counts:
             # The run failed before its first operation. That failure is the reason, not the empty history.
@@ -297,7 +293,7 @@ def _run_checker_and_catch_errors(
         return Result(checker=name, verdict=Verdict.UNKNOWN, reason=reason)
 
 
-def _sum_operation_counts_by_name_or_outcome(part: int, tally: Counter[tuple[str, str]]) -> Counter[str]:
+def _sum_counts(part: int, tally: Counter[tuple[str, str]]) -> Counter[str]:
     """Sum the operation counts by operation name (`part` 0) or by outcome (`part` 1)."""
     found: Counter[str] = Counter()
     for names, count in tally.items():
@@ -305,9 +301,9 @@ def _sum_operation_counts_by_name_or_outcome(part: int, tally: Counter[tuple[str
     return found
 
 
-def _explain_too_few_successful_operations(history: History) -> list[str]:
+def _explain_few_successes(history: History) -> list[str]:
     """Return the reasons why too few operations succeeded for the history to be conclusive, if any."""
-    tried = _sum_operation_counts_by_name_or_outcome(0, history.outcome_counts)
+    tried = _sum_counts(0, history.outcome_counts)
     succeeded = Counter(
         {f: count for (f, outcome), count in history.outcome_counts.items() if outcome == "ok"}
     )
@@ -343,9 +339,7 @@ def _explain_ineffective_faults(faults: Mapping[str, int], stopped_nothing: list
     return []
 
 
-def _find_network_faults_that_blocked_no_traffic(
-    windows: Sequence[FaultWindow], history: History
-) -> list[Problem]:
+def _idle_network_faults(windows: Sequence[FaultWindow], history: History) -> list[Problem]:
     """Return a problem for each kind of network fault that never blocked traffic, because its links were
     unused or bypassed.
 
@@ -374,7 +368,7 @@ def _find_network_faults_that_blocked_no_traffic(
     ]
 
 
-def _count_faults_overlapping_client_operations(windows: Sequence[FaultWindow], history: History) -> int:
+def _count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -> int:
     """Count the faults that overlap at least one client operation in time."""
     if not windows:
         return 0

@@ -113,7 +113,7 @@ class Worker:
                     continue
                 failures = 0
             if self._was_killed():
-                await self._kill_client_and_advance_process_id()
+                await self._replace_client()
                 continue
             step: NextStep = generator.next(self._make_generator_context(start_ns))
             while not (step is None or step is AGAIN or isinstance(step, Wait)):
@@ -121,7 +121,7 @@ class Worker:
             if step is None:
                 return
             if isinstance(step, Wait) and not self.stopping:
-                await _sleep_until_next_operation_is_due(step, self._shortest_sleep_ms)
+                await _sleep_until_due(step, self._shortest_sleep_ms)
 
     async def _perform_due_operations(
         self, client: Client, op: Invocation, generator: Generator, start_ns: int
@@ -174,14 +174,14 @@ class Worker:
             except asyncio.CancelledError:
                 # The phase has stopped waiting. A process with an open operation must not act again.
                 self._record_history_event(self._process, "info", op.f, key=op.key, error=PHASE_ENDED)
-                await self._kill_client_and_advance_process_id()
+                await self._replace_client()
                 raise
             completion = self._convert_result_to_completion(
                 future.result() if error is None else None, error, op
             )
             self._record_completion(client, op, completion)
             if completion.type == "info" or completion.retire:
-                await self._kill_client_and_advance_process_id()
+                await self._replace_client()
             return completion
         finally:
             self.busy = False
@@ -219,12 +219,12 @@ class Worker:
             return ConnectionAbortedError("cancelled")
         return future.exception()
 
-    async def _kill_client_and_advance_process_id(self) -> None:
+    async def _replace_client(self) -> None:
         self._client = None
         self._process += self._test.concurrency
         await self._host.kill()
 
-    async def close_client_and_use_new_test_context(self, test: Test) -> None:
+    async def switch_test(self, test: Test) -> None:
         """Close the current client. The next operation uses a new process ID and a new client created from
         `test`, which always runs in the harness.
         """
@@ -255,7 +255,7 @@ async def _wait_until_killed() -> None:
     await asyncio.get_running_loop().create_future()
 
 
-async def _sleep_until_next_operation_is_due(wait: Wait, shortest_ms: float) -> None:
+async def _sleep_until_due(wait: Wait, shortest_ms: float) -> None:
     seconds = min(max(wait.ms, shortest_ms), MAX_SLEEP_MS) / 1000
     if wait.sooner is None:
         await asyncio.sleep(seconds)

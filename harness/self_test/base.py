@@ -158,11 +158,11 @@ class AdapterSelfTest:
         self._write, self._read = self._means.names
 
     async def run_checks(self) -> list[Finding]:
-        found = [await self._check_write_then_read(), await self._check_clients_use_assigned_nodes()]
+        found = [await self._check_write_then_read(), await self._check_assigned_nodes()]
         if self._compares and found[0] is not None and found[0].good:
             found.insert(1, await self._check_compare_and_set())
         if "pause" in self._cluster.capabilities and len(self._cluster.members) > 2:
-            found.append(await self._check_write_outcome_while_other_nodes_are_paused())
+            found.append(await self._check_paused_write())
         for client in self._clients:
             await client.close()
         return [each for each in found if each is not None]
@@ -205,7 +205,7 @@ class AdapterSelfTest:
             await asyncio.sleep(SETTLE_S / READ_ATTEMPTS)
         return await self._read_key(slot, key)
 
-    async def _describe_evidence_that_rejected_write_took_effect(self, key: str, number: int) -> str:
+    async def _describe_false_rejection(self, key: str, number: int) -> str:
         """Check whether a write that was reported as rejected took effect anyway. Return a description of
         the evidence, or an empty string if there is none.
         """
@@ -236,7 +236,7 @@ class AdapterSelfTest:
                 return Finding(f"{write} at {at} failed on a healthy cluster: {put.why}", good=False)
             if put.kind == "refused":
                 refusing.append(at)
-                if shown := await self._describe_evidence_that_rejected_write_took_effect(key, number):
+                if shown := await self._describe_false_rejection(key, number):
                     return Finding(
                         f"{write} at {at} raised DefiniteFailure ({put.why}), but {shown}: raise it only "
                         "if the write did not and will not take effect",
@@ -289,7 +289,7 @@ class AdapterSelfTest:
             return Finding("compare_and_set writes only if the expected value matches")
         return None
 
-    async def _check_clients_use_assigned_nodes(self) -> Finding | None:
+    async def _check_assigned_nodes(self) -> Finding | None:
         """Check that a client that is partitioned from its node gets no response, and does not report a
         write as successful.
         """
@@ -325,7 +325,7 @@ class AdapterSelfTest:
             f"each client uses its assigned node: {', '.join(dict.fromkeys(at for _, at in pairs))}"
         )
 
-    async def _check_write_outcome_while_other_nodes_are_paused(self) -> Finding:
+    async def _check_paused_write(self) -> Finding:
         """Write while all other nodes are paused, and check that the reported outcome matches what
         happened to the write.
         """
@@ -344,9 +344,7 @@ class AdapterSelfTest:
             return Finding(
                 f"{at} acknowledges {self._means.things} while all other nodes are paused", good=None
             )
-        if put.kind == "refused" and (
-            shown := await self._describe_evidence_that_rejected_write_took_effect(key, number)
-        ):
+        if put.kind == "refused" and (shown := await self._describe_false_rejection(key, number)):
             return Finding(
                 f"{self._write} at {at} raised DefiniteFailure ({put.why}) while the other nodes were paused, but {shown} "
                 "now: let such exceptions propagate, so that the outcome is recorded as unknown",

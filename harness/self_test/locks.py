@@ -6,7 +6,7 @@ from .base import LEASE_MS, AdapterSelfTest, Finding
 
 
 class LockSelfTest(AdapterSelfTest):
-    async def _describe_evidence_that_rejected_write_took_effect(self, key: str, number: int) -> str:
+    async def _describe_false_rejection(self, key: str, number: int) -> str:
         """Describe the evidence that a rejected acquire took effect: no client can get the lock. Return an
         empty string if one can.
         """
@@ -26,7 +26,7 @@ class LockSelfTest(AdapterSelfTest):
                 serving.append((slot, key, had.value))
                 continue
             refusing.append(at)
-            if shown := await self._describe_evidence_that_rejected_write_took_effect(key, 0):
+            if shown := await self._describe_false_rejection(key, 0):
                 return Finding(
                     f"acquire at {at} reported failure ({had.why}), but {shown}: if the lock may have been granted, let the "
                     "exception propagate",
@@ -36,14 +36,12 @@ class LockSelfTest(AdapterSelfTest):
             return Finding("acquire() fails at every node, although the lock is free", good=False)
         for place, (slot, key, token) in enumerate(serving):
             other = serving[(place + 1) % len(serving)][0]
-            if wrong := await self._check_lock_is_exclusive_and_releasable(slot, other, key, token):
+            if wrong := await self._check_exclusion(slot, other, key, token):
                 return Finding(wrong, good=False)
         but = f"; {', '.join(refusing)} grant no locks" if refusing else ""
         return Finding(f"a lock has one holder, and is free once it is released{but}")
 
-    async def _check_lock_is_exclusive_and_releasable(
-        self, slot: int, other: int, key: str, token: object
-    ) -> str:
+    async def _check_exclusion(self, slot: int, other: int, key: str, token: object) -> str:
         """Check that a held lock excludes other clients and is free after its release. Return the problem,
         or an empty string.
         """

@@ -17,7 +17,7 @@ from ..api.errors import find_user_line_in_traceback
 from .base import ANSWER_S, Finding
 
 
-async def check_role_function_identifies_leader(
+async def check_role_function(
     adapter: Adapter, cluster: Cluster, config: Mapping[str, Any]
 ) -> Finding | None:
     """Call `role` on every node and return the result, or None if the adapter does not define it.

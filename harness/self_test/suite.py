@@ -14,7 +14,7 @@ from ..run.nemesis_selection import list_injectable_fault_kinds
 from ..run.plan import Plan, resolve_plan
 from .base import PROBES, AdapterSelfTest, Finding
 from .locks import LockSelfTest
-from .roles import check_role_function_identifies_leader
+from .roles import check_role_function
 
 WORKLOADS = {
     "key-value": "register",
@@ -70,9 +70,7 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         ready_s, simulated = int(config["ready.timeout.ms"]) / 1000, plan.spec.backend == "sim"
         await await_with_timeout(plan.system.ready(cluster), ready_s, simulated=simulated)
         adapter = getattr(plan.system, "adapter", None)
-        told = (
-            None if adapter is None else await check_role_function_identifies_leader(adapter, cluster, config)
-        )
+        told = None if adapter is None else await check_role_function(adapter, cluster, config)
         found = [] if told is None else [told]
         for capability in capabilities:
             trial = LockSelfTest if capability == "locks" else AdapterSelfTest

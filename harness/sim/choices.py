@@ -66,7 +66,7 @@ class Choices:
         self.decisions.append(decision)
         return self._draw()
 
-    def create_independent_random_generator(self, name: str) -> random.Random:
+    def independent_random(self, name: str) -> random.Random:
         """Return an independent random generator for `name`, which is unaffected by draws made elsewhere."""
         return random.Random(_derive_seed_from_text(f"{self.seed}/{name}"))
 

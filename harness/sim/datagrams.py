@@ -71,13 +71,13 @@ class SimDatagramTransport(asyncio.DatagramTransport):
         """
         if self._closing or self.process.state == DEAD:
             return
-        host, port = self._resolve_destination_host_and_port(addr)
+        host, port = self._resolve_destination(addr)
         if len(data) > MAX_SIZE:
             self.report_error_to_protocol(OSError(errno.EMSGSIZE, "Message too long"))
             return
         self._network.datagrams.send(self, host, port, bytes(data))
 
-    def _resolve_destination_host_and_port(self, addr: tuple[str, int] | None) -> tuple[Host, int]:
+    def _resolve_destination(self, addr: tuple[str, int] | None) -> tuple[Host, int]:
         if addr is None:
             if self._remote is None:
                 raise ValueError("sendto() needs an address: the endpoint was created without remote_addr")
@@ -210,7 +210,7 @@ class DatagramNetwork:
         if link.cut == "reject":
             self._send_port_unreachable(datagram)
             return
-        delay = link.sample_latency_ns() + link.queue_bytes_and_get_transmission_delay_ns(len(datagram.data))
+        delay = link.sample_latency_ns() + link.transmit_delay_ns(len(datagram.data))
         if link.reorder and network.choices.uniform(DATAGRAM_LATE) < link.reorder:
             delay += int(MAX_REORDER_DELAY_NS * network.choices.uniform(DATAGRAM_LATE))
         network.loop.create_simulator_internal_timer(

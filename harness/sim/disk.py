@@ -47,15 +47,15 @@ class File:
         if size >= len(self.data):
             self.append(bytes(size - len(self.data)))
             return
-        self._back_up_fsynced_content_before_rewrite(size)
+        self._back_up_durable(size)
         del self.data[size:]
 
     def replace_content(self, data: bytes) -> None:
-        self._back_up_fsynced_content_before_rewrite(0)
+        self._back_up_durable(0)
         self.data[:] = data
         self.last_write = 0
 
-    def _back_up_fsynced_content_before_rewrite(self, kept: int) -> None:
+    def _back_up_durable(self, kept: int) -> None:
         for ticket, size in self._syncing.items():
             self._at_sync.setdefault(ticket, bytes(self.data[:size]))
         if self.before is None and kept < self.synced:

@@ -98,11 +98,11 @@ class Link:
         self._ns_per_byte = 8e6 / quality.bandwidth_kbps if quality.bandwidth_kbps else 0.0
         self.flaky = bool(loss or quality.bandwidth_kbps)
 
-    def sample_bandwidth_and_retransmission_delay_ns(self, size: int) -> int:
+    def sample_delay_ns(self, size: int) -> int:
         """Return the extra delay of a stream packet that is caused by the bandwidth limit and by
         retransmissions.
         """
-        delay = self.queue_bytes_and_get_transmission_delay_ns(size)
+        delay = self.transmit_delay_ns(size)
         if self.loss:
             again_ns = RETRANSMISSION_NS
             for _ in range(MAX_CONSECUTIVE_LOSSES):
@@ -112,7 +112,7 @@ class Link:
                 again_ns *= 2
         return delay
 
-    def queue_bytes_and_get_transmission_delay_ns(self, size: int) -> int:
+    def transmit_delay_ns(self, size: int) -> int:
         """Queue `size` bytes behind earlier data, and return the time until their transmission is
         complete.
         """

@@ -232,9 +232,7 @@ class Network:
         elif self._is_connect_target_unreachable(attempt):
             self._defer_connect_attempt(attempt)
         else:
-            delay = link.sample_latency_ns() + (
-                link.sample_bandwidth_and_retransmission_delay_ns(0) if link.flaky else 0
-            )
+            delay = link.sample_latency_ns() + (link.sample_delay_ns(0) if link.flaky else 0)
             self.loop.create_simulator_internal_timer(self.loop.now_ns + delay, self._handle_syn, attempt)
 
     def _is_connect_target_unreachable(self, attempt: _ConnectAttempt) -> bool:

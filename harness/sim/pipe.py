@@ -98,9 +98,7 @@ class Pipe:
             return
         when = loop.now_ns + link.sample_latency_ns()
         if link.flaky:
-            when += link.sample_bandwidth_and_retransmission_delay_ns(
-                0 if isinstance(segment, ControlSegment) else len(segment)
-            )
+            when += link.sample_delay_ns(0 if isinstance(segment, ControlSegment) else len(segment))
         if when <= self._last_ns:
             when = self._last_ns + 1
         self._last_ns = when
@@ -217,7 +215,7 @@ class Pipe:
         ):
             return
         self.drop()
-        self.sender.handle_tcp_acknowledgement_timeout()
+        self.sender.on_ack_timeout()
         self._network.remove_connection_if_finished(self.sender)
 
     def _retransmit_stalled_segments(self, since_ns: int) -> None:
@@ -254,7 +252,7 @@ class Pipe:
         self._unacked = False
         if back.cut == "drop" and back.cuts == cut:
             self.drop()
-            self.sender.handle_tcp_acknowledgement_timeout()
+            self.sender.on_ack_timeout()
             self._network.remove_connection_if_finished(self.sender)
 
     def _record_send_in_trace(self, segment: bytes | ControlSegment) -> None:

@@ -129,19 +129,19 @@ def _wrap_to_raise_in_simulation(real: Callable[..., Any], name: str) -> Callabl
     return reject_in_simulation
 
 
-def _wrap_to_raise_in_simulated_programs(real: Callable[..., Any], name: str) -> Callable[..., Any]:
+def _forbid_in_simulation(real: Callable[..., Any], name: str) -> Callable[..., Any]:
     """Return a wrapper that rejects the call from simulated programs, but lets the harness wait for
     existing threads.
     """
     refuse = _wrap_to_raise_in_simulation(real, name)
 
     @functools.wraps(real)
-    def reject_call_from_simulated_program(*args: Any, **kwargs: Any) -> Any:
+    def reject_simulated_call(*args: Any, **kwargs: Any) -> Any:
         loop = _get_active_simulation_loop()
         is_harness = loop is not None and loop.harness_is_real and loop.process.host.name == "harness"
         return (real if is_harness else refuse)(*args, **kwargs)
 
-    return reject_call_from_simulated_program
+    return reject_simulated_call
 
 
 def _read_wall_clock_ns(loop: StreamLoop) -> int:
@@ -168,14 +168,14 @@ _real_open = builtins.open
 _real_seed = random.Random.seed
 
 
-def _seed_random_generator_deterministically(self: random.Random, a: Any = None, version: int = 2) -> None:
+def _seed_generator(self: random.Random, a: Any = None, version: int = 2) -> None:
     loop = _get_active_simulation_loop()
     if a is None and loop is not None:
         a = loop.process.random.getrandbits(128)
     _real_seed(self, a, version)
 
 
-def _open_file_unless_simulated_program_writes(file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
+def _guarded_open(file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
     loop = _get_active_simulation_loop()
     writes = any(c in mode for c in "wax+") and "__pycache__" not in str(file)
     # Writes to __pycache__ are allowed: an import may compile a module, and pytest caches the result with
@@ -189,7 +189,7 @@ def _make_uuid_generator(version: int) -> Callable[..., uuid.UUID]:
     return lambda loop, *args, **kwargs: uuid.UUID(bytes=loop.process.random.randbytes(16), version=version)
 
 
-def _list_stdlib_function_replacements() -> list[tuple[Any, str, Any]]:
+def _stdlib_replacements() -> list[tuple[Any, str, Any]]:
     """Return (module or class, attribute name, replacement) for every standard library function that a
     simulation replaces or forbids.
     """
@@ -215,7 +215,7 @@ def _list_stdlib_function_replacements() -> list[tuple[Any, str, Any]]:
         add_simulated_function(time, name, lambda loop: loop.now_ns / 1e9)
         add_simulated_function(time, f"{name}_ns", lambda loop: loop.now_ns)
     for name in _RANDOM_FUNCTIONS:
-        add_simulated_function(random, name, _make_random_function_using_process_generator(name))
+        add_simulated_function(random, name, _per_process_random(name))
     add_simulated_function(os, "urandom", _simulated_urandom)
     add_simulated_function(os, "getrandom", _simulated_urandom)
     add_simulated_function(random, "_urandom", _simulated_urandom)
@@ -227,9 +227,9 @@ def _list_stdlib_function_replacements() -> list[tuple[Any, str, Any]]:
         socket, "getaddrinfo", lambda loop, host, port, *args, **kwargs: loop.resolve(host, port)
     )
     add_simulated_function(socket, "gethostbyname", lambda loop, name: loop.resolve(name, 0)[0][4][0])
-    table.append((random.Random, "seed", _seed_random_generator_deterministically))
-    table.append((builtins, "open", _open_file_unless_simulated_program_writes))
-    waiting = _wrap_to_raise_in_simulated_programs(threading.Condition.wait, "threading.Condition.wait")
+    table.append((random.Random, "seed", _seed_generator))
+    table.append((builtins, "open", _guarded_open))
+    waiting = _forbid_in_simulation(threading.Condition.wait, "threading.Condition.wait")
     table.append((threading.Condition, "wait", waiting))
     for owner, attribute, name in (
         (time, "sleep", "time.sleep"),
@@ -247,11 +247,11 @@ def _list_stdlib_function_replacements() -> list[tuple[Any, str, Any]]:
     return table
 
 
-def _make_random_function_using_process_generator(name: str) -> Callable[..., Any]:
+def _per_process_random(name: str) -> Callable[..., Any]:
     return lambda loop, *args, **kwargs: getattr(loop.process.random, name)(*args, **kwargs)
 
 
-_TABLE: Final = _list_stdlib_function_replacements()
+_TABLE: Final = _stdlib_replacements()
 _REAL: Final = [(owner, name, getattr(owner, name)) for owner, name, _ in _TABLE]
 
 
@@ -268,7 +268,7 @@ def route_stdlib_calls_to_simulation(loop: StreamLoop) -> Iterator[None]:
     with keep_stdlib_patches_installed():
         _active, _thread_id = loop, _thread.get_ident()
         # Seed the global generator too, so that previously bound references to its methods are deterministic.
-        _real_seed(random._inst, loop.choices.create_independent_random_generator("random").getrandbits(128))
+        _real_seed(random._inst, loop.choices.independent_random("random").getrandbits(128))
         try:
             yield
         finally:
@@ -291,7 +291,7 @@ def keep_stdlib_patches_installed() -> Iterator[None]:
         yield
         return
     state = random.getstate()
-    early = _find_imported_references_to_patch()
+    early = _find_imported_references()
     _is_replaced = True
     try:
         for (owner, name, replacement), _ in zip(_TABLE, _REAL, strict=True):
@@ -341,7 +341,7 @@ def _list_modules_to_patch() -> list[types.ModuleType]:
     ]
 
 
-def _find_imported_references_to_patch() -> list[_Rebinding]:
+def _find_imported_references() -> list[_Rebinding]:
     """Find the module globals and default arguments that refer directly to a function that must be
     patched, as after `from time import time`. For each one, return a function that switches it between the
     real and the simulated version.
@@ -379,14 +379,10 @@ def _find_default_args_to_patch(value: types.FunctionType) -> list[_Rebinding]:
     real = value.__defaults__ or ()
     if not any(id(default) in _BY_REAL for default in real):
         return []
-    return [
-        functools.partial(
-            _set_default_args_to_real_or_simulated, value, real, tuple(_BY_REAL.get(id(d), d) for d in real)
-        )
-    ]
+    return [functools.partial(_set_default_args, value, real, tuple(_BY_REAL.get(id(d), d) for d in real))]
 
 
-def _set_default_args_to_real_or_simulated(
+def _set_default_args(
     function: types.FunctionType, real: tuple[Any, ...], replaced: tuple[Any, ...], simulate: bool
 ) -> None:
     function.__defaults__ = replaced if simulate else real

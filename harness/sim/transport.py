@@ -132,7 +132,7 @@ class SimTransport(asyncio.Transport):
                 {"message": f"Exception in callback {protocol.connection_made!r}", "exception": error}
             )
         self._started = True
-        self._schedule_delivery_of_unread_data()
+        self._schedule_delivery()
 
     # writing
 
@@ -156,7 +156,7 @@ class SimTransport(asyncio.Transport):
             self._send_data_to_peer(data)
         else:
             self._buffer += data
-            self._send_buffered_data_within_window()
+            self._send_within_window()
             self._pause_writing_if_full()
 
     def _send_data_to_peer(self, data: bytes) -> None:
@@ -175,7 +175,7 @@ class SimTransport(asyncio.Transport):
             for start in range(0, len(piece), MAX_SEGMENT):
                 pipe.send(piece[start : start + MAX_SEGMENT])
 
-    def _send_buffered_data_within_window(self) -> None:
+    def _send_within_window(self) -> None:
         room = WINDOW - self.pipe.outstanding
         if room > 0:
             self._send_data_to_peer(bytes(self._buffer[:room]))
@@ -199,7 +199,7 @@ class SimTransport(asyncio.Transport):
         if self._error is not None:
             self._force_close(self._get_write_error())
             return
-        self._send_buffered_data_within_window()
+        self._send_within_window()
         if self._writing_paused and len(self._buffer) <= self._low:
             self._writing_paused = False
             self._call_flow_control_callback(self._protocol.resume_writing)
@@ -272,7 +272,7 @@ class SimTransport(asyncio.Transport):
     def resume_reading(self) -> None:
         if self._reading_paused and not self._closing:
             self._reading_paused = False
-            self._schedule_delivery_of_unread_data()
+            self._schedule_delivery()
 
     @property
     def accepts_incoming_data(self) -> bool:
@@ -297,11 +297,11 @@ class SimTransport(asyncio.Transport):
             self._fin_received = True
         if self._unread or self.process.state != RUNNING or not self._can_deliver_data_to_protocol:
             self._unread.append(segment)
-            self._schedule_delivery_of_unread_data()
+            self._schedule_delivery()
         else:
             self._deliver_to_protocol(segment)
 
-    def _schedule_delivery_of_unread_data(self) -> None:
+    def _schedule_delivery(self) -> None:
         if (
             (self._unread or self._error is not None)
             and self._can_deliver_data_to_protocol
@@ -325,7 +325,7 @@ class SimTransport(asyncio.Transport):
             if isinstance(segment, bytes) and unread and unread[0] is not FIN:
                 segment = self._concatenate_unread_segments(segment)
             self._deliver_to_protocol(segment)
-            self._schedule_delivery_of_unread_data()
+            self._schedule_delivery()
         elif self._error is not None:
             self._force_close(self._error)
 
@@ -372,7 +372,7 @@ class SimTransport(asyncio.Transport):
         if count < len(data):
             self._unread.appendleft(data[count:])
         self._protocol.buffer_updated(count)
-        self._schedule_delivery_of_unread_data()
+        self._schedule_delivery()
 
     # closing
 
@@ -454,7 +454,7 @@ class SimTransport(asyncio.Transport):
         """Fail the connection because an RST arrived or the link rejects outgoing packets."""
         self._fail_connection(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))
 
-    def handle_tcp_acknowledgement_timeout(self) -> None:
+    def on_ack_timeout(self) -> None:
         """Fail the connection because sent data was not acknowledged within the TCP user timeout."""
         self._fail_connection(TimeoutError(errno.ETIMEDOUT, "Connection timed out"))
 
@@ -465,7 +465,7 @@ class SimTransport(asyncio.Transport):
         if self.closed:
             self._network.remove_connection_if_finished(self)
         else:
-            self._schedule_delivery_of_unread_data()
+            self._schedule_delivery()
             self._schedule_write_buffer_flush()
 
     def handle_process_death(self, *, power_lost: bool) -> None:

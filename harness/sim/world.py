@@ -133,9 +133,7 @@ class World:
         return Host(name, address, clock, SimDisk(self.choices, self.physics))
 
     def _create_process_on_host(self, host: Host) -> Process:
-        derive = partial(
-            self.choices.create_independent_random_generator, f"process/{host.name}/{host.lives}"
-        )
+        derive = partial(self.choices.independent_random, f"process/{host.name}/{host.lives}")
         process = Process(host, self._numbers, host.lives, derive)
         host.lives += 1
         self._numbers += 1
@@ -147,7 +145,7 @@ class World:
     def run(self, main: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
         """Run `main` as the harness process until it completes, then tear down the simulation."""
         loop = self.loop
-        with self._disable_automatic_garbage_collection(), route_stdlib_calls_to_simulation(loop):
+        with self._disable_gc(), route_stdlib_calls_to_simulation(loop):
             asyncio._set_running_loop(loop)
             try:
                 task = self.spawn(self.harness, main())
@@ -162,7 +160,7 @@ class World:
                     self.network.tracer.close()
 
     @contextmanager
-    def _disable_automatic_garbage_collection(self) -> Iterator[None]:
+    def _disable_gc(self) -> Iterator[None]:
         """Disable automatic garbage collection and freeze existing objects, so that collection is
         deterministic.
         """

@@ -122,9 +122,7 @@ class ClusterThread:
 
         def handle_node_event(event: NodeEvent) -> None:
             view.observe(event)
-            if event.kind == EXITED and not self._injector.site.record_node_exit_if_caused_by_fault(
-                event.node
-            ):
+            if event.kind == EXITED and not self._injector.site.record_caused_exit(event.node):
                 why = event.fields.get("error", "without an error")
                 self._ended.append(f"{event.node} exited unexpectedly at {event.time / 1e9:.1f} s: {why}")
 

@@ -58,8 +58,7 @@ def parse_pytest_chaos_option_values(words: Iterable[str]) -> dict[str, Any]:
         except ValueError:
             value = text
         if name == "set" and any(
-            _assigns_different_values_to_same_key(earlier, text)
-            for earlier in _wrap_in_list_if_needed(found.get(name, []))
+            _has_conflicting_values(earlier, text) for earlier in _wrap_in_list_if_needed(found.get(name, []))
         ):
             message = f"--chaos set={text.partition('=')[0]} is given with different values: only the last one is used"
             warnings.warn(message, OptionWarning, stacklevel=2)
@@ -67,7 +66,7 @@ def parse_pytest_chaos_option_values(words: Iterable[str]) -> dict[str, Any]:
     return found
 
 
-def _assigns_different_values_to_same_key(earlier: object, later: str) -> bool:
+def _has_conflicting_values(earlier: object, later: str) -> bool:
     return earlier != later and str(earlier).partition("=")[0] == later.partition("=")[0]
 
 

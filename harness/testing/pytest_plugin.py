@@ -157,11 +157,9 @@ class Chaos:
         "at-least-once", or the anomalies that are known), `nemesis`, `time_limit`, `settings`, …
         """
         __tracebackhide__ = True
-        from ..campaign.resolution import build_application_test_from_user_options
+        from ..campaign.resolution import build_app_test
 
-        return self._resolve_options_and_run_test(
-            "chaos.app", partial(build_application_test_from_user_options, program), options
-        )
+        return self._resolve_options_and_run_test("chaos.app", partial(build_app_test, program), options)
 
     def _resolve_options_and_run_test(
         self, caller: str, resolve: Callable[..., Resolution[Any]], options: Mapping[str, Any]
@@ -222,41 +220,35 @@ class Chaos:
         situations: tuple[str, ...] = (),
         origin: str | None = None,
     ) -> Summary:
-        from ...reports.hooks import write_report_unless_verdict_is_valid
+        from ...reports.hooks import write_unless_valid
         from ..api.errors import UserError
         from ..campaign.coverage import (
-            downgrade_verdict_if_required_states_unreached,
-            get_system_states_that_runs_must_reach,
+            downgrade_if_unreached,
+            required_situations,
         )
         from ..campaign.engine import run_spec_with_each_seed
         from ..campaign.exit_codes import UNKNOWN, VALID
         from ..campaign.expected_results import (
             compute_exit_code,
-            describe_whether_anomalies_match_expected,
+            describe_expectation,
             validate_expected_anomalies,
         )
         from ..campaign.tally import summarize_runs
         from ..run.plan import resolve_plan
-        from .recorded_failure import search_for_failure_with_other_seeds_and_timings
+        from .recorded_failure import search_nearby_runs
 
         __tracebackhide__ = True
         try:
             validate_expected_anomalies(expected)
             system = resolve_plan(spec).system
-            wanted = get_system_states_that_runs_must_reach(system, "", 0, situations)
+            wanted = required_situations(system, "", 0, situations)
             summary = summarize_runs(
-                run_spec_with_each_seed(
-                    spec, seeds, root=self.root, cores=cores, after=write_report_unless_verdict_is_valid
-                )
+                run_spec_with_each_seed(spec, seeds, root=self.root, cores=cores, after=write_unless_valid)
             )
-            summary = downgrade_verdict_if_required_states_unreached(summary, system, wanted)
+            summary = downgrade_if_unreached(summary, system, wanted)
             heading = ""
             clean = not any(run.anomalies or run.interrupted for run in summary.runs)
-            if (
-                origin is not None
-                and clean
-                and (nearby := search_for_failure_with_other_seeds_and_timings(spec, self.root))
-            ):
+            if origin is not None and clean and (nearby := search_nearby_runs(spec, self.root)):
                 summary = summarize_runs([nearby])
                 heading = f"{origin}: the failure recurred with a nearby seed and timing\n"
         except UserError as error:
@@ -264,10 +256,7 @@ class Chaos:
         code = compute_exit_code(summary, expected)
         if code != VALID and not (thin and code == UNKNOWN):
             pytest.fail(
-                heading
-                + format_failure_message(
-                    summary, describe_whether_anomalies_match_expected(summary, expected)
-                ),
+                heading + format_failure_message(summary, describe_expectation(summary, expected)),
                 pytrace=False,
             )
         return summary

@@ -19,8 +19,8 @@ from ..api.history.history import History
 from ..api.history.ops import Op
 from ..api.results import Verdict, merge_results
 from ..api.spec import Spec
-from ..app.options import separate_app_options_from_test_options
-from ..campaign.resolution import build_application_test_from_user_options, build_test_from_user_options
+from ..app.options import split_app_options
+from ..campaign.resolution import build_app_test, build_test_from_user_options
 from ..histories.mapping.model import HistoryMapping, convert_to_history_mapping
 from ..run import store
 from ..run.check_history import check_history, find_checkers_for_model
@@ -48,7 +48,7 @@ def run(*, out: str | Path | None = None, **options: Any) -> RunResult:
     If `out` is given, the run is stored in that directory, as `OUT/latest`. The test runs in a subprocess, so that a seed
     gives the same result as on the command line. Raises `UserError` if the options are invalid or the test cannot start.
     """
-    _reject_options_for_multiple_runs(options)
+    _reject_series_options(options)
     return _run_in_subprocess(
         report_defaults_and_warnings(
             build_test_from_user_options(options, RunOptions(), kind="option")
@@ -57,7 +57,7 @@ def run(*, out: str | Path | None = None, **options: Any) -> RunResult:
     )
 
 
-def _reject_options_for_multiple_runs(options: Mapping[str, Any]) -> None:
+def _reject_series_options(options: Mapping[str, Any]) -> None:
     for several in {"seeds", "runs", "cores", "expect", "situations", "sometimes"} & {*options}:
         raise UserError(
             f"chaos_harness.run: '{several}' applies to multiple runs: use `chaos.run` in pytest, or `chaos test`"
@@ -94,10 +94,8 @@ def app(program: str, *, out: str | Path | None = None, **options: Any) -> RunRe
     `on="sim"` the program is an `async def`, given as `MODULE:FUNCTION`; otherwise it is a command line. The
     function raises `UserError` if the test cannot start.
     """
-    _reject_options_for_multiple_runs(separate_app_options_from_test_options(options)[1])
-    test = report_defaults_and_warnings(
-        build_application_test_from_user_options(program, options, RunOptions(), kind="option")
-    )
+    _reject_series_options(split_app_options(options)[1])
+    test = report_defaults_and_warnings(build_app_test(program, options, RunOptions(), kind="option"))
     return _run_in_subprocess(test.to_run_spec(), out)
 
 

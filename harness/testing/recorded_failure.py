@@ -9,15 +9,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from ...reports.hooks import write_report_if_invalid_else_remove_run
+from ...reports.hooks import report_or_remove
 from ..api.errors import UserError
 from ..api.spec import Spec
 from ..campaign.engine import Engine
 from ..campaign.nearby_runs import NearbySearch
 from ..campaign.runs import RunLine
-from ..campaign.shrink.adapter_path import find_adapter_file_for_exported_test
+from ..campaign.shrink.adapter_path import find_exported_adapter
 from ..run import store
-from ..run.build_id import describe_chaos_build_if_different
+from ..run.build_id import describe_other_build
 from ..run.execute import load_stored_run_outcome
 
 
@@ -37,7 +37,7 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
     """
     __tracebackhide__ = True
     if isinstance(given, Spec):
-        return given, describe_chaos_build_if_different(given.chaos_version) if given.chaos_version else None
+        return given, describe_other_build(given.chaos_version) if given.chaos_version else None
     try:
         if isinstance(given, Path) or not given.lstrip().startswith("{"):
             folder = store.find_run_directory(Path(given))
@@ -45,7 +45,7 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
                 store.read_run_spec(folder), schedule=store.read_fault_schedule(folder), config={}
             )
             outcome = load_stored_run_outcome(folder)
-            return spec, describe_chaos_build_if_different(
+            return spec, describe_other_build(
                 spec.chaos_version
             ) if outcome and outcome.result.anomalies else None
         spec = msgspec.json.decode(given, type=Spec)
@@ -54,16 +54,16 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
         raise pytest.UsageError(str(error)) from None
     except msgspec.MsgspecError as error:
         raise pytest.UsageError(f"chaos.replay: not a specification: {error}") from None
-    spec = msgspec.structs.replace(spec, system=find_adapter_file_for_exported_test(spec.system, test_file))
-    return spec, describe_chaos_build_if_different(spec.chaos_version, build) if spec.chaos_version else None
+    spec = msgspec.structs.replace(spec, system=find_exported_adapter(spec.system, test_file))
+    return spec, describe_other_build(spec.chaos_version, build) if spec.chaos_version else None
 
 
-def search_for_failure_with_other_seeds_and_timings(spec: Spec, root: Path) -> RunLine | None:
+def search_nearby_runs(spec: Spec, root: Path) -> RunLine | None:
     """Rerun `spec` with other seeds and slightly different fault times. Return the first run that shows an
     anomaly, or None.
     """
     search, engine = NearbySearch(spec, lambda run: bool(run.anomalies)), Engine(root=root)
-    search.run(engine, write_report_if_invalid_else_remove_run)
+    search.run(engine, report_or_remove)
     if engine.interrupted:
         raise KeyboardInterrupt
     return None if search.hit is None else search.hit[1]

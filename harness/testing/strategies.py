@@ -21,7 +21,7 @@ from ..api.errors import UserError
 from ..api.schedule import Schedule, merge
 from ..api.spec import Spec
 from ..campaign.resolution import build_test_from_user_options
-from ..run.fault_frequency import generate_schedule_at_configured_frequency
+from ..run.fault_frequency import schedule_at_frequency
 from ..run.nemesis_selection import FaultPlanner
 from ..run.plan import resolve_plan
 from .pytest_options import RunOptions, report_defaults_and_warnings
@@ -43,7 +43,7 @@ def schedules(spec: Spec) -> st.SearchStrategy[Schedule]:
 
     def generate_schedule(rng: Any) -> Schedule:
         run = (plan.topology, spec.time_limit_ms, rng, plan.spec.config)
-        return merge(*(generate_schedule_at_configured_frequency(nemesis, *run) for nemesis in nemeses))
+        return merge(*(schedule_at_frequency(nemesis, *run) for nemesis in nemeses))
 
     return st.randoms(use_true_random=False).map(generate_schedule)
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 import os
 import sys
 
-from .aliases import NAMES
 from .compat import install_import_hook
 
 TYPE_CHECKING = False  # importing `typing` takes longer than everything else here
@@ -139,7 +138,6 @@ HOMES = {
 }
 """Module -> the names that this package exports from it."""
 _HOME = {name: f"{__name__}.{module}" for module, names in HOMES.items() for name in names.split()}
-__all__ = (*_HOME, *(old for old, current in NAMES[""].items() if current in _HOME))  # pyright: ignore[reportUnsupportedDunderAll]
 
 install_import_hook()
 
@@ -150,9 +148,13 @@ if not os.path.isdir(os.path.join(__path__[0], "harness")):  # noqa: PTH112, PTH
 
 
 def __getattr__(name: str) -> object:
-    if name in NAMES[""]:
-        return getattr(sys.modules[__name__], NAMES[""][name])
     if name not in _HOME:
+        from .aliases import NAMES
+
+        if name == "__all__":
+            return (*_HOME, *(old for old, current in NAMES[""].items() if current in _HOME))
+        if name in NAMES[""]:
+            return getattr(sys.modules[__name__], NAMES[""][name])
         raise AttributeError(f"module '{__name__}' has no attribute '{name}'")
     from importlib import import_module
 
@@ -162,7 +164,7 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    return sorted({*globals(), *sys.modules[__name__].__all__})
 
 
 def format_public_import(module: str) -> str:

@@ -1,17 +1,16 @@
 """Keeps the module, function, class and method names of earlier releases working.
 
-`aliases.py` lists the names. An import hook attaches them to each module as it loads, so the rest of the code contains only
-current names.
+`aliases.toml` and `member_aliases.txt` list the names. An import hook attaches them to each module as it loads, so the rest of
+the code contains only current names. `aliases.toml` is large, so it is read only when a module or a name is not found.
 """
 
 from __future__ import annotations
 
+import os
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
-
-from .aliases import MODULES, NAMES
 
 TYPE_CHECKING = False  # importing `typing` takes longer than everything else here
 if TYPE_CHECKING:
@@ -19,6 +18,21 @@ if TYPE_CHECKING:
     from typing import Any
 
 PREFIX = "chaos_harness."
+
+
+def _read_members() -> dict[str, dict[str, str]]:
+    members: dict[str, dict[str, str]] = {}
+    # Importing `pathlib` takes longer than reading the file.
+    with open(os.path.join(os.path.dirname(__file__), "member_aliases.txt"), encoding="utf-8") as file:  # noqa: PTH118, PTH120, PTH123
+        for line in file:
+            if line.strip() and not line.startswith("#"):
+                module, old, current = line.split()
+                members.setdefault(module, {})[old] = current
+    return members
+
+
+MEMBERS = _read_members()
+"""Current module -> `Class.old_name` -> the current name of the method or property."""
 
 
 def install_import_hook() -> None:
@@ -66,12 +80,25 @@ class _Finder:
     ) -> ModuleSpec | None:
         if not name.startswith(PREFIX):
             return None
-        if current := MODULES.get(name.removeprefix(PREFIX)):
-            return make_alias_spec(name, PREFIX + current)
         spec = PathFinder.find_spec(name, path, target)
+        parent = name.rpartition(".")[0]
+        # Below an old package name, the path finder would load a current file a second time.
+        below_alias = getattr(sys.modules.get(parent), "__name__", parent) != parent
+        if below_alias or not _is_module(spec):
+            from .aliases import MODULES
+
+            if current := MODULES.get(name.removeprefix(PREFIX)):
+                return make_alias_spec(name, PREFIX + current)
+            if below_alias:
+                return make_alias_spec(name, sys.modules[parent].__name__ + name.removeprefix(parent))
         if spec is not None and type(spec.loader) is SourceFileLoader:
             spec.loader = _Loader(name, spec.loader.path)
         return spec
+
+
+def _is_module(spec: ModuleSpec | None) -> bool:
+    """Return False also for a directory without source, which a moved package leaves behind in a checkout."""
+    return spec is not None and spec.origin is not None
 
 
 class _Loader(SourceFileLoader):
@@ -105,28 +132,38 @@ class _AliasLoader:
 def attach_old_names(module: ModuleType) -> None:
     """Make the old names of a module, and of the members of its classes, resolve."""
     name = module.__name__.removeprefix(PREFIX)
-    names = NAMES.get(name, {})
-    for old, current in names.items():
+    for old, current in MEMBERS.get(name, {}).items():
         owner, _, member = old.rpartition(".")
-        if owner:
-            _attach_old_member(vars(module)[owner], member, current)
+        _attach_old_member(vars(module)[owner], member, current)
     fallback = vars(module).get("__getattr__")
 
     def get_attribute(attribute: str) -> Any:
-        if attribute == "__all__" and names:  # `from module import *`
-            return [each for each in (*vars(module), *names) if "." not in each and not each.startswith("_")]
-        found = None if attribute.startswith("_") else _find_old_name(module, attribute)
-        if found is not None:
-            return found[0]
+        if attribute == "__all__":  # `from module import *`
+            from .aliases import NAMES
+
+            if names := NAMES.get(name):
+                return [each for each in (*vars(module), *names) if "." not in each and each[0] != "_"]
+        error = AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
         if fallback is not None:
-            return fallback(attribute)
-        raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
+            try:
+                return fallback(attribute)
+            except AttributeError as own_error:
+                error = own_error
+        found = None if attribute.startswith("_") else _find_old_name(module, attribute)
+        if found is None:
+            raise error
+        return found[0]
 
     vars(module)["__getattr__"] = get_attribute
 
 
 def _find_old_name(module: ModuleType, attribute: str) -> tuple[Any] | None:
     """Return a 1-tuple with the object that `module.attribute` was in an earlier release, or None."""
+    # `from package import submodule` looks for an attribute first, and must not load the table.
+    if "__path__" in vars(module) and _is_module(PathFinder.find_spec(attribute, module.__path__)):
+        return None
+    from .aliases import MODULES, NAMES
+
     name = module.__name__.removeprefix(PREFIX)
     if current := NAMES.get(name, {}).get(attribute):
         home, _, current = current.rpartition(":")

@@ -1,4 +1,4 @@
-"""Public objects of earlier releases that chaos itself no longer uses. `aliases.py` maps their old names to this module."""
+"""Public objects of earlier releases that chaos itself no longer uses. `aliases.toml` maps their old names to this module."""
 
 import re
 

@@ -20,7 +20,7 @@ Partitions = Mapping[str, Mapping[int, list[int]]]
 """Maps topic to partition index to replicas, with the preferred leader first."""
 
 
-async def transfer_partition_leadership_away_from_node(cluster: Cluster, node: str) -> Evidence:
+async def move_leadership_away(cluster: Cluster, node: str) -> Evidence:
     """Move the leadership of each partition that `node` leads to another in-sync replica, by making that
     replica the preferred leader and requesting an election.
 
@@ -31,9 +31,7 @@ async def transfer_partition_leadership_away_from_node(cluster: Cluster, node: s
     broker = Channel(lambda: cluster.address(node, client=HOST), client_id=HOST)
     moved: dict[tuple[str, int], None] = {}
     try:
-        while wanted := reorder_replicas_to_move_leadership(
-            leader, await broker.call(METADATA, timeout_ms=ANSWER_MS)
-        ):
+        while wanted := reorder_replicas(leader, await broker.call(METADATA, timeout_ms=ANSWER_MS)):
             await broker.call(build_reassignment_request(wanted), timeout_ms=ANSWER_MS)
             await broker.call(build_leader_election_request(wanted), timeout_ms=ANSWER_MS)
             moved |= {(topic, index): None for topic, each in wanted.items() for index in each}
@@ -49,7 +47,7 @@ async def transfer_partition_leadership_away_from_node(cluster: Cluster, node: s
     return Evidence(True, f"{node} transferred leadership of {len(moved)} partitions")
 
 
-def reorder_replicas_to_move_leadership(leader: int, metadata: Any) -> Partitions:
+def reorder_replicas(leader: int, metadata: Any) -> Partitions:
     """Return a new replica order for each partition that `leader` leads: an in-sync replica first (chosen
     round robin) and `leader` last.
     """

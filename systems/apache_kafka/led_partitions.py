@@ -24,7 +24,7 @@ class LeaderMonitor:
         self._node = node
         self._broker = Channel(lambda: Address(*node.file.listen), client_id=node.file.name)
 
-    async def poll_partition_leadership_changes(self) -> list[Leads]:
+    async def poll_leadership(self) -> list[Leads]:
         """Return an event for each partition that this broker leads and whose leader, epoch or replicas
         have changed.
         """
@@ -36,7 +36,7 @@ class LeaderMonitor:
                 in_sync, replicas = ([names[i] for i in ids] for ids in (each.isr_nodes, each.replica_nodes))
                 said = (each.leader_id, each.leader_epoch, sorted(in_sync), replicas)
                 if (
-                    self._node.remember_value_and_check_if_changed(name, said)
+                    self._node.update_if_changed(name, said)
                     and names.get(each.leader_id) == self._node.file.name
                 ):
                     since_ms = time.monotonic_ns() // 1_000_000

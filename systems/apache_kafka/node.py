@@ -75,7 +75,7 @@ class KafkaNode(JavaNode):
         }
 
     async def look(self) -> list[Leads]:
-        return await self._leading.poll_partition_leadership_changes() if self._serves else []
+        return await self._leading.poll_leadership() if self._serves else []
 
 
 if __name__ == "__main__":

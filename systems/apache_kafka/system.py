@@ -12,9 +12,9 @@ from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
-from ..broker.observation.health import query_cluster_health_from_each_broker
+from ..broker.observation.health import query_broker_health
 from .settings import JARS, SETTINGS
-from .versions import get_setting_defaults_for_kafka_release, validate_kafka_release
+from .versions import release_defaults, validate_kafka_release
 
 
 class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
@@ -38,7 +38,7 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         )
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return get_setting_defaults_for_kafka_release(given)
+        return release_defaults(given)
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)
@@ -48,12 +48,12 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         """Return True if every broker reports that all brokers are in service and all replicas are in
         sync.
         """
-        said = await query_cluster_health_from_each_broker(cluster)
+        said = await query_broker_health(cluster)
         return all(each is not None and each.all_in_service and each.all_in_sync for each in said)
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None
     ) -> Evidence:
-        from .leadership import transfer_partition_leadership_away_from_node
+        from .leadership import move_leadership_away
 
-        return await transfer_partition_leadership_away_from_node(cluster, node)
+        return await move_leadership_away(cluster, node)

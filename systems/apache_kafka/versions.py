@@ -27,7 +27,7 @@ def read_kafka_version(config: Mapping[str, Any]) -> tuple[int, int]:
     return int(found[1]), int(found[2])
 
 
-def get_setting_defaults_for_kafka_release(given: Mapping[str, Any]) -> dict[str, Any]:
+def release_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the setting defaults to override for the selected Kafka release: features that the release
     does not have are set to 0.
     """
@@ -43,7 +43,7 @@ def validate_kafka_release(config: Mapping[str, Any]) -> None:
         raise UserError(f"{selected} is not supported: use Kafka {OLDEST[0]}.{OLDEST[1]} or later")
     if release < FIRST_WITH_FEATURES:
         for name, supported in (
-            *get_setting_defaults_for_kafka_release(config).items(),
+            *release_defaults(config).items(),
             ("group.protocol", "classic"),
         ):
             if config[name] != supported:

@@ -23,8 +23,8 @@ from ...harness.app.endpoints import (
     RELAY,
     OutputKind,
     get_output_kind,
-    get_output_server_address_for_proxy,
     is_container_app,
+    output_server_address,
 )
 from ...harness.app.http_input import is_http_input, parse_http_input
 from ...harness.app.state_directory import reset_state_directories
@@ -80,7 +80,7 @@ class AppSystemMixin(System):
             RECORDER
             if get_output_kind(config) is OutputKind.CALLS
             else RELAY
-            if get_output_server_address_for_proxy(config)
+            if output_server_address(config)
             else None
         )
         taking = [] if between is None else [NodeInfo(between, between, TAKING_ID, PORT)]

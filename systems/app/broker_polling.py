@@ -39,9 +39,7 @@ class Progress(NamedTuple):
 Look = Callable[[], Awaitable[Progress]]
 
 
-async def poll_brokers_for_app_writes_and_commits(
-    env: NodeEnvironment, brokers: Sequence[tuple[str, int]]
-) -> None:
+async def poll_brokers(env: NodeEnvironment, brokers: Sequence[tuple[str, int]]) -> None:
     """Poll the brokers for the application's writes and commits until cancelled. In the middle of each
     burst of them, trigger any fault that is scheduled for that moment.
     """
@@ -57,7 +55,7 @@ async def poll_brokers_for_app_writes_and_commits(
                     consumer = AIOKafkaConsumer(**there)
                     try:
                         await consumer.start()
-                        await trigger_scheduled_faults_during_writes_and_commits(
+                        await trigger_faults(
                             env, await _build_app_progress_poller(env, client, consumer, names)
                         )
                     finally:
@@ -65,7 +63,7 @@ async def poll_brokers_for_app_writes_and_commits(
         await asyncio.sleep(RETRY_DELAY_S)
 
 
-async def trigger_scheduled_faults_during_writes_and_commits(env: NodeEnvironment, look: Look) -> None:
+async def trigger_faults(env: NodeEnvironment, look: Look) -> None:
     loop, written, committed, before = (
         asyncio.get_running_loop(),
         BurstTracker(2),
@@ -78,9 +76,9 @@ async def trigger_scheduled_faults_during_writes_and_commits(env: NodeEnvironmen
         more = now.written - before.written
         commits = now.committed != before.committed
         before = now
-        if more > 0 and written.record_actions_and_check_burst_midpoint(loop.time(), more):
+        if more > 0 and written.record_actions(loop.time(), more):
             env.step(OUTPUT)
-        if commits and committed.record_actions_and_check_burst_midpoint(loop.time(), 1):
+        if commits and committed.record_actions(loop.time(), 1):
             env.step(COMMIT)
 
 
@@ -94,7 +92,7 @@ async def _build_app_progress_poller(
         for partition in range(int(env.config["app.partitions"]))
     ]
 
-    async def fetch_written_and_committed_totals() -> Progress:
+    async def fetch_progress_totals() -> Progress:
         ends = await consumer.end_offsets(places) if places else {}
         offsets = [
             each.offset
@@ -103,4 +101,4 @@ async def _build_app_progress_poller(
         ]
         return Progress(sum(ends.values()), sum(offsets))
 
-    return fetch_written_and_committed_totals
+    return fetch_progress_totals

@@ -10,7 +10,7 @@ from ...harness.api.errors import UserError
 from ...harness.api.masking import (
     mask_secrets_in_config_file,
     mask_values_with_secret_names,
-    register_secrets_found_in_config_file,
+    register_file_secrets,
 )
 from ...harness.app.endpoints import PRIVATE_DIRECTORY
 
@@ -31,7 +31,7 @@ def validate_config_template(config: Mapping[str, Any], places: Mapping[str, str
     if not config["app.config"]:
         return
     text = _read_config_template(config)
-    register_secrets_found_in_config_file(text)
+    register_file_secrets(text)
     if substitute_placeholders(text, dict.fromkeys(places, "")) == text:
         known = ", ".join(f"{{{name}}}" for name in places if name != "config")
         raise UserError(

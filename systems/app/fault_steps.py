@@ -42,7 +42,7 @@ class BurstTracker:
         """The counts in the current and the previous burst."""
         self._last_s = float("-inf")
 
-    def record_actions_and_check_burst_midpoint(self, now_s: float, count: int) -> bool:
+    def record_actions(self, now_s: float, count: int) -> bool:
         """Record `count` more writes or commits, and return True if the current burst is at least halfway
         done, judging by the size of the previous burst.
         """
@@ -72,13 +72,11 @@ class _StepSignallingEnvironment:
         if kind not in ("client-wrote", "client-committed") or HARNESS.fullmatch(fields["client"]):
             return
         now_s = asyncio.get_running_loop().time()
-        if kind == "client-wrote" and self._outputs.record_actions_and_check_burst_midpoint(
-            now_s, fields["count"]
-        ):
+        if kind == "client-wrote" and self._outputs.record_actions(now_s, fields["count"]):
             self._env.step(OUTPUT)
-        if kind == "client-committed" and self._commits.record_actions_and_check_burst_midpoint(now_s, 1):
+        if kind == "client-committed" and self._commits.record_actions(now_s, 1):
             self._env.step(COMMIT)
 
 
-def wrap_environment_to_trigger_faults_on_app_writes(env: NodeEnvironment) -> NodeEnvironment:
+def with_fault_triggers(env: NodeEnvironment) -> NodeEnvironment:
     return cast("NodeEnvironment", _StepSignallingEnvironment(env))

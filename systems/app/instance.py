@@ -28,7 +28,7 @@ from ...harness.app.endpoints import (
 from ...harness.app.http_input import is_http_input, parse_http_input
 from ...harness.app.setup_topics import list_setup_topics
 from ...harness.nodes.end_with_parent import (
-    become_parent_of_orphaned_descendants,
+    become_subreaper,
     kill_self_when_parent_exits,
     resume_self_when_parent_exits,
 )
@@ -60,7 +60,7 @@ async def supervise_app_instance(env: NodeEnvironment) -> None:
     """Run and supervise the application's process until cancelled, then send it SIGTERM. The caller must
     kill the process if it does not exit.
     """
-    become_parent_of_orphaned_descendants()
+    become_subreaper()
     resume_self_when_parent_exits()
     port = 0
     if is_http_input(env.config):
@@ -75,7 +75,7 @@ async def supervise_app_instance(env: NodeEnvironment) -> None:
     try:
         await wait_until_app_topics_exist(env)
         # Polling a topic before it exists would make some brokers create it.
-        looking.append(asyncio.ensure_future(_poll_app_activity_if_faults_need_it(env)))
+        looking.append(asyncio.ensure_future(_poll_activity(env)))
         looking.append(asyncio.ensure_future(report_state_outside_run(env)))
         while True:
             program = _start_app_process(env, port)
@@ -137,15 +137,15 @@ def _list_broker_addresses(env: NodeEnvironment) -> list[tuple[str, int]]:
     ]
 
 
-async def _poll_app_activity_if_faults_need_it(env: NodeEnvironment) -> None:
+async def _poll_activity(env: NodeEnvironment) -> None:
     """Poll the brokers for the application's writes and commits until cancelled. Return immediately if the
     brokers report this activity themselves, or if no fault is timed by it.
     """
     if env.config.get(TOLD) or OUTPUT not in env.topology.steps:
         return
-    from .broker_polling import poll_brokers_for_app_writes_and_commits
+    from .broker_polling import poll_brokers
 
-    await poll_brokers_for_app_writes_and_commits(env, _list_broker_addresses(env))
+    await poll_brokers(env, _list_broker_addresses(env))
 
 
 async def _stop_app_process(program: subprocess.Popen[bytes]) -> None:

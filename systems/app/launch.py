@@ -58,7 +58,7 @@ def build_placeholder_values(
         OutputKind.FILES: get_output_file_path_of_instance(config, instance),
         OutputKind.CALLS: f"http://{taking}",
     }
-    database = places_of.build_output_database_path_or_url(config, taking)
+    database = places_of.output_database_location(config, taking)
     return {
         "bootstrap": bootstrap,
         "group": GROUP,

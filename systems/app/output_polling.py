@@ -24,9 +24,9 @@ import psutil
 from ...harness.api.node import NodeEnvironment
 from ...harness.app.endpoints import (
     OutputKind,
-    build_output_database_path_or_url,
     get_output_file_path_of_instance,
     get_output_kind,
+    output_database_location,
 )
 from ...harness.nodes.process_tree import iter_process_tree
 from .fault_steps import OUTPUT, BurstTracker
@@ -62,13 +62,11 @@ async def poll_app_output_to_time_faults(env: NodeEnvironment) -> None:
         # A server may be down, or partitioned from this instance.
         with contextlib.suppress(OSError):
             async with looking(env.config, env.name) as look:
-                await _trigger_scheduled_faults_on_output_change(env, look, every_s)
+                await _trigger_on_change(env, look, every_s)
         await asyncio.sleep(RETRY_DELAY_S)
 
 
-async def _trigger_scheduled_faults_on_output_change(
-    env: NodeEnvironment, look: ChangeProbe, every_s: float
-) -> None:
+async def _trigger_on_change(env: NodeEnvironment, look: ChangeProbe, every_s: float) -> None:
     """Poll the application's output for changes. When the application is in the middle of writing a batch,
     trigger any fault that is scheduled for that moment.
 
@@ -84,7 +82,7 @@ async def _trigger_scheduled_faults_on_output_change(
             continue
         before, gap_s, last_s = now, loop.time() - last_s, loop.time()
         gaps.append(gap_s)
-        if changes.record_actions_and_check_burst_midpoint(last_s, 1) and gap_s <= median(gaps):
+        if changes.record_actions(last_s, 1) and gap_s <= median(gaps):
             env.step(OUTPUT)
 
 
@@ -102,10 +100,10 @@ async def _open_output_file_change_counter(
     written: int | None = 0
     own = 0
 
-    async def count_file_changes_by_this_instance() -> object:
+    async def count_own_changes() -> object:
         nonlocal last, written, own
         if get_output_kind(config) is OutputKind.SQLITE:
-            paths = [Path(build_output_database_path_or_url(config) + ending) for ending in ("", "-wal")]
+            paths = [Path(output_database_location(config) + ending) for ending in ("", "-wal")]
         else:
             pattern = Path(get_output_file_path_of_instance(config, instance))
             paths = sorted(pattern.parent.glob(pattern.name))
@@ -115,7 +113,7 @@ async def _open_output_file_change_counter(
             last = now
         return own
 
-    yield count_file_changes_by_this_instance
+    yield count_own_changes
 
 
 def _count_write_syscalls() -> int | None:
@@ -158,7 +156,7 @@ async def _open_postgres_change_counter(
     import asyncpg
 
     try:
-        connection = await asyncpg.connect(build_output_database_path_or_url(config))
+        connection = await asyncpg.connect(output_database_location(config))
         try:
             yield lambda: connection.fetchval("SELECT pg_current_wal_insert_lsn()::text")
         finally:
@@ -173,7 +171,7 @@ async def _open_redis_change_counter(config: Mapping[str, Any], instance: str) -
     from redis.exceptions import RedisError
 
     try:
-        async with Redis.from_url(build_output_database_path_or_url(config)) as redis:
+        async with Redis.from_url(output_database_location(config)) as redis:
 
             async def read_change_counter() -> object:
                 return (await redis.info("persistence"))["rdb_changes_since_last_save"]

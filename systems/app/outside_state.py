@@ -12,7 +12,7 @@ from typing import Any
 import psutil
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import PRIVATE_DIRECTORY, build_output_database_path_or_url
+from ...harness.app.endpoints import PRIVATE_DIRECTORY, output_database_location
 from ...harness.nodes.process_tree import iter_process_tree
 from .events import StateKeptOutside
 
@@ -35,7 +35,7 @@ async def report_state_outside_run(env: NodeEnvironment) -> None:
 
 
 def _list_paths_of_run(config: Mapping[str, Any]) -> tuple[str, ...]:
-    places = (config["app.folder"], config.get(PRIVATE_DIRECTORY), build_output_database_path_or_url(config))
+    places = (config["app.folder"], config.get(PRIVATE_DIRECTORY), output_database_location(config))
     return tuple(os.path.realpath(place) for place in places if place)
 
 

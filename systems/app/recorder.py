@@ -122,7 +122,7 @@ class _Sink:
     async def _record_call(self, call: Call) -> None:
         self._env.disk.append(CALLS, msgspec.json.encode(call) + b"\n")
         await self._env.disk.fsync(CALLS)
-        if self._bursts.record_actions_and_check_burst_midpoint(asyncio.get_running_loop().time(), 1):
+        if self._bursts.record_actions(asyncio.get_running_loop().time(), 1):
             self._env.step(OUTPUT)
 
     async def _fail_call(self, call: Call, failure: SinkFailure) -> Response | None:

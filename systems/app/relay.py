@@ -8,14 +8,14 @@ import asyncio
 import contextlib
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import get_output_server_address_for_proxy
+from ...harness.app.endpoints import output_server_address
 
 READ_SIZE = 65_536
 
 
 async def run_tcp_proxy_to_output_server(env: NodeEnvironment) -> None:
     """Proxy connections to the output server until cancelled."""
-    place = get_output_server_address_for_proxy(env.config)
+    place = output_server_address(env.config)
     assert place is not None
 
     async def proxy_client_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -17,7 +17,7 @@ from ..broker.system import BrokerSystem
 from . import events
 from .app_nodes import APP_ROLES, AppSystemMixin, run_app_node
 from .coroutine_entry import run_app_instance_as_coroutine, validate_entry_point
-from .fault_steps import STEPS, wrap_environment_to_trigger_faults_on_app_writes
+from .fault_steps import STEPS, with_fault_triggers
 from .launch import build_app_environment_variables, build_placeholder_values
 from .session_expiry import remove_group_members
 from .settings import SETTINGS
@@ -94,4 +94,4 @@ async def run_node_by_role(env: NodeEnvironment) -> None:
     else:
         from ..broker.node import run_broker_node
 
-        await run_broker_node(wrap_environment_to_trigger_faults_on_app_writes(env))
+        await run_broker_node(with_fault_triggers(env))

@@ -10,7 +10,7 @@ from typing import Any
 
 from ...harness.api.abstract_state import expose_state
 from ...harness.api.node import NodeEnvironment
-from ..log_dir import wrap_environment_to_report_disk_failures
+from ..log_dir import with_failure_reports
 from .control_plane.lifecycle import Lifecycle
 from .control_plane.log_reports import LogReports
 from .control_plane.metadata import MetadataImage
@@ -63,7 +63,7 @@ class BrokerNode:
     """A running broker with all its subsystems. It implements the `Broker` protocol."""
 
     def __init__(self, env: NodeEnvironment) -> None:
-        self._env = env = wrap_environment_to_report_disk_failures(env, self._on_log_dir_failure)
+        self._env = env = with_failure_reports(env, self._on_log_dir_failure)
         self._lifecycle = Lifecycle(env)
         self._channels: dict[tuple[int, str], Channel] = {}
         self._tasks: list[asyncio.Task[None]] = []
@@ -147,9 +147,7 @@ class BrokerNode:
             await service.start()
         self._spawn_background_task(self._proposals.run(), "isr-proposals")
         self._spawn_background_task(self._replicas.run_isr_shrink_loop(), "isr-watch")
-        self._spawn_background_task(
-            self._replicas.run_high_watermark_checkpoint_loop(), "high-watermark-checkpoint"
-        )
+        self._spawn_background_task(self._replicas.run_checkpoint_loop(), "high-watermark-checkpoint")
         self._spawn_background_task(self._replicas.run_retention_loop(), "retention")
         self._spawn_background_task(self._replicas.run_compaction_loop(), "log-cleaner")
         self._spawn_background_task(self._log_reports.run(), "log-reports")
@@ -165,9 +163,9 @@ class BrokerNode:
         self._server = await serve(
             self._env.name,
             self._env.listen,
-            ClientReports(self).wrap_handlers_to_emit_client_events(self._handlers),
+            ClientReports(self).with_client_events(self._handlers),
             on_error=self._on_request_handler_error,
-            on_request=self._quotas.record_request_and_get_throttle_ms,
+            on_request=self._quotas.throttle_request_ms,
             replicate=self._fetch.of_sessions.fetch,
         )
         BrokerStarted(self._env.incarnation).emit(self._env)

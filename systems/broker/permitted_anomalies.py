@@ -19,8 +19,8 @@ MS_PER_MINUTE = 60_000
 
 
 def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-    yield from _find_unsafe_replication_settings(config, strain)
-    yield from _find_unsafe_transaction_settings(config, strain)
+    yield from _unsafe_replication(config, strain)
+    yield from _unsafe_transactions(config, strain)
     yield from _find_unsafe_retention_settings(config, strain)
     if config["auto.offset.reset"] == "latest":
         yield Cost("auto.offset.reset", "latest", "earliest", (Cause.PASSED_OVER,))
@@ -28,7 +28,7 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
         yield Cost("client", "aiokafka-plain", "aiokafka", (Cause.REPEATED,), Blame.CLIENT)
 
 
-def _find_unsafe_replication_settings(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+def _unsafe_replication(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
     acks = str(config["acks"])
     if acks not in ("all", "-1"):
         # Idempotence requires acks=all. Otherwise it is off, regardless of enable.idempotence.
@@ -54,7 +54,7 @@ def _find_unsafe_replication_settings(config: Mapping[str, Any], strain: Strain)
         yield Cost("log.flush.interval.messages", flush, 1, REPLICATED_DATA_LOSS)
 
 
-def _find_unsafe_transaction_settings(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+def _unsafe_transactions(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
     if config["isolation.level"] == "read_uncommitted":
         # An aborted delete also hides its key from a read_uncommitted consumer.
         yield Cost("isolation.level", "read_uncommitted", "read_committed", (Cause.UNCOMMITTED,))

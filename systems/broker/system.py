@@ -16,7 +16,7 @@ from ...harness.api.topology import NodeInfo, Topology
 from .catalogue import CATALOGUE
 from .kafka_system import KafkaSystem
 from .observation import events
-from .observation.health import query_cluster_health_from_each_broker
+from .observation.health import query_broker_health
 from .observation.protocol_violations import build_protocol_violation_finder
 from .observation.situations import REACHED_BY, REACHED_WITH, REQUIRES, SITUATIONS, count_situations
 from .observation.steps import STEPS
@@ -98,7 +98,7 @@ class BrokerSystem(KafkaSystem):
 
     async def _wait_for_cluster(self, cluster: Cluster, *, whole: bool) -> None:
         while True:
-            states = await query_cluster_health_from_each_broker(cluster)
+            states = await query_broker_health(cluster)
             if all(s is not None and s.all_in_service and (s.all_in_sync or not whole) for s in states):
                 return
             await asyncio.sleep(POLL_S)

@@ -13,7 +13,7 @@ from ...harness.api.node import Address
 T = TypeVar("T")
 
 
-def parse_number_from_client_host_name(host: str) -> int:
+def client_host_number(host: str) -> int:
     """Return the number contained in a client's host name, or 0 if there is none. Callers use the number
     to make clients behave differently from each other.
     """
@@ -25,7 +25,7 @@ def get_node_addresses(cluster: Cluster, host: str) -> list[Address]:
     different nodes.
     """
     all_of_them = [cluster.address(node.name, client=host) for node in cluster.topology.nodes]
-    first = parse_number_from_client_host_name(host) % len(all_of_them)
+    first = client_host_number(host) % len(all_of_them)
     return all_of_them[first:] + all_of_them[:first]
 
 

@@ -51,9 +51,9 @@ class PostgresTransactions(SqlClient):
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         await super().prepare(initial)
         if self._reads_standby:
-            await self._wait_until_standby_has_caught_up()
+            await self._wait_for_standby()
 
-    async def _wait_until_standby_has_caught_up(self) -> None:
+    async def _wait_for_standby(self) -> None:
         primary = await connect(self._addresses, "primary")
         try:
             # With synchronous_commit=off, the WAL position may not include the last commit yet.

@@ -89,7 +89,7 @@ class AntiEntropy:
                 moved += 1
                 await self._replica.store(Store(key, cell, purpose="sync"))
         theirs = dict(answer.cells)
-        for key, cell in self._get_stored_values_in_merkle_leaves(peer, answer.leaves):
+        for key, cell in self._values_in_leaves(peer, answer.leaves):
             if theirs.get(key) != cell and not (key not in theirs and is_expired_tombstone(self._env, cell)):
                 moved += 1
                 await self._membership.send_request(peer, Store(key, cell, purpose="sync", epoch=epoch))
@@ -111,7 +111,7 @@ class AntiEntropy:
         if _compute_merkle_root_hash(mine) == request.root:
             return Differing()
         different = tuple(at for at, (a, b) in enumerate(zip(mine, request.leaves, strict=True)) if a != b)
-        return Differing(different, tuple(self._get_stored_values_in_merkle_leaves(request.node, different)))
+        return Differing(different, tuple(self._values_in_leaves(request.node, different)))
 
     def _compute_merkle_leaf_hashes(self, peer: str) -> list[bytes]:
         sums = [hashlib.blake2b(digest_size=16) for _ in range(LEAVES)]
@@ -129,9 +129,7 @@ class AntiEntropy:
                 both.append(key)
         return both
 
-    def _get_stored_values_in_merkle_leaves(
-        self, peer: str, leaves: tuple[int, ...]
-    ) -> list[tuple[str, Cell]]:
+    def _values_in_leaves(self, peer: str, leaves: tuple[int, ...]) -> list[tuple[str, Cell]]:
         wanted = frozenset(leaves)
         return [
             (k, self._storage.cells[k])

@@ -40,8 +40,8 @@ from .storage import Storage
 from .versions import Cell, WrongType, merge
 from .versions.formatting import (
     format_value_with_version,
-    get_writer_sequence_and_timestamp,
-    map_write_ids_to_concurrent_values,
+    siblings_by_write_id,
+    writer_stamp,
 )
 from .versions.registers import Abd, Column, Lww, Row
 from .versions.siblings import Clock, Siblings
@@ -84,7 +84,7 @@ class Coordinator:
         self._own_counter = 0
         self._quorums = Quorums(liveness, timeout_s=self._timeout_s)
 
-    async def _run_and_retry_if_hash_ring_changes(self, attempt: Callable[[Placement], Awaitable[T]]) -> T:
+    async def _retry_on_ring_change(self, attempt: Callable[[Placement], Awaitable[T]]) -> T:
         """Call the function `attempt` with the current replica placement, and call it again if a replica
         reports a newer version of the hash ring.
         """
@@ -105,7 +105,7 @@ class Coordinator:
         """Read `key` from a quorum of replicas and return their merged, versioned value. Raises
         `Unavailable`, `Timeout` or `WrongType`.
         """
-        return await self._run_and_retry_if_hash_ring_changes(
+        return await self._retry_on_ring_change(
             lambda placement: self._read_merge_and_repair(placement, key, level)
         )
 
@@ -129,10 +129,10 @@ class Coordinator:
             if "context-dropped-on-read-merge" in self._env.bugs:
                 first = next(iter(answers.values())).cell
                 merged = Siblings(first.clock if isinstance(first, Siblings) else {}, merged.values)
-            self._report_incomplete_causal_context(key, answers, merged.clock)
+            self._report_incomplete_context(key, answers, merged.clock)
         return merged
 
-    def _report_incomplete_causal_context(self, key: str, answers: dict[str, Found], given: Clock) -> None:
+    def _report_incomplete_context(self, key: str, answers: dict[str, Found], given: Clock) -> None:
         """Report a protocol violation if the vector clock that a read returns to the client omits writes
         that a responding replica has seen.
 
@@ -197,7 +197,7 @@ class Coordinator:
                 get_quorum_size(self.write_level, self.copies),
                 get_quorum_size("QUORUM", self.copies) if write_back else 0,
             )
-            sets = placement.get_replica_groups_that_need_write_quorum(key)
+            sets = placement.write_quorum_groups(key)
             if has_quorum(sets, holding, wanted):
                 return
             if met_stale or "abd-unanimous-skip-with-small-r" not in self._env.bugs:
@@ -217,14 +217,10 @@ class Coordinator:
                         self._make_replica_write_request(lambda node: mend, "repair").send(node)
                     )
         majority = get_quorum_size("QUORUM", self.copies)
-        if isinstance(merged, Abd) and not has_quorum(
-            placement.get_replica_groups_that_need_write_quorum(key), holding, majority
-        ):
-            self._report_read_of_value_not_stored_on_quorum(key, merged, holding, majority)
+        if isinstance(merged, Abd) and not has_quorum(placement.write_quorum_groups(key), holding, majority):
+            self._report_minority_read(key, merged, holding, majority)
 
-    def _report_read_of_value_not_stored_on_quorum(
-        self, key: str, merged: Cell, holding: list[str], wanted: int
-    ) -> None:
+    def _report_minority_read(self, key: str, merged: Cell, holding: list[str], wanted: int) -> None:
         """Report that a read returns a value that no quorum holds. A later read could miss it, which
         breaks linearizability.
         """
@@ -243,10 +239,8 @@ class Coordinator:
         or `WrongType`.
         """
         if self._abd:
-            cell: Cell = await self._run_and_retry_if_hash_ring_changes(
-                lambda placement: self._create_value_with_next_version_from_quorum(
-                    placement, key, value, deleted
-                )
+            cell: Cell = await self._retry_on_ring_change(
+                lambda placement: self._with_next_version(placement, key, value, deleted)
             )
         else:
             timestamp, tie = self._generate_write_timestamp()
@@ -265,7 +259,7 @@ class Coordinator:
         """Apply an update to a key on one replica, which versions the update with its own ID. Then copy
         the resulting value to the key's other replicas.
         """
-        first, cell = await self._run_and_retry_if_hash_ring_changes(
+        first, cell = await self._retry_on_ring_change(
             lambda placement: self._update_on_one_replica(placement, request)
         )
         await self._replicate_value_to_quorum(request.key, cell, None, holding=first)
@@ -279,7 +273,7 @@ class Coordinator:
         """
         nodes = placement.get_read_replicas(request.key)
         self._quorums.raise_unless_quorum_is_alive(
-            placement.get_replica_groups_that_need_write_quorum(request.key),
+            placement.write_quorum_groups(request.key),
             get_quorum_size(self.write_level, self.copies),
         )
         alive = [n for n in nodes if self._liveness.is_alive(n)]
@@ -301,9 +295,7 @@ class Coordinator:
             raise WrongType(found.error)
         return first, found.cell
 
-    async def _create_value_with_next_version_from_quorum(
-        self, placement: Placement, key: str, value: Any, deleted: bool
-    ) -> Abd:
+    async def _with_next_version(self, placement: Placement, key: str, value: Any, deleted: bool) -> Abd:
         """Query a quorum for the key's highest version tag, and return the new value with a higher tag.
         This is the first phase of a write in the ABD register protocol.
         """
@@ -340,23 +332,23 @@ class Coordinator:
         """
         sent = holding is not None
 
-        async def try_replicate_to_current_replicas(placement: Placement) -> None:
+        async def try_replicate(placement: Placement) -> None:
             nonlocal sent
             if not sent:
-                self._raise_unless_write_quorum_is_alive(placement, key, level or self.write_level)
+                self._require_write_quorum(placement, key, level or self.write_level)
             sent = True
             await self._attempt_quorum_write(placement, key, cell, level or self.write_level, holding)
 
         try:
-            await self._run_and_retry_if_hash_ring_changes(try_replicate_to_current_replicas)
+            await self._retry_on_ring_change(try_replicate)
         except Unavailable as error:
             # If an earlier attempt was sent, some replicas may have the write, so the outcome is unknown.
             raise (Timeout(str(error)) if sent else error) from None
 
-    def _raise_unless_write_quorum_is_alive(self, placement: Placement, key: str, level: str) -> None:
+    def _require_write_quorum(self, placement: Placement, key: str, level: str) -> None:
         if level.upper() == "ANY":
             return
-        sets: Sets = placement.get_replica_groups_that_need_write_quorum(key)
+        sets: Sets = placement.write_quorum_groups(key)
         if self._sloppy:
             present = {node: True for owners in sets for node in owners if self._liveness.is_alive(node)}
             spare = sum(self._liveness.is_alive(node) for node in placement.get_fallback_nodes(key))
@@ -370,7 +362,7 @@ class Coordinator:
         self, placement: Placement, key: str, cell: Cell, level: str, holding: str | None
     ) -> None:
         need = get_quorum_size(level, self.copies)
-        if wrong := placement.describe_replicas_missed_by_writes(key):
+        if wrong := placement.describe_missed_replicas(key):
             report_violation(self._env, key, f"writes {key} {wrong}")
         since = self._env.wall_clock.time_ns()
         nodes = [n for n in placement.get_write_replicas(key) if n != holding]
@@ -401,7 +393,7 @@ class Coordinator:
         answers = await self._quorums.send_request_and_wait_for_quorum(
             reachable,
             self._make_replica_write_request(targets.__getitem__),
-            placement.get_replica_groups_that_need_write_quorum(key),
+            placement.write_quorum_groups(key),
             need,
             handle_replica_that_missed_write,
             holding=[] if holding is None else [holding],
@@ -415,8 +407,8 @@ class Coordinator:
                 holds=format_value_with_version(cell),
                 stored=[f"{node} (for {standing[node]})" if node in standing else node for node in stored],
                 silent=[node for node in nodes if node not in answers],
-                stamp=get_writer_sequence_and_timestamp(cell),
-                dots=map_write_ids_to_concurrent_values(cell),
+                stamp=writer_stamp(cell),
+                dots=siblings_by_write_id(cell),
                 wanted=need,
             ).emit(self._env)
         self._env.step("store.write.acknowledged")

@@ -17,7 +17,7 @@ missing data.
 """
 
 
-async def wait_until_cluster_serves_requests(cluster: Cluster) -> None:
+async def wait_until_serving(cluster: Cluster) -> None:
     """Wait until the quorum store can serve requests: all nodes agree on the cluster membership and see
     each other as alive, and every Raft group has a leader.
     """
@@ -40,7 +40,7 @@ async def wait_until_healthy(cluster: Cluster) -> None:
     replicas (hints), and finds no difference between replicas.
     """
     while True:
-        await wait_until_cluster_serves_requests(cluster)
+        await wait_until_serving(cluster)
         before = await _query_health_of_ring_members(cluster)
         if len(before) == 1 or not all(state is not None and state.comparing for state in before):
             if not any(state is None or state.hints for state in before):

@@ -48,9 +48,7 @@ class Handoff:
                 if self._is_hint_expired(hint):
                     HintExpired(hint.target, hint.key).emit(self._env)
                     await self._storage.drop_hint(number)
-                elif await self._try_deliver_hint(
-                    number, hint
-                ) or await self._try_transfer_hint_to_remaining_node(hint):
+                elif await self._try_deliver_hint(number, hint) or await self._try_transfer_hint(hint):
                     await self._storage.drop_hint(number)
             self._wake.clear()
             try:
@@ -100,7 +98,7 @@ class Handoff:
             self._next_s = loop.time() + 1 / self._per_second
         return True
 
-    async def _try_transfer_hint_to_remaining_node(self, hint: Hint) -> bool:
+    async def _try_transfer_hint(self, hint: Hint) -> bool:
         """If this node is leaving or has left the ring, transfer the hint to a remaining node. Return True
         on success.
         """

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Coroutine
 from typing import Any
 
 from ...harness.api.node import NodeEnvironment
-from ..log_dir import wrap_environment_to_report_disk_failures
+from ..log_dir import with_failure_reports
 from ..rpc import create_rpc_link_to_peer
 from .anti_entropy import AntiEntropy
 from .consensus.messages import Decide, Held, Ranged, WhoVotes
@@ -39,7 +39,7 @@ async def run_quorum_node(env: NodeEnvironment) -> None:
             DiskFailed(str(error)).emit(env)
             failed.set_exception(error)
 
-    node = QuorumNode(wrap_environment_to_report_disk_failures(env, halt_on_disk_failure))
+    node = QuorumNode(with_failure_reports(env, halt_on_disk_failure))
     work = asyncio.ensure_future(node.run())
     try:
         await asyncio.wait((work, failed), return_when=asyncio.FIRST_COMPLETED)
@@ -170,7 +170,7 @@ class QuorumNode:
     ) -> OtherRing | None:
         refused = self._membership.get_rejection_for_wrong_epoch(message.epoch)
         if refused is None and message.epoch != self._membership.epoch:
-            self._membership.report_request_served_in_wrong_ring_epoch(message.epoch, key)
+            self._membership.report_wrong_epoch(message.epoch, key)
         return refused
 
     async def _handle_async_data_request(self, message: Store | Update | Compare | Fetch) -> Any:
@@ -196,7 +196,7 @@ class QuorumNode:
     def _start_request_to_node(self, node: str, message: Any) -> asyncio.Future[Any] | None:
         link = self._links.get(node)
         if link is not None:
-            return link.try_send_request_without_creating_task(message, timeout_ms=self._timeout_ms)
+            return link.try_send_directly(message, timeout_ms=self._timeout_ms)
         if not isinstance(message, Read):
             return None
         answer = self._dispatch_message(message)

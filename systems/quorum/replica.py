@@ -29,7 +29,7 @@ from .versions.siblings import (
     Siblings,
     merge_vector_clocks,
     prune_vector_clock,
-    put_value_keeping_concurrent_values,
+    put_keeping_siblings,
 )
 from .violations import DATA_LOSS_CAUSES, report_violation
 
@@ -82,7 +82,7 @@ class Replica:
         try:
             merged = request.cell if blind else merge(held, request.cell)
             if held is not None and merged is request.cell:
-                self._report_overwrite_that_loses_data(request, held)
+                self._report_lossy_overwrite(request, held)
         except WrongType:
             return Stored(WRONG_TYPE)
         self._report_duplicate_version_tag(request, held)
@@ -93,7 +93,7 @@ class Replica:
         await self._store_versioned_value(request.key, merged)
         return Stored()
 
-    def _report_overwrite_that_loses_data(self, request: Store, held: Cell) -> None:
+    def _report_lossy_overwrite(self, request: Store, held: Cell) -> None:
         """Report a violation if data is lost because the incoming value overwrites the stored value `held`
         instead of being merged with it.
         """
@@ -158,7 +158,7 @@ class Replica:
                     context = {}
                 if "stomp-ignores-context" in self._env.bugs:
                     before = Siblings(before.clock, ())
-                made = put_value_keeping_concurrent_values(
+                made = put_keeping_siblings(
                     before, context, request.argument, self.actor, deleted=request.kind == "erase"
                 )
                 for bug, newest in (("vclock-pruning", False), ("vclock-prune-newest", True)):
@@ -166,7 +166,7 @@ class Replica:
                         made = prune_vector_clock(made, newest_first=newest)
                 if len(made.values) > 1:
                     SiblingsMet(len(made.values)).emit(self._env)
-                self._report_protocol_violations_of_put(request, held or EMPTY, made)
+                self._report_put_violations(request, held or EMPTY, made)
                 return made
             case "count", (Counter() | None):
                 return add_to_counter(held or NO_COUNTER, int(request.argument), self._counting)
@@ -176,7 +176,7 @@ class Replica:
                 return remove_set_element(held or NO_SET, str(request.argument))
         return None
 
-    def _report_protocol_violations_of_put(self, request: Update, held: Siblings, made: Siblings) -> None:
+    def _report_put_violations(self, request: Update, held: Siblings, made: Siblings) -> None:
         """Report a protocol violation if a put dropped concurrent values that its writer had not seen,
         kept values that its writer had seen, or dropped vector clock entries.
         """

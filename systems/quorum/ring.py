@@ -79,6 +79,6 @@ class Ring:
         """
         return self.list_nodes_clockwise_from_key(key)[:copies]
 
-    def get_replica_nodes_at_ring_position(self, place: int, copies: int) -> tuple[str, ...]:
+    def replicas_at_position(self, place: int, copies: int) -> tuple[str, ...]:
         """Return the first `copies` replica nodes clockwise from the hash ring position `place`."""
         return self._list_nodes_clockwise_from_token(place)[:copies]

@@ -134,9 +134,9 @@ class QuorumSystem(System):
         return await apply_membership_change(cluster, state.Change(change, node, replaced or ""))
 
     async def ready(self, cluster: Cluster) -> None:
-        from .health import wait_until_cluster_serves_requests
+        from .health import wait_until_serving
 
-        await wait_until_cluster_serves_requests(cluster)
+        await wait_until_serving(cluster)
 
     async def recovered(self, cluster: Cluster) -> None:
         """Wait until all nodes see each other, no hints are pending and anti-entropy (if enabled) finds

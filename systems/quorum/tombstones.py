@@ -64,7 +64,7 @@ class TombstonePurger:
                 if self._storage.cells.get(key) == cell:
                     TombstonePurged(key).emit(self._env)
                     if self._by_repair:
-                        self._report_tombstone_purged_before_all_replicas_had_it(key, having)
+                        self._report_early_purge(key, having)
                     if isinstance(cell, Abd):
                         self._storage.record_purged_tombstone_version(cell.counter)
                     await self._storage.store_cell(key, None)
@@ -89,7 +89,7 @@ class TombstonePurger:
             having.append(node)
         return placement.epoch == self._membership.epoch
 
-    def _report_tombstone_purged_before_all_replicas_had_it(self, key: str, having: list[str]) -> None:
+    def _report_early_purge(self, key: str, having: list[str]) -> None:
         for node in self._membership.placement.get_write_replicas(key):
             if node not in having:
                 did = f"purges the tombstone of {key} although {node} has not confirmed the delete and may still have the old value"

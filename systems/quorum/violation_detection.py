@@ -90,21 +90,21 @@ def make_violation_finder(events: Sequence[NodeEvent]) -> Callable[[str], Protoc
 
 def _find_first_protocol_violation(said: _Said) -> ProtocolViolation | None:
     return (
-        _find_hint_deleted_before_delivery(said)
-        or _find_node_that_left_with_undelivered_hint(said)
+        _dropped_hint(said)
+        or _abandoned_hint(said)
         or _find_hint_replayed_as_new_write(said)
-        or _find_read_served_by_replica_with_empty_disk(said)
+        or _empty_disk_read(said)
         or _find_decreasing_timestamp(said)
         or _find_reused_write_id(said)
-        or _find_reused_counter_sequence_number(said)
-        or _find_replay_of_log_already_in_snapshot(said)
+        or _reused_sequence(said)
+        or _replay_after_snapshot(said)
         or _find_invalid_vote(said)
         or _find_response_without_quorum(said)
-        or _find_difference_missed_by_anti_entropy(said)
+        or _missed_difference(said)
     )
 
 
-def _find_node_that_left_with_undelivered_hint(said: _Said) -> ProtocolViolation | None:
+def _abandoned_hint(said: _Said) -> ProtocolViolation | None:
     """Find a node that left the ring while it still held a hint for another node.
 
     The ring may only be handed over once the leaving node has no hints. This can only be checked if
@@ -175,7 +175,7 @@ def _find_hint_replayed_as_new_write(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_read_served_by_replica_with_empty_disk(said: _Said) -> ProtocolViolation | None:
+def _empty_disk_read(said: _Said) -> ProtocolViolation | None:
     """Find a replica that lost its disk and served a read before it had fetched its ranges again."""
     blank: dict[str, NodeEvent] = {}
     for event, told in said:
@@ -193,7 +193,7 @@ def _find_read_served_by_replica_with_empty_disk(said: _Said) -> ProtocolViolati
     return None
 
 
-def _find_hint_deleted_before_delivery(said: _Said) -> ProtocolViolation | None:
+def _dropped_hint(said: _Said) -> ProtocolViolation | None:
     """Find a hint that was deleted before it was delivered, transferred to another node or expired."""
     settled: Counter[tuple[str, str]] = Counter()
     for event, told in said:
@@ -242,7 +242,7 @@ def _find_reused_write_id(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_reused_counter_sequence_number(said: _Said) -> ProtocolViolation | None:
+def _reused_sequence(said: _Said) -> ProtocolViolation | None:
     """Find two additions to a counter that have the same replica ID and sequence number. One of them is
     lost when replicas merge their counters.
     """
@@ -264,7 +264,7 @@ def _find_reused_counter_sequence_number(said: _Said) -> ProtocolViolation | Non
     return None
 
 
-def _find_replay_of_log_already_in_snapshot(said: _Said) -> ProtocolViolation | None:
+def _replay_after_snapshot(said: _Said) -> ProtocolViolation | None:
     """Find a node that replayed a commit log that its snapshot already included."""
     for event, told in said:
         if isinstance(told, CoveredLogReplayed):
@@ -302,7 +302,7 @@ def _find_response_without_quorum(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_difference_missed_by_anti_entropy(said: _Said) -> ProtocolViolation | None:
+def _missed_difference(said: _Said) -> ProtocolViolation | None:
     """Find two nodes that still hold different versions of a register after an anti-entropy round between
     them.
 

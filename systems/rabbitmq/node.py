@@ -84,33 +84,24 @@ class RabbitNode(ServerNode):
         nodes, queues = await asyncio.gather(
             *(self.fetch_json(f"{http}/{what}", user="guest:guest") for what in ("nodes", "queues"))
         )
-        running = sorted(_strip_host_from_erlang_node_name(node["name"]) for node in nodes if node["running"])
-        news: list[Event] = (
-            [VisiblePeers(running)] if self.remember_value_and_check_if_changed("", running) else []
-        )
+        running = sorted(_strip_erlang_host(node["name"]) for node in nodes if node["running"])
+        news: list[Event] = [VisiblePeers(running)] if self.update_if_changed("", running) else []
         for queue in queues:
             members = [
-                _strip_host_from_erlang_node_name(each)
-                for each in queue.get("members", queue.get("slave_nodes", ()))
+                _strip_erlang_host(each) for each in queue.get("members", queue.get("slave_nodes", ()))
             ]
             online = [
-                _strip_host_from_erlang_node_name(each)
+                _strip_erlang_host(each)
                 for each in queue.get("online", queue.get("synchronised_slave_nodes", ()))
             ]
-            leads = (
-                _strip_host_from_erlang_node_name(queue.get("leader") or queue.get("node") or "")
-                == self.file.name
-            )
-            if (
-                self.remember_value_and_check_if_changed(queue["name"], (leads, sorted(online), members))
-                and leads
-            ):
+            leads = _strip_erlang_host(queue.get("leader") or queue.get("node") or "") == self.file.name
+            if self.update_if_changed(queue["name"], (leads, sorted(online), members)) and leads:
                 now_ms = time.monotonic_ns() // 1_000_000
                 news.append(Leads(queue["name"], now_ms, online, members or [self.file.name], 0))
         return news
 
 
-def _strip_host_from_erlang_node_name(erlang: str) -> str:
+def _strip_erlang_host(erlang: str) -> str:
     return erlang.partition("@")[0]
 
 

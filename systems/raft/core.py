@@ -205,7 +205,7 @@ class RaftCore:
     def tick(self, now_ms: float) -> None:
         if self.is_leader:
             removed = not self.is_voter and self.voters.index <= self.commit
-            if removed or not self._has_recent_replies_from_majority(now_ms):
+            if removed or not self._has_recent_quorum(now_ms):
                 # Check-quorum: a leader that cannot commit must step down.
                 self._become_follower(self.term, NO_NODE, now_ms)
             elif now_ms >= self._heartbeat_due_ms:
@@ -251,7 +251,7 @@ class RaftCore:
         self._append_log_entries(self.log.last_index + 1, (Entry(self.term, b"", voters),))
         self._learners = tuple(node for node in self._learners if node not in voters)
         self._rebuild_follower_progress(now_ms)
-        self._send_append_requests_to_idle_peers()
+        self._send_to_idle_peers()
         return self.log.last_index
 
     def _rebuild_follower_progress(self, now_ms: float) -> None:
@@ -313,7 +313,7 @@ class RaftCore:
         return VoteReply(self.config.id, self.term, request.term, request.pre, granted)
 
     def _on_append_request(self, request: AppendRequest, now_ms: float) -> AppendReply:
-        if not self._become_follower_if_sender_is_valid_leader(request.source, request.term, now_ms):
+        if not self._accept_leader(request.source, request.term, now_ms):
             return self._build_append_reply(success=False, index=0)
         previous, entries = request.previous_index, request.entries
         if previous < self.log.snapshot.index:
@@ -338,7 +338,7 @@ class RaftCore:
         return self._build_append_reply(success=True, index=last_new)
 
     def _on_snapshot_request(self, request: SnapshotRequest, now_ms: float) -> AppendReply:
-        if not self._become_follower_if_sender_is_valid_leader(request.source, request.term, now_ms):
+        if not self._accept_leader(request.source, request.term, now_ms):
             return self._build_append_reply(success=False, index=0)
         snapshot = request.snapshot
         if snapshot.index > self.commit:
@@ -351,7 +351,7 @@ class RaftCore:
             self.commit = snapshot.index
         return self._build_append_reply(success=True, index=snapshot.index)
 
-    def _become_follower_if_sender_is_valid_leader(self, source: int, term: int, now_ms: float) -> bool:
+    def _accept_leader(self, source: int, term: int, now_ms: float) -> bool:
         """Become a follower of the node that sent a request, and return True, if that node is the leader
         of the current term or a later term.
         """
@@ -494,7 +494,7 @@ class RaftCore:
         self._progress = {}
         self._reset_election_timer(now_ms)
 
-    def _has_recent_replies_from_majority(self, now_ms: float) -> bool:
+    def _has_recent_quorum(self, now_ms: float) -> bool:
         since = now_ms - self.config.check_quorum_ms
         reached = sum(self._progress[peer].last_reply_ms >= since for peer in self._other_voter_ids)
         return reached + self.is_voter >= self._majority_size
@@ -506,9 +506,9 @@ class RaftCore:
 
     def _append_log_entry_as_leader(self, data: bytes) -> None:
         self._append_log_entries(self.log.last_index + 1, (Entry(self.term, data),))
-        self._send_append_requests_to_idle_peers()
+        self._send_to_idle_peers()
 
-    def _send_append_requests_to_idle_peers(self) -> None:
+    def _send_to_idle_peers(self) -> None:
         for peer, progress in self._progress.items():
             if not progress.in_flight:
                 self._send_append_request(peer)

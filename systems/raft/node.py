@@ -140,7 +140,7 @@ class RaftNode:
         """Append an entry. The returned future yields its index once it is committed and applied, or fails
         with `NotLeader`.
         """
-        self._get_time_and_run_overdue_leader_check()
+        self._checked_time()
         if not self._core.is_leader:
             raise NotLeader(self._core.leader)
         return self._create_commit_future(self._core.propose(data))
@@ -158,9 +158,7 @@ class RaftNode:
 
         Raises `ChangeRefused` unless exactly one voter changes and the previous change is committed.
         """
-        return self._create_commit_future(
-            self._core.change_voters(voters, self._get_time_and_run_overdue_leader_check())
-        )
+        return self._create_commit_future(self._core.change_voters(voters, self._checked_time()))
 
     def _create_commit_future(self, index: int) -> asyncio.Future[int]:
         committed: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -174,7 +172,7 @@ class RaftNode:
 
         Fails with `NotLeader` otherwise. See Ongaro's thesis, 6.4.
         """
-        now_ms = self._get_time_and_run_overdue_leader_check()
+        now_ms = self._checked_time()
         if not self._core.is_leader:
             raise NotLeader(self._core.leader)
         confirmed = self._confirmations.request_confirmation(now_ms)
@@ -193,22 +191,20 @@ class RaftNode:
         reply if it has to wait for a disk write or a commit.
         """
         if isinstance(message, ObserveRequest):
-            self._get_time_and_run_overdue_leader_check()
+            self._checked_time()
             return self._observers.observe(message)
         return self._handle_peer_request(message)
 
     def _handle_peer_request(self, request: PeerRequest) -> Any:
-        reply = self._core.on_request(request, self._get_time_and_run_overdue_leader_check())
+        reply = self._core.on_request(request, self._checked_time())
         sequence = self._core.sequence
         self._perform_pending_raft_actions()
         if isinstance(reply, VoteReply) and reply.granted and not reply.pre:
             assert isinstance(request, VoteRequest)
             loop, log = asyncio.get_running_loop(), self._core.log
             own = log.last_term, log.last_index
-            self._run_after_state_is_synced_to_disk(sequence, lambda: self._voted(request, own))
-            self._run_after_state_is_synced_to_disk(
-                sequence, lambda: loop.call_later(_VOTE_SENT_S, self._step, "raft.vote.granted")
-            )
+            self._after_sync(sequence, lambda: self._voted(request, own))
+            self._after_sync(sequence, lambda: loop.call_later(_VOTE_SENT_S, self._step, "raft.vote.granted"))
         if sequence <= self._durable:
             return reply
         durable: asyncio.Future[PeerReply] = asyncio.get_running_loop().create_future()
@@ -217,10 +213,10 @@ class RaftNode:
             if not durable.done():
                 durable.set_result(reply)
 
-        self._run_after_state_is_synced_to_disk(sequence, send_reply)
+        self._after_sync(sequence, send_reply)
         return durable
 
-    def _run_after_state_is_synced_to_disk(self, sequence: int, action: Callable[[], object]) -> None:
+    def _after_sync(self, sequence: int, action: Callable[[], object]) -> None:
         """Run `action` once all Raft state changes up to the sequence number `sequence` have been synced
         to disk.
         """
@@ -232,7 +228,7 @@ class RaftNode:
     def _now_ms(self) -> float:
         return asyncio.get_running_loop().time() * 1000
 
-    def _get_time_and_run_overdue_leader_check(self) -> float:
+    def _checked_time(self) -> float:
         """Return the current time. If this node is the leader and its timer is overdue, as after a process
         pause, first check that it still has a majority.
         """
@@ -260,15 +256,13 @@ class RaftNode:
         sequence = self._core.sequence
         outbox, self._core.outbox = self._core.outbox, []
         for peer, request in outbox:
-            self._run_after_state_is_synced_to_disk(
-                sequence, partial(self._send_request_in_background, peer, request)
-            )
+            self._after_sync(sequence, partial(self._send_request_in_background, peer, request))
         if self._core.has_unsaved_changes and self._flushing is None:
             self._flushing = asyncio.get_running_loop().create_task(self._persist_unsaved_raft_state())
-        self._run_actions_waiting_for_disk_sync()
+        self._run_synced_actions()
         self._schedule_next_raft_tick()
 
-    def _run_actions_waiting_for_disk_sync(self) -> None:
+    def _run_synced_actions(self) -> None:
         while self._until_durable and self._until_durable[0][0] <= self._durable:
             self._until_durable.popleft()[1]()
 
@@ -305,20 +299,18 @@ class RaftNode:
 
     def _send_request_in_background(self, peer: int, request: PeerRequest) -> None:
         self._call_number = number = self._call_number + 1
-        task = asyncio.get_running_loop().create_task(
-            self._send_request_to_peer_and_handle_reply(peer, request)
-        )
+        task = asyncio.get_running_loop().create_task(self._call_peer(peer, request))
         self._calls[number] = task
         task.add_done_callback(lambda _: self._calls.pop(number, None))
 
-    async def _send_request_to_peer_and_handle_reply(self, peer: int, request: PeerRequest) -> None:
+    async def _call_peer(self, peer: int, request: PeerRequest) -> None:
         sent_ms = self._now_ms()
         try:
             reply = await self._links[peer].call(request, timeout_ms=self._config.check_quorum_ms)
         except (OSError, TimeoutError):
             self._core.on_peer_unreachable(peer)
             return
-        self._core.on_reply(reply, self._get_time_and_run_overdue_leader_check())
+        self._core.on_reply(reply, self._checked_time())
         self._perform_pending_raft_actions()
         leads = self._core.is_leader and peer in self._core.voters.current
         if leads and isinstance(reply, AppendReply) and reply.term == self._core.term:

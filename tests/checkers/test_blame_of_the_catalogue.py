@@ -17,7 +17,7 @@ from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.catalogue import (
     Entry,
     make_run_spec_with_random_faults,
-    make_run_spec_with_scripted_faults,
+    make_scripted_spec,
 )
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
@@ -50,7 +50,7 @@ def plans(entry: Entry, system: str) -> Iterator[tuple[Plan, tuple[str, ...]]]:
     """With the names that each may show."""
     plan = resolve_plan(make_run_spec_with_random_faults(entry, system, 0))
     yield plan, told(plan, entry.expect)
-    scripted = make_run_spec_with_scripted_faults(entry, system, 0)
+    scripted = make_scripted_spec(entry, system, 0)
     if scripted is not None and entry.directed is not None:
         plan = resolve_plan(scripted)
         yield plan, told(plan, entry.directed.expect or entry.expect)

@@ -20,7 +20,7 @@ from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.histories.timeline import (
     COLOUR,
     RankedEntry,
-    build_timeline_from_most_important_entries,
+    build_short_timeline,
 )
 
 
@@ -142,8 +142,6 @@ def test_a_timeline_keeps_the_context_nearest_to_the_proof() -> None:
     proof = [RankedEntry(TimelineEntry(time, f"proof {time}")) for time in (100, 500)]
     context = [RankedEntry(TimelineEntry(time, f"context {time}"), COLOUR) for time in range(5, 600, 10)]
     kept = [
-        entry.time
-        for entry in build_timeline_from_most_important_entries([*proof, *context])
-        if entry.text.startswith("context")
+        entry.time for entry in build_short_timeline([*proof, *context]) if entry.text.startswith("context")
     ]
     assert kept == [*range(75, 130, 10), *range(475, 530, 10)]

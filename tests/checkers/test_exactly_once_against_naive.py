@@ -14,16 +14,16 @@ from naive_exactly_once import violations
 
 from chaos_harness.checkers.exactly_once.checker import find_anomalies
 from chaos_harness.checkers.exactly_once.outputs import collect_output_records
-from chaos_harness.checkers.exactly_once.transfers import collect_transactions_and_offset_commits
-from chaos_harness.checkers.log.observations import collect_reads_and_writes_by_partition
+from chaos_harness.checkers.exactly_once.transfers import collect_transfers
+from chaos_harness.checkers.log.observations import collect_observations
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from tests.seeds import examples
 
 
 def found(history: History) -> set[tuple[str, str, Any, int | None]]:
-    seen = collect_reads_and_writes_by_partition(history)
-    transfers = collect_transactions_and_offset_commits(seen, offsets_in_transaction=True)
+    seen = collect_observations(history)
+    transfers = collect_transfers(seen, offsets_in_transaction=True)
     return {
         (f.name, f.partition, f.value, f.offset)
         for f in find_anomalies(seen, transfers, collect_output_records(seen, transfers))

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from chaos_harness.checkers.group import GroupChecker
 from chaos_harness.checkers.group.offsets import find_offset_regressions
 from chaos_harness.checkers.group.ownership import (
-    find_partitions_assigned_to_two_members,
+    find_double_owners,
     find_stale_generation_commits,
 )
-from chaos_harness.checkers.group.turns import parse_consume_operations_into_poll_cycles
+from chaos_harness.checkers.group.turns import parse_poll_cycles
 from chaos_harness.checkers.violations import describe_operation
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, HistoryWriter, read_history
@@ -230,11 +230,11 @@ def naive_regressions(history: History) -> set[int]:
 @examples(300)
 def test_small_histories_against_the_definitions(rng: random.Random) -> None:
     history = small_history(rng)
-    every = parse_consume_operations_into_poll_cycles(history.operations)
+    every = parse_poll_cycles(history.operations)
     assert {
         v.operations[-1].invoke.index for v in find_stale_generation_commits(every)
     } == naive_late_commits(history)
-    assert {v.value for v in find_partitions_assigned_to_two_members(every)} == naive_shared(history)
+    assert {v.value for v in find_double_owners(every)} == naive_shared(history)
     assert {v.operations[-1].invoke.index for v in find_offset_regressions(every)} == naive_regressions(
         history
     )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from chaos_harness.checkers.group.metrics import compute_group_metrics
-from chaos_harness.checkers.group.turns import EffectStore, Turn, parse_consume_operations_into_poll_cycles
+from chaos_harness.checkers.group.turns import EffectStore, Turn, parse_poll_cycles
 from chaos_harness.checkers.group.unowned_time import (
-    find_gaps_between_ownership_periods,
+    find_ownership_gaps,
     find_partition_ownership_spans,
-    measure_time_without_partition_owner,
+    measure_unowned,
 )
 from chaos_harness.harness.api.history.history import HistoryWriter
 
@@ -31,7 +31,7 @@ def history(*told: tuple[int, int, int, str, dict[str, Any]]) -> list[Turn]:
             writer.append(process, outcome, "consume", value=[], extra={"plan": "work", **extra})  # type: ignore[arg-type]
         else:
             writer.append(process, "invoke", "consume", extra={"plan": "work"})
-    return parse_consume_operations_into_poll_cycles(writer.to_history().operations)
+    return parse_poll_cycles(writer.to_history().operations)
 
 
 def moves(*what: tuple[float, str, str]) -> dict[str, Any]:
@@ -46,7 +46,7 @@ def test_between_two_owners_and_behind_the_last_one() -> None:
         (1, 401, 1_300, "ok", {}),
     )
     assert find_partition_ownership_spans(found, 1_300.0) == {"e/0": [(100.0, 300.0), (500.0, 1_100.0)]}
-    assert measure_time_without_partition_owner(found) == {
+    assert measure_unowned(found) == {
         "e/0": {"share": round(400 / 1_200, 4), "longest_ms": 200.0, "times": 2}
     }
 
@@ -58,14 +58,14 @@ def test_who_died_owns_nothing_and_who_lives_owns_to_the_end() -> None:
         (2, 0, 900, "ok", moves((800.0, "+", "e/0"))),
         (2, 901, 1_000, "ok", {}),
     )
-    told = measure_time_without_partition_owner(found)
+    told = measure_unowned(found)
     assert told["e/0"] == {"share": round(300 / 900, 4), "longest_ms": 300.0, "times": 1}
     assert told["e/1"] == {"share": round(500 / 900, 4), "longest_ms": 500.0, "times": 1}
 
 
 def test_two_at_once_leave_no_gap() -> None:
-    assert find_gaps_between_ownership_periods([(0.0, 10.0), (2.0, 4.0), (9.0, 12.0)], 12.0) == []
-    assert find_gaps_between_ownership_periods([(0.0, 1.0), (2.0, 4.0)], 12.0) == [(1.0, 2.0), (4.0, 12.0)]
+    assert find_ownership_gaps([(0.0, 10.0), (2.0, 4.0), (9.0, 12.0)], 12.0) == []
+    assert find_ownership_gaps([(0.0, 1.0), (2.0, 4.0)], 12.0) == [(1.0, 2.0), (4.0, 12.0)]
 
 
 def test_a_history_that_tells_no_moves_measures_none() -> None:

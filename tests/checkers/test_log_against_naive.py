@@ -11,7 +11,7 @@ from log_model import produce_history
 from naive_log import violations
 
 from chaos_harness.checkers.log.checker import find_anomalies
-from chaos_harness.checkers.log.observations import collect_reads_and_writes_by_partition
+from chaos_harness.checkers.log.observations import collect_observations
 from chaos_harness.harness.api.history.history import History, HistoryWriter
 from tests.seeds import examples
 
@@ -22,7 +22,7 @@ WITHOUT_VALUE = ("inconsistent-offsets", "nonmonotonic-end-offset")
 def found(history: History) -> set[tuple[str, str, Any, int | None]]:
     return {
         (f.name, f.partition, None if f.name in WITHOUT_VALUE else f.value, f.offset)
-        for f in find_anomalies(collect_reads_and_writes_by_partition(history))
+        for f in find_anomalies(collect_observations(history))
         if f.name != "lso-stuck"
     }
 

@@ -169,9 +169,9 @@ def test_a_paused_leader_has_not_answered() -> None:
     replicas = build_replica_history(
         describe_events("broker", run.events), PARTITION, find_fault_intervals(history)
     )
-    assert [led.node for led in replicas.list_leaders_active_during_interval(10 * MS)] == ["b1"]
-    assert [led.node for led in replicas.list_leaders_active_during_interval(100 * MS, 110 * MS)] == ["b2"]
-    assert [led.node for led in replicas.list_leaders_active_during_interval(100 * MS, 6_000 * MS)] == [
+    assert [led.node for led in replicas.leaders_during(10 * MS)] == ["b1"]
+    assert [led.node for led in replicas.leaders_during(100 * MS, 110 * MS)] == ["b2"]
+    assert [led.node for led in replicas.leaders_during(100 * MS, 6_000 * MS)] == [
         "b1",
         "b2",
     ]

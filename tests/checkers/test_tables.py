@@ -70,7 +70,7 @@ def test_both_paths_agree(checker: str, seed: int, tmp_path: Path, monkeypatch: 
         context = CheckContext(config=rng.choice(CONFIGS[checker]), foreign=True)
         full_reads.clear()
         found = check_file(path, checker, context)
-        if not full_reads and reader.read_history_file_as_integer_arrays(path, context) is not None:
+        if not full_reads and reader.read_integer_arrays(path, context) is not None:
             columnar[found["verdict"]] += 1
         with monkeypatch.context() as patch:
             patch.setattr(TableChecker, "read", lambda *_: None)
@@ -119,6 +119,6 @@ def test_shortcuts_for_large_arrays_agree_with_numpy(width: int, ascending: bool
     values = np.sort(values) if ascending else values
     assert np.array_equal(integers.stable_argsort(values), np.argsort(values, kind="stable"))
     assert np.array_equal(integers.sort_and_deduplicate(values), np.unique(values))
-    codes, distinct = integers.assign_ids_in_order_of_first_appearance(values)
+    codes, distinct = integers.ids_by_first_appearance(values)
     assert distinct.tolist() == list(dict.fromkeys(values.tolist()))
     assert np.array_equal(distinct[codes], values)

@@ -1,7 +1,7 @@
 """Records the public API of a release, and checks that the installed version still provides it.
 
     python api_snapshot.py record MODULE_LIST > api.txt    # with the release installed
-    python api_snapshot.py check api.txt                   # prints one line per incompatibility
+    python api_snapshot.py check api.txt...                # prints one line per incompatibility
 
 A snapshot has a line per module, followed by an indented line per public name or class member. A callable has its
 parameters in parentheses; `=` marks a parameter with a default.
@@ -114,5 +114,6 @@ def find_incompatibilities(lines):
 
 if __name__ == "__main__":
     action = {"record": record, "check": find_incompatibilities}[sys.argv[1]]
-    for output in action(Path(sys.argv[2]).read_text().splitlines()):
-        print(output)
+    for path in sys.argv[2:]:
+        for output in action(Path(path).read_text().splitlines()):
+            print(output)

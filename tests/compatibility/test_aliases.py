@@ -1,4 +1,4 @@
-"""The modules, names and signatures of release 0.2 still work."""
+"""The modules, names and signatures of releases 0.2 and 0.3 still work."""
 
 import pickle
 import subprocess
@@ -12,7 +12,7 @@ import pytest
 from chaos_harness import compat
 from chaos_harness.aliases import MODULES, NAMES
 
-SNAPSHOT = Path(__file__).parents[1] / "released" / "0.2" / "api.txt"
+RELEASED = Path(__file__).parents[1] / "released"
 RENAMED_MEMBERS = [
     (module, *old.split("."), new)
     for module, names in NAMES.items()
@@ -26,8 +26,19 @@ def run_python(*arguments):
 
 
 def test_every_released_name_resolves_with_a_compatible_signature():
-    done = run_python(api_snapshot.__file__, "check", SNAPSHOT)
+    done = run_python(api_snapshot.__file__, "check", *sorted(RELEASED.glob("*/api.txt")))
     assert (done.returncode, done.stdout) == (0, ""), done.stderr
+
+
+def test_a_run_does_not_load_the_alias_table(tmp_path):
+    done = run_python(
+        "-c",
+        "import sys, chaos_harness as chaos\n"
+        "from chaos_harness.harness.cli import main\n"
+        f"chaos.run(system='quorum', workload='register', time_limit='1s', out={str(tmp_path)!r})\n"
+        "print('chaos_harness.aliases' in sys.modules)",
+    )
+    assert done.stdout == "False\n", done.stderr
 
 
 def test_the_snapshot_check_finds_a_missing_name_and_a_changed_signature():
@@ -64,6 +75,7 @@ def test_signature_compatibility(old, new, compatible):
 def test_no_old_module_name_is_reused():
     root = Path(__file__).parents[2]
     paths = [root / old.replace(".", "/") for old in MODULES]
+    paths += [root / module.replace(".", "/") / old for module, names in NAMES.items() for old in names]
     assert [p for p in paths if p.with_suffix(".py").exists() or (p / "__init__.py").exists()] == []
 
 

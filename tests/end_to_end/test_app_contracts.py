@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.campaign.definition import Test as Definition
-from chaos_harness.harness.campaign.resolution import build_application_test_from_user_options
+from chaos_harness.harness.campaign.resolution import build_app_test
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.execute import Outcome, execute_spec
 
@@ -35,7 +35,7 @@ def simulate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Simula
     def run(service: str, settings: Any = (), faults: Any = ONE_KILL, **options: Any) -> Outcome:
         given = {"input": "orders", "output": "invoices", **SMALL, **faults, **options}
         given["settings"] = ONE_BROKER | dict(settings)
-        test = build_application_test_from_user_options(f"app_shapes:{service}", given, Definition()).test
+        test = build_app_test(f"app_shapes:{service}", given, Definition()).test
         return execute_spec(test.to_run_spec(), root=tmp_path / "runs")
 
     with mock.patch.dict(os.environ):

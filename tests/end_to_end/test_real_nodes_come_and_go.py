@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.catalogue import make_run_spec_with_scripted_faults
+from chaos_harness.harness.api.catalogue import make_scripted_spec
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
@@ -89,7 +89,7 @@ def test_a_mistake_of_the_ring_loses_writes_of_real_nodes(tmp_path: Path) -> Non
     """What the simulator finds is no artefact of it."""
     entry = next(entry for entry in CATALOGUE if entry.name == "cleanup-before-handoff")
     for wrong in (True, False):
-        spec = make_run_spec_with_scripted_faults(entry, "quorum", 0, wrong=wrong)
+        spec = make_scripted_spec(entry, "quorum", 0, wrong=wrong)
         assert spec is not None
         code, line, _ = run(tmp_path, spec)
         assert (code, {a["name"] for a in line["anomalies"]}) == (

@@ -9,7 +9,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.corpus import (
     Entry,
     read_regression_corpus,
-    write_failure_to_regression_corpus,
+    write_corpus_entry,
 )
 from chaos_harness.harness.campaign.journal import Journal, hash_run_spec_and_chaos_version
 from chaos_harness.harness.campaign.runs import RunLine
@@ -23,7 +23,7 @@ SPEC = Spec(workload="sink", settings={"sink.url": f"postgresql://me:{PASSWORD}@
 
 
 def test_stored_tests_refer_to_the_password(tmp_path: Path) -> None:
-    write_failure_to_regression_corpus(
+    write_corpus_entry(
         tmp_path / "corpus", Entry(anomaly="duplicate", test="t", summary="", spec=SPEC, asked=SPEC)
     )
     run = RunLine(

@@ -14,7 +14,7 @@ from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.app.scenarios import DEFAULT_TIME_LIMIT_MS, SCENARIOS, list_scenarios
 from chaos_harness.harness.campaign.definition import Test
-from chaos_harness.harness.campaign.resolution import build_application_test_from_user_options
+from chaos_harness.harness.campaign.resolution import build_app_test
 from chaos_harness.harness.run import store
 from chaos_harness.harness.run.plan import Plan, resolve_plan
 from chaos_harness.harness.run.repro import format_repro_command
@@ -38,7 +38,7 @@ ONE_BROKER = {"nodes": 1, "settings": {"replication.factor": 1, "min.insync.repl
 
 def build_spec(**options: Any) -> Spec:
     options = {"input": "orders", "output": "invoices", **options}
-    return build_application_test_from_user_options("cat", options, Test()).test.to_run_spec()
+    return build_app_test("cat", options, Test()).test.to_run_spec()
 
 
 def plan(**options: Any) -> Plan:

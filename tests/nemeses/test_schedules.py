@@ -72,8 +72,8 @@ def check(schedule: Schedule, topology: Topology, time_limit_ms: int, needs: fro
         assert fault.kind in needs
         assert fault.duration_ms is not None, "every fault of a nemesis ends"
         assert fault.duration_ms > 0
-        assert rhythm.get_time_range_allowed_for_faults(time_limit_ms).low <= fault.at_ms
-        assert fault.at_ms + fault.duration_ms <= rhythm.get_time_range_allowed_for_faults(time_limit_ms).high
+        assert rhythm.allowed_time_range(time_limit_ms).low <= fault.at_ms
+        assert fault.at_ms + fault.duration_ms <= rhythm.allowed_time_range(time_limit_ms).high
         for selector in (fault.selector, fault.params.get("to")):
             if selector:
                 parse_node_selector(selector, topology)
@@ -146,7 +146,7 @@ def test_every_run_has_a_fault_however_short(name: str, time_limit_ms: int) -> N
 
 
 def test_a_run_begins_and_ends_quiet() -> None:
-    usable = rhythm.get_time_range_allowed_for_faults(60_000)
+    usable = rhythm.allowed_time_range(60_000)
     assert usable.low == 5_000
     assert usable.high == 50_000
 

@@ -13,12 +13,12 @@ from chaos_harness.reports.anomaly_tables import (
     ReplicaCell,
     ReplicaRow,
     build_replica_values_table,
-    build_table_of_replicas_holding_record,
-    build_table_of_transactions_that_processed_input,
+    replica_table,
+    transaction_table,
 )
 from chaos_harness.reports.html import render_inline_code
-from chaos_harness.reports.offsets import build_table_of_values_seen_at_offsets
-from chaos_harness.reports.witness import group_anomalies_by_name, index_operations_and_faults_for_anomalies
+from chaos_harness.reports.offsets import build_offset_table
+from chaos_harness.reports.witness import group_anomalies_by_name, index_evidence
 
 TOLD: dict[str, Any] = {
     "replicas": {
@@ -56,7 +56,7 @@ TOLD: dict[str, Any] = {
 
 
 def test_each_replica_is_a_row_and_each_time_a_column() -> None:
-    found = build_table_of_replicas_holding_record(TOLD)
+    found = replica_table(TOLD)
     assert found is not None
     assert found.times == [1_000, 2_000, 3_000]
     nothing = ReplicaCell("", "")
@@ -107,7 +107,7 @@ def test_an_input_with_the_transactions_that_took_it() -> None:
             ],
         }
     }
-    assert build_table_of_transactions_that_processed_input(data) == InputTable(
+    assert transaction_table(data) == InputTable(
         "input/0",
         3,
         "7:0",
@@ -134,8 +134,8 @@ def test_an_input_with_the_transactions_that_took_it() -> None:
     ],
 )
 def test_what_has_another_shape_is_no_picture(data: Any) -> None:
-    assert build_table_of_replicas_holding_record(data) is None
-    assert build_table_of_transactions_that_processed_input(data) is None
+    assert replica_table(data) is None
+    assert transaction_table(data) is None
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def lost(name: str, *offsets: int) -> dict[str, Any]:
 def test_the_same_loss_seen_from_elsewhere_stands_behind_it(offsets: tuple[int, ...], follows: str) -> None:
     found = group_anomalies_by_name(
         [lost("vanished-read", *offsets), lost("lost-write", 7, 8)],
-        index_operations_and_faults_for_anomalies((), ()),
+        index_evidence((), ()),
         {},
     )
     assert [group.name for group in found] == ["lost-write", "vanished-read"]
@@ -206,8 +206,8 @@ def test_the_strip_shows_the_offset_that_is_told_of() -> None:
 
     proving = [sent(0, 88), polled(2, 88), sent(4, 7), polled(6, 7)]
     first, told = (
-        build_table_of_values_seen_at_offsets(proving, (), "orders/0"),
-        build_table_of_values_seen_at_offsets(proving, (), "orders/0", 88),
+        build_offset_table(proving, (), "orders/0"),
+        build_offset_table(proving, (), "orders/0", 88),
     )
     assert first is not None
     assert told is not None

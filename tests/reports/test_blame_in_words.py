@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.reports.blame import describe_component_responsible_for_anomaly
+from chaos_harness.reports.blame import describe_blame
 
 
 @pytest.mark.parametrize(
@@ -21,6 +21,6 @@ from chaos_harness.reports.blame import describe_component_responsible_for_anoma
 def test_a_setting_that_permits_it(setting: str, value: int, told: str) -> None:
     permitted = {"setting": setting, "value": value, "safe": "all"}
     assert (
-        describe_component_responsible_for_anomaly({"blame": "configuration", "permitted_by": permitted})
+        describe_blame({"blame": "configuration", "permitted_by": permitted})
         == f"these settings permit it: {told}"
     )

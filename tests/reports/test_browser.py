@@ -19,10 +19,10 @@ from selenium.webdriver.support.select import Select
 from test_page import poison
 from test_run_index import MARKUP, write_runs
 
-from chaos_harness.harness.campaign.sweep.cells import Cell, estimate_proportion_with_confidence_interval
+from chaos_harness.harness.campaign.sweep.cells import Cell, estimate_proportion
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row
 from chaos_harness.reports.html import write_report
-from chaos_harness.reports.matrix import write_sweep_results_as_csv_and_html
+from chaos_harness.reports.matrix import write_matrix_files
 from chaos_harness.reports.run_index import write_html_index_of_runs
 
 pytestmark = pytest.mark.real
@@ -191,14 +191,14 @@ def test_a_sweep_is_sorted_and_filtered(opened: Opened, tmp_path: Path) -> None:
     told = [
         Cell(
             row=row, nemesis="kill", runs=2, verdicts={"valid": 2 - count}, found={"lost-write": count} if count else {},
-            shares={"lost-write": estimate_proportion_with_confidence_interval(count, 2)} if count else {}, lost=None, available=1.0, p50_ms=1.0, p99_ms=2.0,
+            shares={"lost-write": estimate_proportion(count, 2)} if count else {}, lost=None, available=1.0, p50_ms=1.0, p99_ms=2.0,
             examples=(), unknown=(), prediction=None, disagreements=(),
         )
         for row, count in found.items()
     ]  # fmt: skip
     (tmp_path / "matrix.json").write_bytes(msgspec.json.encode(asked))
     (tmp_path / "summary.json").write_bytes(msgspec.json.encode(told))
-    page = opened(write_sweep_results_as_csv_and_html(tmp_path, ["In short."]), "phone")
+    page = opened(write_matrix_files(tmp_path, ["In short."]), "phone")
     assert page.execute_script("return document.documentElement.scrollWidth") <= SIZES["phone"][0]
     page = opened(tmp_path / "matrix.html")
 

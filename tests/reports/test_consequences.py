@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from chaos_harness.harness.api.anomalies import severity_sort_key
-from chaos_harness.reports.consequences import map_anomalies_to_causing_anomalies
+from chaos_harness.reports.consequences import map_to_causes
 from chaos_harness.reports.page import format_verdict_headline
-from chaos_harness.reports.witness import group_anomalies_by_name, index_operations_and_faults_for_anomalies
+from chaos_harness.reports.witness import group_anomalies_by_name, index_evidence
 
 
 def found(where: str, *ops: int, **fields: Any) -> dict[str, Any]:
@@ -37,7 +37,7 @@ def choice(setting: str) -> dict[str, Any]:
     ],
 )
 def test_one_cause(worse: dict[str, Any], other: dict[str, Any], why: str | None) -> None:
-    told = map_anomalies_to_causing_anomalies({"duplicate": [other], "lost-write": [worse]})
+    told = map_to_causes({"duplicate": [other], "lost-write": [worse]})
     assert {name: (one.of, one.why) for name, one in told.items()} == (
         {"duplicate": ("lost-write", why)} if why else {}
     )
@@ -45,17 +45,15 @@ def test_one_cause(worse: dict[str, Any], other: dict[str, Any], why: str | None
 
 def test_all_of_a_name_must_have_it() -> None:
     one, two = found("a", 1, proof="n1 did it"), found("b", 2)
-    assert not map_anomalies_to_causing_anomalies({"lost-write": [one], "duplicate": [one, two]})
-    assert map_anomalies_to_causing_anomalies({"lost-write": [one, two], "duplicate": [one]})
+    assert not map_to_causes({"lost-write": [one], "duplicate": [one, two]})
+    assert map_to_causes({"lost-write": [one, two], "duplicate": [one]})
 
 
 def test_a_weaker_promise_hangs_under_linearizability() -> None:
-    assert map_anomalies_to_causing_anomalies(
-        {"ryw-violation": [found("b", 2)], "nonlinearizable": [found("a", 1)]}
-    ).keys() == {"ryw-violation"}
-    assert not map_anomalies_to_causing_anomalies(
-        {"ryw-violation": [found("b", 2)], "nonmonotonic-read": [found("a", 1)]}
-    )
+    assert map_to_causes({"ryw-violation": [found("b", 2)], "nonlinearizable": [found("a", 1)]}).keys() == {
+        "ryw-violation"
+    }
+    assert not map_to_causes({"ryw-violation": [found("b", 2)], "nonmonotonic-read": [found("a", 1)]})
 
 
 def test_the_headline_names_causes_first() -> None:
@@ -64,7 +62,7 @@ def test_the_headline_names_causes_first() -> None:
         {"name": "nonlinearizable", "ops": [1]},
         {"name": "duplicate", "ops": [5]},
     ]
-    shown = group_anomalies_by_name(given, index_operations_and_faults_for_anomalies((), ()), {})
+    shown = group_anomalies_by_name(given, index_evidence((), ()), {})
     assert format_verdict_headline("invalid", shown, {"ok": 10}, 1) == (
         "duplicate, nonlinearizable, and in consequence ryw-violation × 3, in 10 operations under 1 fault."
     )
@@ -75,10 +73,7 @@ def test_what_no_setting_permits_comes_first() -> None:
         {"name": "lost-write", "ops": [1], "blame": "configuration", **choice("acks")},
         {"name": "dual-ownership", "ops": [2], "blame": "server"},
     ]
-    assert [
-        group.name
-        for group in group_anomalies_by_name(given, index_operations_and_faults_for_anomalies((), ()), {})
-    ] == [
+    assert [group.name for group in group_anomalies_by_name(given, index_evidence((), ()), {})] == [
         "dual-ownership",
         "lost-write",
     ]
@@ -92,10 +87,8 @@ def test_the_step_that_decided_it_is_told_where_nothing_proves_more() -> None:
         "story": [{"time": 1_000_000, "text": "a client puts"}, {**step, "node": "b1"}],
         "data": {"decisive": step},
     }
-    [group] = group_anomalies_by_name([given], index_operations_and_faults_for_anomalies((), ()), {})
+    [group] = group_anomalies_by_name([given], index_evidence((), ()), {})
     assert group.witnesses[0].decisive == "b1 compacts table/0"
     assert [one.decisive for one in group.witnesses[0].story] == [False, True]
-    [proven] = group_anomalies_by_name(
-        [{**given, "proof": "b1 did it"}], index_operations_and_faults_for_anomalies((), ()), {}
-    )
+    [proven] = group_anomalies_by_name([{**given, "proof": "b1 did it"}], index_evidence((), ()), {})
     assert not proven.witnesses[0].decisive

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from chaos_harness.reports.cycles import MAX_TRANSACTIONS, build_transaction_dependency_cycle_diagram
+from chaos_harness.reports.cycles import MAX_TRANSACTIONS, build_cycle_diagram
 
 
 def cycle(*names: str, kind: str = "rw") -> dict[str, Any]:
@@ -29,7 +29,7 @@ def cycle(*names: str, kind: str = "rw") -> dict[str, Any]:
 
 @pytest.mark.parametrize("count", [2, 3, 4, 5, MAX_TRANSACTIONS])
 def test_boxes_do_not_overlap_and_every_edge_joins_two_of_them(count: int) -> None:
-    picture = build_transaction_dependency_cycle_diagram(cycle(*(f"T{n}" for n in range(count))))
+    picture = build_cycle_diagram(cycle(*(f"T{n}" for n in range(count))))
     assert picture is not None
     assert len(picture.boxes) == len(picture.arrows) == count
     for at, a in enumerate(picture.boxes):
@@ -43,7 +43,7 @@ def test_boxes_do_not_overlap_and_every_edge_joins_two_of_them(count: int) -> No
 
 
 def test_what_is_not_on_a_key_of_the_cycle_is_counted() -> None:
-    picture = build_transaction_dependency_cycle_diagram(cycle("T1", "T2"))
+    picture = build_cycle_diagram(cycle("T1", "T2"))
     assert picture is not None
     assert [line.text for line in picture.boxes[0].lines] == ["read x = [1 2]", "and 1 more"]
     assert picture.arrows[0].label == "rw x"
@@ -64,4 +64,4 @@ def test_what_is_not_on_a_key_of_the_cycle_is_counted() -> None:
     ],
 )
 def test_what_has_not_the_expected_shape_is_no_picture(data: Any) -> None:
-    assert build_transaction_dependency_cycle_diagram(data) is None
+    assert build_cycle_diagram(data) is None

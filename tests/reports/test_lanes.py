@@ -12,8 +12,8 @@ from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.reports.faults import build_timeline_bars_for_faults
-from chaos_harness.reports.lanes import MAX_MARKS, build_timeline_rows_from_node_events
-from chaos_harness.reports.offsets import build_table_of_values_seen_at_offsets
+from chaos_harness.reports.lanes import MAX_MARKS, build_lanes
+from chaos_harness.reports.offsets import build_offset_table
 from chaos_harness.reports.page import build_report_template_data
 from chaos_harness.reports.run_directory import read_run_directory
 from chaos_harness.reports.space_time import ROW, TOP, convert_time_to_y_coordinate
@@ -84,8 +84,7 @@ def test_an_armed_crash_ends_with_the_crash() -> None:
     )
     assert (armed.end, crash.start, crash.end) == (60, 60, 90)
     assert all(
-        not lane.segments or lane.name == "b2"
-        for lane in build_timeline_rows_from_node_events((), [armed, crash], ["b1", "b2"], 700)
+        not lane.segments or lane.name == "b2" for lane in build_lanes((), [armed, crash], ["b1", "b2"], 700)
     )
 
 
@@ -96,7 +95,7 @@ def changed(time_us: int, leader: str | None, epoch: int, isr: str, partition: s
 
 def test_a_partition_is_a_lane_of_leaders_and_isrs() -> None:
     events = [changed(10, "b1", 0, "b1 b2 b3"), changed(40, "b1", 0, "b1 b2"), changed(70, None, 1, "b2")]
-    (lane,) = build_timeline_rows_from_node_events(describe_events("broker", events), (), (), 100)
+    (lane,) = build_lanes(describe_events("broker", events), (), (), 100)
     assert [(s.start, s.end, s.text, s.note, s.weak) for s in lane.segments] == [
         (10, 40, "b1 e0", "b1 b2 b3", False),
         (40, 70, "b1 e0", "b1 b2", True),
@@ -111,10 +110,7 @@ def test_what_happened_to_a_partition_is_marked_on_it_and_the_rest_on_the_node()
         NodeEvent(50_000, "b2", "truncated", {"partition": "orders/0", "from": 9, "to": 7}),
         NodeEvent(60_000, "b2", "something-new", {"x": [1, 2]}),
     ]
-    found = {
-        lane.name: lane
-        for lane in build_timeline_rows_from_node_events(describe_events("broker", events), (), ["b2"], 100)
-    }
+    found = {lane.name: lane for lane in build_lanes(describe_events("broker", events), (), ["b2"], 100)}
     assert [m.text for m in found["orders/0"].marks] == ["b2: truncated (partition orders/0, from 9, to 7)"]
     assert [m.text for m in found["b2"].marks] == ["b2: something-new (x 1 2)"]
     assert list(found) == ["orders/0", "b2", "__transaction_state/0"], "internal topics come last"
@@ -123,7 +119,7 @@ def test_what_happened_to_a_partition_is_marked_on_it_and_the_rest_on_the_node()
 def test_too_many_marks_are_thinned_all_through_the_run() -> None:
     minor = [DescribedEvent(at * 1_000, "b1", "told", "", minor=True) for at in range(10 * MAX_MARKS)]
     late = DescribedEvent(len(minor) * 1_000, "b1", "fell", "")
-    (lane,) = build_timeline_rows_from_node_events([*minor, late], (), ["b1"], len(minor))
+    (lane,) = build_lanes([*minor, late], (), ["b1"], len(minor))
     assert len(lane.marks) == MAX_MARKS
     assert lane.marks[-1].text == "fell"
     gaps = [after.time - before.time for before, after in pairwise(lane.marks)]
@@ -164,7 +160,7 @@ def read(index: int, records: list[Any], start: int, end: int) -> Operation:
 
 def test_a_strip_shows_who_saw_what_and_where_nothing_was() -> None:
     final = read(10, [["t/0", 4, "a"], ["t/0", 6, "z"]], 0, 8)
-    found = build_table_of_values_seen_at_offsets([send(0, "x", 5), send(2, "y", 6, process=2)], [final])
+    found = build_offset_table([send(0, "x", 5), send(2, "y", 6, process=2)], [final])
     assert found is not None
     assert (found.partition, found.offsets, found.focus) == ("t/0", [3, 4, 5, 6, 7, 8], [5, 6])
     sends, finals = found.rows
@@ -184,14 +180,14 @@ def test_a_strip_shows_who_saw_what_and_where_nothing_was() -> None:
 
 
 def test_operations_that_contradict_each_other_get_rows_of_their_own() -> None:
-    found = build_table_of_values_seen_at_offsets([send(0, "x", 5), send(2, "y", 5, process=2)])
+    found = build_offset_table([send(0, "x", 5), send(2, "y", 5, process=2)])
     assert found is not None
     assert [row.label for row in found.rows] == ["send p1", "send p2"]
 
 
 def test_no_strip_without_anything_to_compare() -> None:
-    assert build_table_of_values_seen_at_offsets([send(0, "x", 5)]) is None
-    assert build_table_of_values_seen_at_offsets([]) is None
+    assert build_offset_table([send(0, "x", 5)]) is None
+    assert build_offset_table([]) is None
 
 
 def test_times_between_rows_lie_between_them() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from chaos_harness.reports.ownership import MAX_ROWS, Mark, build_chart_of_unassigned_partition_periods
+from chaos_harness.reports.ownership import MAX_ROWS, Mark, build_ownership_chart
 
 
 def results(**measures: Any) -> list[dict[str, Any]]:
@@ -15,7 +15,7 @@ SUMS = {"e/0": {"share": 0.25, "longest_ms": 1_500.0, "times": 2}}
 
 
 def test_a_strip_for_each_partition() -> None:
-    shown = build_chart_of_unassigned_partition_periods(
+    shown = build_ownership_chart(
         results(without_an_owner=SUMS, pauses_without_an_owner={"e/0": [[0.0, 500.0], [2_000.0, 3_500.0]]}),
         10_000_000,
     )
@@ -28,30 +28,16 @@ def test_a_strip_for_each_partition() -> None:
 
 def test_many_partitions_are_counted_and_not_all_shown() -> None:
     many = {f"e/{n}": SUMS["e/0"] for n in range(MAX_ROWS + 3)}
-    shown = build_chart_of_unassigned_partition_periods(
-        results(without_an_owner=many, pauses_without_an_owner={}), 10_000_000
-    )
+    shown = build_ownership_chart(results(without_an_owner=many, pauses_without_an_owner={}), 10_000_000)
     assert shown is not None
     assert (len(shown.strips), shown.more) == (MAX_ROWS, 3)
 
 
 def test_nothing_where_nothing_was_measured_or_can_be_read() -> None:
-    assert build_chart_of_unassigned_partition_periods([], 10_000_000) is None
+    assert build_ownership_chart([], 10_000_000) is None
+    assert build_ownership_chart(results(without_an_owner={}, pauses_without_an_owner={}), 10_000_000) is None
     assert (
-        build_chart_of_unassigned_partition_periods(
-            results(without_an_owner={}, pauses_without_an_owner={}), 10_000_000
-        )
+        build_ownership_chart(results(without_an_owner={"e/0": 3}, pauses_without_an_owner={}), 10_000_000)
         is None
     )
-    assert (
-        build_chart_of_unassigned_partition_periods(
-            results(without_an_owner={"e/0": 3}, pauses_without_an_owner={}), 10_000_000
-        )
-        is None
-    )
-    assert (
-        build_chart_of_unassigned_partition_periods(
-            results(without_an_owner=SUMS, pauses_without_an_owner={}), 0
-        )
-        is None
-    )
+    assert build_ownership_chart(results(without_an_owner=SUMS, pauses_without_an_owner={}), 0) is None

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from chaos_harness.checkers.group.offsets import find_offset_regressions
-from chaos_harness.checkers.group.turns import parse_consume_operations_into_poll_cycles
+from chaos_harness.checkers.group.turns import parse_poll_cycles
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
@@ -36,7 +36,7 @@ def test_only_an_unanswered_attempt_with_the_fetched_offset_explains_a_regressio
     tmp_path, unanswered, fetched, count
 ):
     history = read_history(write_history(tmp_path / "history.jsonl", unanswered=unanswered, fetched=fetched))
-    turns = parse_consume_operations_into_poll_cycles(history.operations)
+    turns = parse_poll_cycles(history.operations)
     assert len(find_offset_regressions(turns)) == count
 
 

@@ -30,7 +30,7 @@ async def list_consumer_groups(test: Test, topics: Collection[str]) -> list[str]
     If the brokers report client activity, only groups that have committed offsets are listed.
     """
     if test.config.get(CLIENT_REPORTS_SETTING):
-        return ClientActivity(test.cluster.events).list_groups_that_committed_offsets()
+        return ClientActivity(test.cluster.events).committing_groups()
     await asyncio.sleep(QUERY_INTERVAL_S)
     log: Any = test.system.client("log", test.cluster, PROBE_HOST, test.config)
     try:

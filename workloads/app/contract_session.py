@@ -136,7 +136,7 @@ class ContractSession:
         self._error = fields.get("decode_error", self._error)
         return decoded, fields
 
-    def raise_if_no_output_can_be_decoded(self) -> None:
+    def require_decodable_output(self) -> None:
         """Raise `UserError` if decoding has failed and has never succeeded. Other failures are only stored, so
         that the run completes and can be checked with a corrected contract.
         """

@@ -26,7 +26,7 @@ MIN_PARTITIONS_TO_ALTERNATE = 4
 """With fewer partitions, an instance might own no partition in one of the two halves."""
 
 
-def choose_keys_spread_evenly_over_partitions(
+def choose_balanced_keys(
     count: int, partitions: int, partition_of: Callable[[str, int], int] = partition_by_murmur2
 ) -> list[str]:
     """Return keys that are spread evenly over the partitions, so that every instance has work when a fault
@@ -60,9 +60,7 @@ class InputGenerator(Stateless):
         """Create the generator. `burst` is the number of records per burst."""
         self._session = session = session or ContractSession(config)
         self._partitions = int(config["app.partitions"])
-        self._keys = choose_keys_spread_evenly_over_partitions(
-            int(config["app.keys"]), self._partitions, session.choose_partition
-        )
+        self._keys = choose_balanced_keys(int(config["app.keys"]), self._partitions, session.choose_partition)
         self._topics = endpoints.get_input_names(config)
         self._hot = float(config["app.hot"])
         self._number = 0

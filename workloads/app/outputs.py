@@ -31,7 +31,7 @@ from ...harness.app import endpoints
 from ...harness.app.committed_offsets import compute_min_committed_offsets
 from ...harness.app.comparison import DeliveryGuarantee
 from ...harness.app.http_input import is_http_input
-from ...harness.app.matching import OutputRecord, build_extractor_of_distinct_input_ids
+from ...harness.app.matching import OutputRecord, distinct_id_extractor
 from ...harness.app.settings import ADAPTIVE_WAIT
 from ..kafka.operations.committed_offsets import CommittedOffsets
 from ..kafka.operations.records import await_read_or_return_failure_result
@@ -88,12 +88,12 @@ class OutputMonitor:
     ) -> None:
         self._source, self._log, self._test, self._awaited = source, log, test, awaited
         self._session = session or ContractSession(test.config)
-        self._match = build_extractor_of_distinct_input_ids(self._session.contract.match)
+        self._match = distinct_id_extractor(self._session.contract.match)
         self._groups: dict[str, CommittedOffsets] = {}
         self._began_ms = test.cluster.now_ns() / 1e6
 
     async def follow(self, op: Invocation) -> Completion:
-        self._session.raise_if_no_output_can_be_decoded()
+        self._session.require_decodable_output()
         if not self._awaited.any and len(self._awaited.sent) >= FEW:
             await self._raise_if_first_output_overdue()
         return await await_read_or_return_failure_result(self._poll_output())
@@ -113,7 +113,7 @@ class OutputMonitor:
                 f"the application reads {config['app.input']} and wrote nothing to "
                 f"{config['app.output']} for {silent_ms / 1000:.0f} s{asked} (--set app.first.ms)"
                 f"{describe_fix_for_missing_topics(self._test)}"
-                f"{endpoints.build_postgres_search_path_error_hint(config)}: "
+                f"{endpoints.search_path_hint(config)}: "
                 f"the end of its log:\n{await self._test.cluster.last_lines('app1')}"
             )
 
@@ -131,13 +131,13 @@ class OutputMonitor:
 
     async def settle(self, op: Invocation) -> Completion:
         done = await await_read_or_return_failure_result(
-            self._wait_until_output_stops_changing(float(op.extra["limit_ms"]) / 1000)
+            self._wait_until_stable(float(op.extra["limit_ms"]) / 1000)
         )
         if done.value in ("silent", "repeating") and self._test.config.get(ADAPTIVE_WAIT, True):
-            self._raise_if_blocked_by_missing_topic()
+            self._reject_missing_topic()
         return done
 
-    async def _wait_until_output_stops_changing(self, limit_s: float) -> Completion:
+    async def _wait_until_stable(self, limit_s: float) -> Completion:
         config, began = self._test.config, self._get_current_time_in_seconds()
         before = dict(self._awaited.out)
         patience_s = config["app.patience.ms"] / 1000
@@ -204,7 +204,7 @@ class OutputMonitor:
         awaited = {id: time for id, time in self._awaited.sent_at.items() if id in self._awaited.sent}
         return may_be_buffering_outputs(awaited, self._awaited.out)
 
-    def _raise_if_blocked_by_missing_topic(self) -> None:
+    def _reject_missing_topic(self) -> None:
         """Raise `UserError` if outputs are missing and the application needs a topic that does not exist."""
         if not self._awaited.out.keys() >= self._awaited.sent and (
             missing := find_missing_topics(self._test)

@@ -46,7 +46,7 @@ def find_missing_topics(test: Test) -> str:
         *get_output_topics(config),
         *(t.name for t in list_setup_topics(config)),
     )
-    return ClientActivity(test.cluster.events).format_requested_nonexistent_topics(*created)
+    return ClientActivity(test.cluster.events).format_missing_topics(*created)
 
 
 def describe_fix_for_missing_topics(test: Test) -> str:

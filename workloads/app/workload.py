@@ -25,7 +25,7 @@ from ...harness.app.by_topic import parse_expected_outputs_per_input
 from ...harness.app.client_activity import ClientActivity
 from ...harness.app.contract.validation import validate_contract
 from ...harness.app.http_input import is_http_input, parse_http_input
-from ...harness.app.matching import build_extractor_of_distinct_input_ids, build_sum_or_count_extractor
+from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
 from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
 from ...harness.app.setup_topics import list_setup_topics
 from ..kafka.operations.final_read import ReadBack, Reader
@@ -37,7 +37,7 @@ from .consumer_groups import CLIENT_REPORTS_SETTING, is_app_reading_input_topics
 from .contract_session import ContractSession
 from .http_requests import RequestSender, is_app_accepting_requests, validate_http_input
 from .inputs import BurstGenerator, InputGenerator, compute_burst_size
-from .output_readers.factory import create_reader_for_non_kafka_output
+from .output_readers.factory import create_external_reader
 from .output_readers.sources import ExternalOutputReader, TopicOutputReader
 from .outputs import OutputMonitor, PendingOutputs
 from .progress import ReadOnceIfRepeating
@@ -134,7 +134,7 @@ class AppWorkload(Workload):
         self._awaited = PendingOutputs()
         self._session = ContractSession(test.config)
         await self._session.resolve_schemas(test)
-        self._elsewhere = create_reader_for_non_kafka_output(test)
+        self._elsewhere = create_external_reader(test)
         if self._elsewhere is not None:
             await self._elsewhere.make_room()
             # Report an invalid query before the run starts.
@@ -155,7 +155,7 @@ class AppWorkload(Workload):
                 what = f"exited immediately with exit code {ends[0].fields['code']}"
                 if missed:
                     what += f", after requesting {missed}, which does not exist"
-                raise await _build_error_for_failed_app_startup(test, ends[0].node, what)
+                raise await _startup_error(test, ends[0].node, what)
             if asyncio.get_running_loop().time() > deadline:
                 what = f"never read {' or '.join(inputs)}"
                 if not inputs:
@@ -167,7 +167,7 @@ class AppWorkload(Workload):
                 ):
                     what = "never contacted a broker"
                 node = test.topology.with_role(PROGRAM)[0].name
-                raise await _build_error_for_failed_app_startup(
+                raise await _startup_error(
                     test, node, f"{what} within {limit_s:.0f} s (--set setup.timeout.ms)"
                 )
             await asyncio.sleep(POLL_INTERVAL_S)
@@ -205,7 +205,7 @@ class AppWorkload(Workload):
             "output": session.wrap_output_handler(
                 outputs.final_read
                 if self._elsewhere is None
-                else _build_handler_to_read_all_outputs(self._elsewhere, session.contract.match)
+                else _read_all_handler(self._elsewhere, session.contract.match)
             ),
             "contract": session.record_evaluation,
         }
@@ -259,11 +259,9 @@ def _retry_operation_until_success(asked: Invocation) -> Generator:
     return BySlot({0: Until(Repeat(lambda context: asked), lambda _, done: done.type == "ok", limit=3)})
 
 
-async def _build_error_for_failed_app_startup(test: Test, node: str, what: str) -> UserError:
+async def _startup_error(test: Test, node: str, what: str) -> UserError:
     log = collapse_repeated_lines((await test.cluster.last_lines(node)).rstrip())
-    hint = describe_fix_for_missing_topics(test) + endpoints.build_postgres_search_path_error_hint(
-        test.config
-    )
+    hint = describe_fix_for_missing_topics(test) + endpoints.search_path_hint(test.config)
     return UserError(f"the application {what}, so it cannot be tested{hint}; the end of its log:\n{log}")
 
 
@@ -298,11 +296,11 @@ class _Sender(Sender):
         return ok(op.value, offset=sent.offset)
 
 
-def _build_handler_to_read_all_outputs(place: ExternalOutputReader, match: str) -> Handler:
+def _read_all_handler(place: ExternalOutputReader, match: str) -> Handler:
     async def read(op: Invocation) -> Completion:
         rows, apart = (
             await place.rows(),
-            await place.apart(build_extractor_of_distinct_input_ids(match)),
+            await place.apart(distinct_id_extractor(match)),
         )
         return ok(rows, next=len(rows), end=len(rows), reached=True, apart=apart)
 

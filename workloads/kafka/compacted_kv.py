@@ -287,12 +287,10 @@ class _ViewReader:
     async def read_compacted_topic_into_table(self, op: Invocation) -> Completion:
         view = View() if op.key == FRESH else self._kept
         return await await_read_or_return_failure_result(
-            self._apply_new_records_to_in_memory_table(
-                view, {} if "final" not in op.extra else {"final": True}
-            )
+            self._apply_records(view, {} if "final" not in op.extra else {"final": True})
         )
 
-    async def _apply_new_records_to_in_memory_table(self, view: View, extra: dict[str, Any]) -> Completion:
+    async def _apply_records(self, view: View, extra: dict[str, Any]) -> Completion:
         if self._consumer is None or self._watermarks is None:
             self._watermarks = await self._log.consumer(isolation="read_uncommitted")
             self._consumer = await self._log.consumer(isolation=self._isolation)

@@ -264,7 +264,7 @@ class _CountingConsumer:
         self._counts.add(records)
         rest: dict[str, Any] = {"remaining": await self._tail.count_unread_offsets()} if drain else {}
         value = [[f"{r.topic}/{r.partition}", r.offset, decode_payload(r.value)] for r in records]
-        return ok(value, **rest, **self._tail.take_extra_history_fields_for_result())
+        return ok(value, **rest, **self._tail.take_extra_fields())
 
     async def publish_partial_counts(self, op: Invocation) -> Completion:
         """Send the current counts of this consumer's partitions to the topic `partials`."""
@@ -297,7 +297,7 @@ class _CountingConsumer:
         try:
             every = list_partitions(TOPIC, int(self._config["hot-key.partitions"]))
             ends = await consumer.end_offsets(every)
-            totals, upto = self._get_count_of_each_key_in_its_hash_partition()
+            totals, upto = self._counts_in_home_partition()
             if _uses_two_stage_aggregation(self._config):
                 totals, upto = await self._merge_partial_counts(consumer)
         finally:
@@ -305,7 +305,7 @@ class _CountingConsumer:
         behind = [str(p) for p in every if upto.get(p, 0) < ends[p]]
         return fail(f"not all counted yet of {', '.join(behind)}") if behind else ok(totals)
 
-    def _get_count_of_each_key_in_its_hash_partition(
+    def _counts_in_home_partition(
         self,
     ) -> tuple[dict[str, int], dict[TopicPartition, int]]:
         # Use only the count from the partition that each key hashes to. For a salted key, that count is

@@ -156,7 +156,7 @@ class _Worker:
         except PROGRAMMING_ERRORS:
             raise
         except DefiniteFailure as error:
-            return await self._rewind_consumer_and_fail_dequeue(taken, error)
+            return await self._rewind_and_fail(taken, error)
         except Exception as error:
             if not taken:
                 return fail(describe_error(error), retire=True)
@@ -168,9 +168,7 @@ class _Worker:
             decode_payload(record.value), partition=f"{record.topic}/{record.partition}", offset=record.offset
         )
 
-    async def _rewind_consumer_and_fail_dequeue(
-        self, taken: list[Record], error: DefiniteFailure
-    ) -> Completion:
+    async def _rewind_and_fail(self, taken: list[Record], error: DefiniteFailure) -> Completion:
         """Seek back to the committed offsets after a rejected dequeue, and return a `fail` completion.
 
         The member stays alive, because replacing it would trigger another rebalance and make other members
@@ -205,9 +203,9 @@ class _Worker:
         """Return `ok` if the group's committed offsets show that every element has been dequeued, and
         `fail` otherwise.
         """
-        return await await_read_or_return_failure_result(self._compare_committed_and_end_offsets())
+        return await await_read_or_return_failure_result(self._compare_offsets())
 
-    async def _compare_committed_and_end_offsets(self) -> Completion:
+    async def _compare_offsets(self) -> Completion:
         if self._onlooker is None:
             onlooker = await self._log.consumer(group=GROUP)
             await onlooker.assign(self._every)
@@ -226,13 +224,13 @@ class _Worker:
             consumer = await self._log.consumer(group=GROUP)
             await consumer.subscribe(
                 [TOPIC],
-                on_assigned=self._increment_partition_assignment_change_count,
-                on_revoked=self._increment_partition_assignment_change_count,
+                on_assigned=self._count_reassignment,
+                on_revoked=self._count_reassignment,
             )
             self._consumer = consumer
         return self._consumer
 
-    def _increment_partition_assignment_change_count(self, partitions: Sequence[TopicPartition]) -> None:
+    def _count_reassignment(self, partitions: Sequence[TopicPartition]) -> None:
         self._assignments += 1
 
     async def close(self) -> None:

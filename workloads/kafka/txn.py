@@ -120,7 +120,7 @@ class Txn(Workload):
             _list_topic_partitions(test.config),
             self._reached,
             isolation,
-            asks_for_beginnings=_can_retention_delete_records_of_open_transactions(test.config),
+            asks_for_beginnings=_retention_may_cut(test.config),
         )
         reader = Reader(log, isolation, high_watermark=True)
         return LogClient(
@@ -158,12 +158,10 @@ class Txn(Workload):
         """Return a random list of sends (60%) and polls (40%). Each sent value is unique."""
         drawn: list[list[Any]] = []
         for _ in range(rng.randint(1, int(config["txn.length"]))):
-            drawn.append(
-                ["poll"] if rng.random() < 0.4 else self.generate_send_to_random_partition(rng, config)
-            )
+            drawn.append(["poll"] if rng.random() < 0.4 else self.generate_send(rng, config))
         return drawn
 
-    def generate_send_to_random_partition(self, rng: random.Random, config: Mapping[str, Any]) -> list[Any]:
+    def generate_send(self, rng: random.Random, config: Mapping[str, Any]) -> list[Any]:
         self._last += 1
         return ["send", f"{TOPIC}/{rng.randrange(int(config['txn.partitions']))}", str(self._last)]
 
@@ -172,7 +170,7 @@ def _list_topic_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
     return list_partitions(TOPIC, int(config["txn.partitions"]))
 
 
-def _can_retention_delete_records_of_open_transactions(config: Mapping[str, Any]) -> bool:
+def _retention_may_cut(config: Mapping[str, Any]) -> bool:
     """Return True if retention can remove records while their transaction is still open."""
     age_ms = float(config.get("log.retention.ms", -1))
     by_age = 0 <= age_ms <= float(config.get("transaction.timeout.ms", 10_000))
@@ -218,7 +216,7 @@ class _Transactions:
         return {"plan": "commit"}
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
-        _release_transactional_id_if_process_ended(self._workload.ownership, context, invocation, completion)
+        _release_if_ended(self._workload.ownership, context, invocation, completion)
 
 
 class _FinalCommits:
@@ -236,13 +234,13 @@ class _FinalCommits:
         ownership = self._workload.ownership
         if self._started_ms is None:
             self._started_ms = context.now_ms
-            ownership.make_unowned_pipelines_claimable_now()
+            ownership.release_unowned()
         if len(self._done) == len(ownership.held_by) or context.now_ms - self._started_ms > self._limit_ms:
             return None
         number = ownership.get_or_claim_pipeline_for_worker(context.slot, context.now_ms)
         if number is None or number in self._done:
             return Wait(IDLE_MS)
-        program = [self._workload.generate_send_to_random_partition(context.random, self._config), ["poll"]]
+        program = [self._workload.generate_send(context.random, self._config), ["poll"]]
         return _make_txn_invocation(ownership, context, number, {"plan": "commit"}, program)
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
@@ -251,19 +249,19 @@ class _FinalCommits:
         if completion.type == "ok":
             self._done.add(int(invocation.key))
             self._workload.ownership.release(int(invocation.key), from_ms=float("inf"))
-        _release_transactional_id_if_process_ended(self._workload.ownership, context, invocation, completion)
+        _release_if_ended(self._workload.ownership, context, invocation, completion)
 
 
 def _make_txn_invocation(
     ownership: Ownership, context: Context, number: int, plan: dict[str, Any], program: list[list[Any]]
 ) -> Invocation:
-    transfer = ownership.make_read_process_write_invocation(context, number, plan)
+    transfer = ownership.make_transfer_invocation(context, number, plan)
     return Invocation(
         f="txn", key=transfer.key, value=program, extra=transfer.extra, timeout_ms=transfer.timeout_ms
     )
 
 
-def _release_transactional_id_if_process_ended(
+def _release_if_ended(
     ownership: Ownership, context: Context, invocation: Invocation, completion: Completion
 ) -> None:
     ended = completion.type == "info" or completion.retire
@@ -328,15 +326,15 @@ class _TransactionalClient:
                     running.value,
                     retire=True,
                     crashed=str(crash),
-                    **running.get_extra_history_fields_for_result("committed"),
+                    **running.extra_result_fields("committed"),
                 )
             return info(
                 f"crashed: {crash}",
                 value=running.value,
-                **running.get_extra_history_fields_for_result("unknown"),
+                **running.extra_result_fields("unknown"),
             )
         except Exception as error:
-            return await running.abort_and_build_result_after_error(error)
+            return await running.abort_with_result(error)
 
     async def close(self) -> None:
         tail, self._tail = self._tail, None
@@ -378,7 +376,7 @@ class _RunningTransaction:
         await self._producer.commit()
         self.committed = True
         await self._crash_or_stall_if_planned("committed")
-        return ok(self.value, **self.get_extra_history_fields_for_result("committed"))
+        return ok(self.value, **self.extra_result_fields("committed"))
 
     async def _run_one_send_or_poll(self, micro: list[Any]) -> list[Any]:
         if micro[0] == "poll":
@@ -406,11 +404,9 @@ class _RunningTransaction:
         self.abort_asked = True
         await self._producer.abort()
         # A failed poll may have advanced past records that it never returned.
-        return fail(
-            why, value=self.value, retire=self._polling, **self.get_extra_history_fields_for_result("aborted")
-        )
+        return fail(why, value=self.value, retire=self._polling, **self.extra_result_fields("aborted"))
 
-    async def abort_and_build_result_after_error(self, error: Exception) -> Completion:
+    async def abort_with_result(self, error: Exception) -> Completion:
         """Return the result to record for a transaction that raised `error`. The transaction is aborted if
         possible.
 
@@ -423,23 +419,21 @@ class _RunningTransaction:
                 self.value,
                 retire=True,
                 error_after=why,
-                **self.get_extra_history_fields_for_result("committed"),
+                **self.extra_result_fields("committed"),
             )
         if not self.begun:
-            return fail(
-                why, value=self.value, retire=True, **self.get_extra_history_fields_for_result("not-begun")
-            )
+            return fail(why, value=self.value, retire=True, **self.extra_result_fields("not-begun"))
         undecided = self.commit_asked and not isinstance(error, DefiniteFailure)
         if undecided or self.abort_asked or isinstance(error, Fenced):
-            return info(why, value=self.value, **self.get_extra_history_fields_for_result("unknown"))
+            return info(why, value=self.value, **self.extra_result_fields("unknown"))
         try:
             return await self._abort(why)
         except PROGRAMMING_ERRORS:
             raise
         except Exception as second:
             why = f"{why}; then could not abort: {describe_error(second)}"
-            return info(why, value=self.value, **self.get_extra_history_fields_for_result("unknown"))
+            return info(why, value=self.value, **self.extra_result_fields("unknown"))
 
-    def get_extra_history_fields_for_result(self, outcome: str) -> dict[str, Any]:
+    def extra_result_fields(self, outcome: str) -> dict[str, Any]:
         begins = {"log_start": self._begins} if self._begins else {}
-        return {"outcome": outcome, **begins, **self._tail.take_extra_history_fields_for_result()}
+        return {"outcome": outcome, **begins, **self._tail.take_extra_fields()}

@@ -66,9 +66,7 @@ class Cart(Workload):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         if test.config["cart.merge"] == "union":
-            return _make_client_that_merges_carts_by_union(
-                test.system.client("siblings", test.cluster, host, test.config)
-            )
+            return _union_cart_client(test.system.client("siblings", test.cluster, host, test.config))
         return _make_observed_remove_set_client(test.system.client("sets", test.cluster, host, test.config))
 
     def generator(self, test: Test) -> Generator:
@@ -101,7 +99,7 @@ def _make_observed_remove_set_client(store: Sets) -> Client:
     )
 
 
-def _make_client_that_merges_carts_by_union(store: Siblings) -> Client:
+def _union_cart_client(store: Siblings) -> Client:
     """Return a client that merges concurrent versions of a cart by set union. Each update reads the cart
     and writes it back with the causal context of that read.
     """

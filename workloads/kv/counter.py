@@ -78,7 +78,7 @@ class Counter(Workload):
             return _make_read_modify_write_client(
                 test.system.client("key-value", test.cluster, host, test.config)
             )
-        return _make_client_using_native_counters(
+        return _native_counter_client(
             test.system.client("counters", test.cluster, host, test.config),
             RETRIES if test.config["counter.retry"] else 0,
         )
@@ -98,7 +98,7 @@ class Counter(Workload):
         return ReadAll("final-read", _get_counter_names(test.config))
 
 
-def _make_client_using_native_counters(store: Counters, retries: int) -> StoreClient:
+def _native_counter_client(store: Counters, retries: int) -> StoreClient:
     async def increment_counter(op: Invocation) -> Completion:
         unanswered: Exception | None = None
         for left in reversed(range(retries + 1)):

@@ -63,7 +63,7 @@ class Unacknowledged:
         self._unsure = self._unsure or completion.type == "info"
         self.moved_ms = now_ms
 
-    def get_idle_ms_before_queues_count_as_empty(self, longest_ms: float) -> float:
+    def drain_idle_ms(self, longest_ms: float) -> float:
         """Return how long the queues must deliver nothing before they can be considered empty.
 
         This is `longest_ms` if a message is certainly outstanding, or if one may be and no redelivery delay
@@ -81,7 +81,7 @@ class QueueDrainer:
     idle period.
 
     Only then does it issue a `drain` operation per queue, which records that the queue is empty. `longest_ms`
-    is passed to `Unacknowledged.get_idle_ms_before_queues_count_as_empty`.
+    is passed to `Unacknowledged.drain_idle_ms`.
     """
 
     def __init__(
@@ -102,9 +102,7 @@ class QueueDrainer:
             return ack
         if not self._undrained or context.now_ms - self._started_ms > self._limit_ms:
             return None
-        silent_from_ms = self._held.moved_ms + self._held.get_idle_ms_before_queues_count_as_empty(
-            self._longest_ms
-        )
+        silent_from_ms = self._held.moved_ms + self._held.drain_idle_ms(self._longest_ms)
         if all(
             self._told.get((slot, queue), -1.0) >= silent_from_ms
             for slot in range(context.slots)

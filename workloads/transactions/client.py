@@ -125,12 +125,7 @@ class TransactionWorkload(Workload):
         store: Transactions = test.system.client("transactions", test.cluster, host, test.config)
 
         async def run_transaction(op: Invocation) -> Completion:
-            return ok(
-                [
-                    list(done)
-                    for done in await store.transact(_parse_reads_and_writes_of_transaction(op.value))
-                ]
-            )
+            return ok([list(done) for done in await store.transact(_parse_micro_operations(op.value))])
 
         return StoreClient({"txn": run_transaction}, store)
 
@@ -219,9 +214,7 @@ class _TransactionGenerator:
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         if completion.type == "ok":
-            self._workload.record_committed_transaction(
-                _parse_reads_and_writes_of_transaction(invocation.value)
-            )
+            self._workload.record_committed_transaction(_parse_micro_operations(invocation.value))
 
 
 class _FinalReads:
@@ -244,7 +237,7 @@ class _FinalReads:
             self._left.append((asked[0], asked[1] + 1))
 
 
-def make_setting_for_register_data_model() -> Setting:
+def register_model_setting() -> Setting:
     """Return the `elle.model` setting that makes the checker treat the history as register reads and
     writes.
     """
@@ -264,5 +257,5 @@ def shuffle_operations(rng: random.Random, program: Program) -> Program:
     return rng.sample(program, len(program))
 
 
-def _parse_reads_and_writes_of_transaction(value: Sequence[Sequence[Any]]) -> Program:
+def _parse_micro_operations(value: Sequence[Sequence[Any]]) -> Program:
     return [(str(f), str(key), argument) for f, key, argument in value]

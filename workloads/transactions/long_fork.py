@@ -15,7 +15,7 @@ from .client import (
     TransactionWorkload,
     make_consistency_model_setting,
     make_read_step_of_transaction,
-    make_setting_for_register_data_model,
+    register_model_setting,
     shuffle_operations,
 )
 
@@ -25,7 +25,7 @@ READERS = 4
 
 class LongFork(TransactionWorkload):
     description = "independent writes, and reads of all of them: do all readers see the same order?"
-    settings: tuple[Setting, ...] = (make_setting_for_register_data_model(), make_consistency_model_setting())
+    settings: tuple[Setting, ...] = (register_model_setting(), make_consistency_model_setting())
 
     def reset(self, config: Mapping[str, Any]) -> None:
         self._groups = 0

@@ -16,7 +16,7 @@ from .client import (
     UniqueValues,
     make_consistency_model_setting,
     make_read_step_of_transaction,
-    make_setting_for_register_data_model,
+    register_model_setting,
 )
 
 
@@ -30,7 +30,7 @@ class TxnLostUpdate(TransactionWorkload):
             scope="workload",
             doc="Number of registers in use at a time",
         ),
-        make_setting_for_register_data_model(),
+        register_model_setting(),
         make_consistency_model_setting(),
     )
 

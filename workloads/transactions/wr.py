@@ -10,8 +10,8 @@ from .client import (
     ReadsAndWrites,
     make_consistency_model_setting,
     make_key_rotation_settings,
-    make_setting_for_register_data_model,
     make_transaction_length_setting,
+    register_model_setting,
 )
 
 
@@ -20,7 +20,7 @@ class Wr(ReadsAndWrites):
     settings: tuple[Setting, ...] = (
         *make_key_rotation_settings("wr", "register"),
         make_transaction_length_setting("wr"),
-        make_setting_for_register_data_model(),
+        register_model_setting(),
         make_consistency_model_setting(),
     )
     real_defaults = replace(CONTENTION, settings={"wr.uses": 8})

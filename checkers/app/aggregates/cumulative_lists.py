@@ -22,7 +22,7 @@ ListKey = tuple[str, str | None, str]
 """Partition, key and window."""
 
 
-def keep_last_cumulative_list_per_key(
+def keep_last_lists(
     there: list[tuple[Place, OutputRecord]], named: Match
 ) -> list[tuple[Place, OutputRecord]]:
     """Keep only the last record per key if the records are cumulative lists of all inputs so far.
@@ -52,7 +52,7 @@ def keep_last_cumulative_list_per_key(
     return [each for number, each in enumerate(there) if number not in passed]
 
 
-def drop_input_ids_repeated_from_previous_output(
+def drop_repeated_ids(
     ids: Sequence[Sequence[str]], there: Sequence[tuple[Place, OutputRecord]]
 ) -> Sequence[Sequence[str]]:
     """If each output record lists its key's most recent inputs, keep only the input ids that the record
@@ -60,11 +60,11 @@ def drop_input_ids_repeated_from_previous_output(
     """
     if all(len(named) < 2 for named in ids):
         return ids
-    newest_last = _extract_ids_added_by_each_record(ids, there)
-    return newest_last or _extract_ids_added_by_each_record([named[::-1] for named in ids], there) or ids
+    newest_last = _added_ids(ids, there)
+    return newest_last or _added_ids([named[::-1] for named in ids], there) or ids
 
 
-def _extract_ids_added_by_each_record(
+def _added_ids(
     ids: Sequence[Sequence[str]], there: Sequence[tuple[Place, OutputRecord]]
 ) -> Sequence[Sequence[str]] | None:
     last: dict[ListKey, Sequence[str]] = {}
@@ -73,7 +73,7 @@ def _extract_ids_added_by_each_record(
     for named, ((partition, _), record) in zip(ids, there, strict=True):
         of, new = (partition, record.key, extract_time_window_identifier(record)), named
         if named and of in last:
-            common = _count_ids_shared_by_list_suffix_and_next_prefix(last[of], named)
+            common = _count_overlap(last[of], named)
             if not common:
                 return None
             new = named[common:]
@@ -84,7 +84,7 @@ def _extract_ids_added_by_each_record(
     return found if max(moved.values(), default=0) >= OF_ONE or moved.total() >= OF_ALL else None
 
 
-def _count_ids_shared_by_list_suffix_and_next_prefix(before: Sequence[str], now: Sequence[str]) -> int:
+def _count_overlap(before: Sequence[str], now: Sequence[str]) -> int:
     """Return the length of the longest suffix of `before` that is a prefix of `now`."""
     most = min(len(before), len(now))
     return next((n for n in range(most, 0, -1) if [*before[-n:]] == [*now[:n]]), 0)

@@ -15,16 +15,14 @@ from ....harness.app.comparison import Input
 from ..final_reads import Observations
 
 
-def find_ids_of_inputs_reread_after_being_counted(known: Observations, program: ClientActivity) -> set[str]:
+def find_reread_ids(known: Observations, program: ClientActivity) -> set[str]:
     """Return the ids of the inputs that a consumer read again after they had already been added to their
     key's total.
     """
-    return {
-        each.id for _, _, inputs in find_redeliveries_of_counted_inputs(known, program) for each in inputs
-    }
+    return {each.id for _, _, inputs in find_redeliveries(known, program) for each in inputs}
 
 
-def find_redeliveries_of_counted_inputs(
+def find_redeliveries(
     known: Observations, program: ClientActivity
 ) -> Iterator[tuple[int, Read, Sequence[Input]]]:
     """Find the inputs that a consumer read again although their key's total already included them.
@@ -35,7 +33,7 @@ def find_redeliveries_of_counted_inputs(
     for time, read in program.partition_read_start_events:
         totals = {
             total.key: total.value
-            for total in known.get_last_totals_snapshot_before_time(time)
+            for total in known.last_snapshot_before(time)
             if not (total.part or total.slot)
         }
         for (place, key), inputs in columns.items():

@@ -24,7 +24,7 @@ chance.
 """
 
 
-def find_inputs_missing_from_totals_due_to_open_windows(
+def find_pending_in_totals(
     known: Observations,
 ) -> tuple[list[Input], str | None]:
     """Return the inputs that are missing from the totals only because their time windows are still open.
@@ -44,7 +44,7 @@ def find_inputs_missing_from_totals_due_to_open_windows(
             return [], None
         told.setdefault(place, []).extend(inputs[: sums.index(come_to)])
         left.setdefault(place, []).extend(inputs[sums.index(come_to) :])
-    open, why = _select_missing_inputs_at_partition_ends(told, left, known)
+    open, why = _select_trailing(told, left, known)
     if open and why is None and len(left) == 1 and len({known.worth[each.id] for each in open}) == 1:
         why = (
             f"{len(open)} inputs are missing from the counts, and may be lost or in windows that are still open: to find out, "
@@ -53,9 +53,7 @@ def find_inputs_missing_from_totals_due_to_open_windows(
     return open, why
 
 
-def find_inputs_without_output_due_to_open_windows(
-    known: Observations, lost: Collection[str]
-) -> tuple[list[Input], str | None]:
+def find_pending_inputs(known: Observations, lost: Collection[str]) -> tuple[list[Input], str | None]:
     """Return the apparently `lost` inputs if they lack an output only because their time windows are still
     open. Also return a message if they may really have been lost.
     """
@@ -65,7 +63,7 @@ def find_inputs_without_output_due_to_open_windows(
     left: Places = {input.place: [] for input in known.inputs}
     for input in known.inputs:
         (left if input.id in lost else told)[input.place].append(input)
-    return _select_missing_inputs_at_partition_ends(told, left, known)
+    return _select_trailing(told, left, known)
 
 
 def _get_latest_totals(known: Observations) -> Mapping[str, Mapping[str, float]]:
@@ -78,19 +76,14 @@ def _get_latest_totals(known: Observations) -> Mapping[str, Mapping[str, float]]
     return said
 
 
-def _select_missing_inputs_at_partition_ends(
-    told: Places, left: Places, known: Observations
-) -> tuple[list[Input], str | None]:
+def _select_trailing(told: Places, left: Places, known: Observations) -> tuple[list[Input], str | None]:
     """Return the inputs that have no output, provided that they are the last inputs of their partitions;
     otherwise return an empty list. Also return a message if these inputs make the run inconclusive.
     """
     open = [each for inputs in left.values() for each in inputs]
     if len(open) < INPUTS or len({each.key for each in open}) < KEYS:
         return [], None
-    if not all(
-        inputs and _are_missing_inputs_at_partition_end(told[place], inputs, known)
-        for place, inputs in left.items()
-    ):
+    if not all(inputs and _are_trailing(told[place], inputs, known) for place, inputs in left.items()):
         return [], None
     if known.windows == 1 or 2 * len(open) > len(known.inputs):
         return open, describe_inputs_in_open_windows(open)
@@ -102,9 +95,7 @@ def describe_inputs_in_open_windows(missing: Sequence[Input]) -> str:
     return f"{len(missing)} inputs at the end are missing, and {why}"
 
 
-def _are_missing_inputs_at_partition_end(
-    told: Sequence[Input], left: Sequence[Input], known: Observations
-) -> bool:
+def _are_trailing(told: Sequence[Input], left: Sequence[Input], known: Observations) -> bool:
     """Return True if the inputs without an output are the last inputs of the partition. Inputs sent at
     nearly the same time may be in either order.
     """

@@ -62,7 +62,7 @@ def classify_period_fields(known: Observations) -> PeriodFields:
             values.setdefault(name, {}).setdefault(total.key, set()).add(value)
     most = {name: max(map(len, by_key.values())) for name, by_key in values.items()}
     changing = [name for name, count in most.items() if count > 1]
-    undisturbed = _find_fields_that_changed_without_takeover(known) if changing else set()
+    undisturbed = _find_changed_fields(known) if changing else set()
     # A fault moves a partition at most twice: away from an instance and back.
     takeovers = 2 * sum(map(len, known.takeovers.values()))
     fields = PeriodFields()
@@ -100,7 +100,7 @@ def _extract_candidates(total: Total, record: OutputRecord) -> dict[str, str]:
     return {name: json.dumps(value) for name, value in fields}
 
 
-def _find_fields_that_changed_without_takeover(known: Observations) -> set[str]:
+def _find_changed_fields(known: Observations) -> set[str]:
     places: dict[str, set[str]] = {}
     for input in known.inputs:
         places.setdefault(str(input.key), {EVERY_PARTITION}).add(input.place)

@@ -8,7 +8,7 @@ import msgspec
 
 from ....harness.api.formatting import format_seconds
 from ....harness.app.comparison import LOST, DeliveryGuarantee, Finding, format_record_location
-from ....harness.app.matching import build_extractor_of_distinct_input_ids
+from ....harness.app.matching import distinct_id_extractor
 from ..explain.diagnosis import Diagnosis, make_anomaly_timeline_entry
 from ..final_reads import Observations
 from .cumulative_lists import Place
@@ -24,7 +24,7 @@ class RestartedLists:
         """For each dropped input id, the last list that had it and the next list of that key."""
         if known.totals is not None or len(known.outputs) >= len(known.records):
             return
-        match = build_extractor_of_distinct_input_ids(known.contract.match)
+        match = distinct_id_extractor(known.contract.match)
         last: dict[tuple[str, str | None], tuple[Place, set[str]]] = {}
         for place, record in known.records.items():
             if ids := set(match(record)):
@@ -70,7 +70,7 @@ class RestartedLists:
         """
         known, (before, after) = self._known, self._restarts[finding.id]
         # A killed instance's last list may become visible only after the takeover, so use its inputs' times.
-        ids = build_extractor_of_distinct_input_ids(known.contract.match)(known.records[before])
+        ids = distinct_id_extractor(known.contract.match)(known.records[before])
         since = max(known.sends[id].start for id in ids if id in known.sends)
         until = known.first_seen.get(after, known.over)
         places = (EVERY_PARTITION, "" if finding.input is None else finding.input.place)

@@ -18,7 +18,7 @@ from .windows import (
     Span,
     WindowGrid,
     infer_interval_between_windows,
-    infer_window_size_and_interval_from_spans,
+    infer_window_shape,
 )
 
 LATE_MS = 3_000
@@ -61,8 +61,8 @@ def compute_expected_window_totals(known: Observations) -> ExpectedWindowTotals 
     said = _get_latest_window_totals(totals)
     alone = any(each.end is None for each in spans)
     ways = [
-        (_count_windows_with_correct_total(grid, begun, known, sure=not alone), grid, begun)
-        for grid in _list_candidate_window_sizes_and_intervals({*spans}, said, known)
+        (_count_correct_windows(grid, begun, known, sure=not alone), grid, begun)
+        for grid in _candidate_windows({*spans}, said, known)
         for begun in ([said, _reindex_totals_by_window_start(said, grid)] if alone else [said])
     ]
     if not ways:
@@ -73,13 +73,13 @@ def compute_expected_window_totals(known: Observations) -> ExpectedWindowTotals 
         return None
     last = (
         None
-        if _do_most_windows_have_several_totals([*totals, *known.sampled_snapshots_of_totals])
-        else find_last_closed_window_per_partition(grid, said, known)
+        if _has_repeated_totals([*totals, *known.sampled_snapshots_of_totals])
+        else last_closed_windows(grid, said, known)
     )
     due: dict[str, float] = {}
     untold = []
     for input in inputs.values():
-        starts = [*grid.iter_window_starts_containing_time(known.stamps[input.id])]
+        starts = [*grid.iter_window_starts(known.stamps[input.id])]
         closed = sum(last is None or start <= last[get_partition_number_of_input(input)] for start in starts)
         if closed:
             due[str(input.key)] = due.get(str(input.key), 0) + closed * known.worth[input.id]
@@ -111,7 +111,7 @@ def _reindex_totals_by_window_start(said: Mapping[Cell, float], grid: WindowGrid
     return {(key, end - grid.size): value for (key, end), value in said.items()}
 
 
-def _do_most_windows_have_several_totals(totals: Sequence[Total]) -> bool:
+def _has_repeated_totals(totals: Sequence[Total]) -> bool:
     """Return True if the application writes several different totals for most time windows, rather than
     one final total.
     """
@@ -121,14 +121,12 @@ def _do_most_windows_have_several_totals(totals: Sequence[Total]) -> bool:
     return 2 * sum(len(each) > 1 for each in values.values()) > len(values)
 
 
-def _list_candidate_window_sizes_and_intervals(
-    spans: set[Span], said: Mapping[Cell, float], known: Observations
-) -> list[WindowGrid]:
+def _candidate_windows(spans: set[Span], said: Mapping[Cell, float], known: Observations) -> list[WindowGrid]:
     """Return the combinations of window size and window interval that could have produced the outputs. If
     the outputs state only each window's start, the size is estimated from how many times the totals count
     each input.
     """
-    if (grid := infer_window_size_and_interval_from_spans(spans)) is not None:
+    if (grid := infer_window_shape(spans)) is not None:
         return [grid]
     due, start = sum(known.due.values()), min(each.start for each in spans)
     if not due or any(each.end is not None for each in spans):
@@ -141,7 +139,7 @@ def _list_candidate_window_sizes_and_intervals(
     ]
 
 
-def _count_windows_with_correct_total(
+def _count_correct_windows(
     grid: WindowGrid, said: Mapping[Cell, float], known: Observations, *, sure: bool
 ) -> int:
     """Count the windows whose total equals the sum of their inputs, assuming the window size and interval
@@ -152,7 +150,7 @@ def _count_windows_with_correct_total(
     """
     cells: dict[Cell, float] = {}
     for id, input in {each.id: each for each in known.inputs}.items():
-        for start in grid.iter_window_starts_containing_time(known.stamps[id]):
+        for start in grid.iter_window_starts(known.stamps[id]):
             cell = str(input.key), start
             cells[cell] = cells.get(cell, 0) + known.worth[id]
     off = [value - cells.get(cell, 0) for cell, value in said.items()]
@@ -161,7 +159,7 @@ def _count_windows_with_correct_total(
     return off.count(0)
 
 
-def find_last_closed_window_per_partition(
+def last_closed_windows(
     grid: WindowGrid, said: Collection[Cell], known: Observations
 ) -> dict[str, int] | None:
     """Return the start time of the last closed time window for each partition number. Return None if the

@@ -14,20 +14,20 @@ from ....harness.app.contract.model import INCREMENTS, RUNNING
 from ....harness.app.endpoints import get_output_topics, is_database_output
 from ..final_reads import Observations
 from .external import group_inputs_by_key
-from .open_windows import describe_inputs_in_open_windows, find_inputs_missing_from_totals_due_to_open_windows
+from .open_windows import describe_inputs_in_open_windows, find_pending_in_totals
 from .periods import classify_period_fields, remove_period_fields
 from .time_windows import compute_expected_window_totals
 from .totals import (
     FEW,
     Total,
-    check_totals_as_running_totals_and_as_increments,
-    compare_final_totals_with_input_sums,
-    count_mismatches_as_totals_and_as_increments,
-    detect_outputs_that_are_increments,
+    check_both_readings,
+    compare_final_totals,
+    count_mismatches,
+    detect_increments,
     list_interpretations_of_totals,
     mark_totals_as_increments,
 )
-from .windows import MIN_UNIX_MS, Span, infer_window_size_and_interval_from_spans
+from .windows import MIN_UNIX_MS, Span, infer_window_shape
 
 
 def check_output_sums_and_counts(
@@ -49,7 +49,7 @@ def check_output_sums_and_counts(
         else None
     )
     wrong, reason = _check_inferred_totals(known, expected, config)
-    if periods := _select_fields_that_restart_totals(known, (*fields.proven, *fields.doubtful)):
+    if periods := _restarting_fields(known, (*fields.proven, *fields.doubtful)):
         known.contract = known.contract.infer(per=periods)
     if strict is not None and reason is None and all(each.allowed for each in wrong):
         lost = [each for each in _check_inferred_totals(strict, expected, config)[0] if not each.allowed]
@@ -68,18 +68,18 @@ def _check_declared_totals(known: Observations, expected: Expectations) -> tuple
     if known.contract.totals == INCREMENTS:
         known.totals = mark_totals_as_increments(known.totals)
     due, reason = dict(known.due), None
-    wrong = compare_final_totals_with_input_sums(due, known.totals, expected.promise, known.open)
+    wrong = compare_final_totals(due, known.totals, expected.promise, known.open)
     if known.contract.per and any(each.name == LOST for each in wrong):
-        untold, reason = find_inputs_missing_from_totals_due_to_open_windows(known)
+        untold, reason = find_pending_in_totals(known)
         known.untold = untold if reason is None else []
         for input in untold:
             due[str(input.key)] -= known.worth[input.id]
         due = {key: total for key, total in due.items() if total}
-        wrong = compare_final_totals_with_input_sums(due, known.totals, expected.promise, known.open)
+        wrong = compare_final_totals(due, known.totals, expected.promise, known.open)
     return wrong, reason
 
 
-def _select_fields_that_restart_totals(known: Observations, names: Sequence[str]) -> str:
+def _restarting_fields(known: Observations, names: Sequence[str]) -> str:
     """Describe the fields or windows by which the totals of a key are divided. Return an empty string if
     each key has one total.
     """
@@ -102,33 +102,33 @@ def _check_inferred_totals(
         times, due = windows.times, dict(windows.due)
         known.untold = [*windows.untold]
     else:
-        grid = infer_window_size_and_interval_from_spans(spans)
+        grid = infer_window_shape(spans)
         times = 1 if grid is None else grid.max_windows_per_timestamp
         due = {key: sum * times for key, sum in known.due.items()}
     open = {key: [worth for worth in several for _ in range(times)] for key, several in known.open.items()}
     worth: dict[str, list[float]] = {}
     for (_, name), inputs in group_inputs_by_key(known).items():
         worth.setdefault(name, []).extend(known.worth[each.id] for each in inputs)
-    if (changes := detect_outputs_that_are_increments(due, known.totals, worth)) is not None:
+    if (changes := detect_increments(due, known.totals, worth)) is not None:
         known.totals, known.contract = changes, known.contract.infer(totals=INCREMENTS)
     elif windows is None and not any(each.part or each.slot or each.span for each in known.totals):
-        running, added = count_mismatches_as_totals_and_as_increments(known.totals, worth)
+        running, added = count_mismatches(known.totals, worth)
         if 2 * added < running:
             known.totals = mark_totals_as_increments(known.totals)
             known.contract = known.contract.infer(totals=INCREMENTS)
         elif added < running or (added == running and len(known.totals) > 2 * FEW):
-            as_running = compare_final_totals_with_input_sums(due, known.totals, expected.promise, open)
-            as_added = compare_final_totals_with_input_sums(
+            as_running = compare_final_totals(due, known.totals, expected.promise, open)
+            as_added = compare_final_totals(
                 due, mark_totals_as_increments(known.totals), expected.promise, open
             )
             added_wrong = {(each.name, each.id) for each in as_added}
             alike = [each for each in as_running if (each.name, each.id) in added_wrong]
             if as_running and not len(alike) == len(as_running) == len(as_added):
-                return alike, _describe_running_total_or_increment_ambiguity(as_running, as_added)
+                return alike, _describe_ambiguity(as_running, as_added)
 
     def find_wrong_totals() -> tuple[list[Finding], str | None]:
         assert known.totals is not None
-        return check_totals_as_running_totals_and_as_increments(
+        return check_both_readings(
             due, list_interpretations_of_totals(known.totals, rows=rows), expected.promise, open
         )
 
@@ -136,7 +136,7 @@ def _check_inferred_totals(
     if 2 * len(known.untold) > len(known.inputs):
         return [each for each in wrong if each.name != LOST], describe_inputs_in_open_windows(known.untold)
     if windows is None and times == 1 and any(each.name == LOST for each in wrong):
-        untold, why = find_inputs_missing_from_totals_due_to_open_windows(known)
+        untold, why = find_pending_in_totals(known)
         if why is not None:
             return [each for each in wrong if each.name != LOST], why
         known.untold = untold
@@ -145,14 +145,14 @@ def _check_inferred_totals(
         due = {name: sum for name, sum in due.items() if sum}
         wrong, key = find_wrong_totals()
     if windows is None and spans:
-        wrong, why = _drop_anomalies_explained_by_windowing(wrong, spans, len(due), times)
+        wrong, why = _drop_window_effects(wrong, spans, len(due), times)
         if why is not None:
             return wrong, why
     if times > 1:
         also = f" (each input belongs to {times} windows)"
         wrong = [msgspec.structs.replace(each, sentence=each.sentence + also) for each in wrong]
     if key is None:
-        return wrong, None if wrong else _describe_topic_with_stale_totals(
+        return wrong, None if wrong else _describe_stale_topic(
             get_output_topics(config), due, known.totals, open
         )
     if rows:
@@ -166,9 +166,7 @@ def _check_inferred_totals(
     )
 
 
-def _describe_running_total_or_increment_ambiguity(
-    as_running: Sequence[Finding], as_added: Sequence[Finding]
-) -> str:
+def _describe_ambiguity(as_running: Sequence[Finding], as_added: Sequence[Finding]) -> str:
     """Return a message about a key whose verdict depends on whether its output values are running totals
     or increments.
     """
@@ -184,7 +182,7 @@ def _describe_running_total_or_increment_ambiguity(
     )
 
 
-def _describe_topic_with_stale_totals(
+def _describe_stale_topic(
     topics: Sequence[str],
     due: Mapping[str, float],
     totals: Sequence[Total],
@@ -195,13 +193,13 @@ def _describe_topic_with_stale_totals(
     """
     for topic in topics if len(topics) > 1 else ():
         there = [total for total in totals if total.place.rpartition("/")[0] == topic]
-        wrong = compare_final_totals_with_input_sums(due, there, open=open)
+        wrong = compare_final_totals(due, there, open=open)
         if 0 < 4 * len(wrong) <= len(due):
             return f"{wrong[0].sentence}, but it is correct in another topic: if topic {topic} must hold all totals, check only that topic with --output {topic}"
     return None
 
 
-def _drop_anomalies_explained_by_windowing(
+def _drop_window_effects(
     found: list[Finding], spans: Collection[Span], keys: int, times: int
 ) -> tuple[list[Finding], str | None]:
     """Drop the "total too low" or "total too high" findings if they affect most keys, because unclosed or

@@ -48,7 +48,7 @@ class Total(msgspec.Struct, frozen=True):
     """True if a tombstone followed this total, because it moved to another key or expired."""
 
 
-def compare_final_totals_with_input_sums(
+def compare_final_totals(
     due: Mapping[str, Number],
     totals: Iterable[Total],
     promise: DeliveryGuarantee = DeliveryGuarantee.EXACTLY_ONCE,
@@ -92,7 +92,7 @@ def compare_final_totals_with_input_sums(
     return [msgspec.structs.replace(each, allowed=each.name not in breaks) for each in found]
 
 
-def check_totals_as_running_totals_and_as_increments(
+def check_both_readings(
     due: Mapping[str, Number],
     readings: Iterable[Sequence[Total]],
     promise: DeliveryGuarantee = DeliveryGuarantee.EXACTLY_ONCE,
@@ -106,8 +106,7 @@ def check_totals_as_running_totals_and_as_increments(
     ignored if a better one exists.
     """
     found = [
-        {each.id: each for each in compare_final_totals_with_input_sums(due, totals, promise, open)}
-        for totals in readings
+        {each.id: each for each in compare_final_totals(due, totals, promise, open)} for totals in readings
     ]
     if not all(found):
         return [], None
@@ -136,7 +135,7 @@ def list_interpretations_of_totals(totals: Sequence[Total], *, rows: bool) -> li
     return found
 
 
-def detect_outputs_that_are_increments(
+def detect_increments(
     due: Mapping[str, Number],
     totals: Sequence[Total],
     worth: Mapping[str, Sequence[Number]] = MappingProxyType({}),
@@ -157,7 +156,7 @@ def detect_outputs_that_are_increments(
         if key in due
         and not _can_inputs_add_up_to_total(own[-1].value, due[key], ())
         and (
-            _do_increments_sum_to_expected_total([each.value for each in own], due[key], worth.get(key, ()))
+            _increments_add_up([each.value for each in own], due[key], worth.get(key, ()))
             or (
                 not any(each.slot for each in own)
                 and _do_values_look_like_increments(
@@ -176,9 +175,7 @@ def mark_totals_as_increments(totals: Sequence[Total]) -> list[Total]:
     return [msgspec.structs.replace(each, part=f"{each.place}/{each.offset}") for each in totals]
 
 
-def count_mismatches_as_totals_and_as_increments(
-    totals: Sequence[Total], worth: Mapping[str, Sequence[Number]]
-) -> tuple[int, int]:
+def count_mismatches(totals: Sequence[Total], worth: Mapping[str, Sequence[Number]]) -> tuple[int, int]:
     """Count the output values that disagree with the amounts of the inputs. Return two counts: one if the
     values are running totals, and one if they are increments.
 
@@ -190,20 +187,18 @@ def count_mismatches_as_totals_and_as_increments(
     running = changes = 0
     for key, values in said.items():
         rises = [after - before for before, after in pairwise([0, *values])]
-        running += _count_increments_not_matching_input_amounts(
+        running += _count_wrong_increments(
             [rise if rise > 0 else -math.inf for rise in rises], worth.get(key, ())
         )
-        changes += _count_increments_not_matching_input_amounts(values, worth.get(key, ()))
+        changes += _count_wrong_increments(values, worth.get(key, ()))
     return running, changes
 
 
-def _do_increments_sum_to_expected_total(
-    values: Sequence[Number], due: Number, worth: Sequence[Number]
-) -> bool:
+def _increments_add_up(values: Sequence[Number], due: Number, worth: Sequence[Number]) -> bool:
     return _can_inputs_add_up_to_total(math.fsum(values), due, ()) and (
         len(values) > FEW
         or any(after <= before for before, after in pairwise(values))
-        or (len({*worth}) > 1 and not _count_increments_not_matching_input_amounts(values, worth))
+        or (len({*worth}) > 1 and not _count_wrong_increments(values, worth))
     )
 
 
@@ -218,11 +213,11 @@ def _do_values_look_like_increments(values: Sequence[Number], due: Number, worth
     if abs(math.log(math.fsum(values) / due)) >= abs(math.log(values[-1] / due)):
         return False
     if len({*worth}) > 1:
-        return 4 * _count_increments_not_matching_input_amounts(values, worth) <= len(values)
+        return 4 * _count_wrong_increments(values, worth) <= len(values)
     return 3 * sum(after <= before for before, after in pairwise(values)) >= len(values)
 
 
-def _count_increments_not_matching_input_amounts(values: Sequence[Number], worth: Sequence[Number]) -> int:
+def _count_wrong_increments(values: Sequence[Number], worth: Sequence[Number]) -> int:
     """Count the output values that, read as increments, do not equal the sum of the next few input
     amounts. `worth` lists the input amounts in order.
     """

@@ -13,8 +13,8 @@ import msgspec
 
 from ....harness.app.comparison import PHANTOM, Finding, Input, Output
 from ..final_reads import Observations
-from .time_windows import find_last_closed_window_per_partition, get_partition_number_of_input
-from .windows import WindowGrid, infer_window_size_and_interval_from_spans
+from .time_windows import get_partition_number_of_input, last_closed_windows
+from .windows import WindowGrid, infer_window_shape
 
 MIN_FRACTION_IN_WINDOW = 0.9
 """The fraction of listed inputs whose timestamp must be inside their window. Below it, the windows are
@@ -37,13 +37,10 @@ class WindowLayout(msgspec.Struct, frozen=True):
         return [
             each
             for each in self.known.inputs
-            if any(
-                not self._is_window_closed(each, at)
-                for at in self._list_starts_of_windows_containing_input(each)
-            )
+            if any(not self._is_window_closed(each, at) for at in self._window_starts(each))
         ]
 
-    def check_each_series_of_disjoint_windows(
+    def check_window_series(
         self, made: Sequence[Output], judge: Callable[[Sequence[Input], Sequence[Output]], list[Finding]]
     ) -> list[Finding]:
         """Split overlapping time windows into series of non-overlapping windows, and check the inputs and
@@ -55,26 +52,25 @@ class WindowLayout(msgspec.Struct, frozen=True):
                 each
                 for each in self.known.inputs
                 if any(
-                    self._get_index_of_non_overlapping_window_series(at) == row
-                    and self._is_window_closed(each, at)
-                    for at in self._list_starts_of_windows_containing_input(each)
+                    self._series_index(at) == row and self._is_window_closed(each, at)
+                    for at in self._window_starts(each)
                 )
             ]
             there = [
                 each
                 for each in made
                 if (span := self.known.spans.get((each.place, each.offset)))
-                and self._get_index_of_non_overlapping_window_series(span.start) == row
+                and self._series_index(span.start) == row
             ]
             for finding in judge(inputs, there):
                 if finding.name != PHANTOM or finding.id not in self.known.stamps:
                     found.setdefault((finding.name, finding.id), finding)
         return [*found.values()]
 
-    def _list_starts_of_windows_containing_input(self, input: Input) -> list[int]:
-        return [*self.grid.iter_window_starts_containing_time(self.known.stamps[input.id])]
+    def _window_starts(self, input: Input) -> list[int]:
+        return [*self.grid.iter_window_starts(self.known.stamps[input.id])]
 
-    def _get_index_of_non_overlapping_window_series(self, start: int) -> int:
+    def _series_index(self, start: int) -> int:
         return (start - self.grid.start) // self.grid.hop % self.grid.max_windows_per_timestamp
 
     def _is_window_closed(self, input: Input, start: int) -> bool:
@@ -85,7 +81,7 @@ def infer_window_size_and_spacing(known: Observations) -> WindowLayout | None:
     """Infer the size and spacing of the time windows from the outputs. Return None if the outputs are not
     windowed by record timestamp.
     """
-    grid = infer_window_size_and_interval_from_spans({*known.spans.values()})
+    grid = infer_window_shape({*known.spans.values()})
     inputs = {each.id: each for each in known.inputs}
     named = [each for each in known.outputs if each.of]
     if grid is None or grid.size % grid.hop or not inputs.keys() <= known.stamps.keys():
@@ -103,8 +99,6 @@ def infer_window_size_and_spacing(known: Observations) -> WindowLayout | None:
         return None
     return WindowLayout(
         grid,
-        find_last_closed_window_per_partition(
-            grid, {(str(input.key), start) for input, start in there}, known
-        ),
+        last_closed_windows(grid, {(str(input.key), start) for input, start in there}, known),
         known,
     )

@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 
 from ....harness.app.documents import (
-    parse_record_value_as_json_documents,
-    split_windowed_key_into_key_and_timestamps,
+    parse_documents,
+    split_windowed_key,
 )
 from ....harness.app.matching import OutputRecord
 
@@ -57,7 +57,7 @@ class WindowGrid(msgspec.Struct, frozen=True):
         """The maximum number of windows that contain one timestamp."""
         return -(-self.size // self.hop)
 
-    def iter_window_starts_containing_time(self, time: int) -> Iterator[int]:
+    def iter_window_starts(self, time: int) -> Iterator[int]:
         """Yield the start of each window that contains `time`, latest first."""
         start = time - (time - self.start) % self.hop
         while start + self.size > time:
@@ -72,11 +72,11 @@ def extract_time_window_identifier(record: OutputRecord) -> str:
     told = [
         f"{name}={json.dumps(value)}"
         for text in (record.value, record.key or "")
-        for name, value in _iter_fields_describing_time_window(text)
+        for name, value in _iter_window_fields(text)
     ]
     shown, (_, times) = (
         _SHOWN.search(record.key or ""),
-        split_windowed_key_into_key_and_timestamps(record.key or ""),
+        split_windowed_key(record.key or ""),
     )
     return " ".join([*told, *([shown[0]] if shown else []), *(f"@{time}" for time in times)])
 
@@ -85,7 +85,7 @@ def parse_window_start_and_end(record: OutputRecord) -> Span | None:
     """Return the time range of a record's window, or None if the record does not state one."""
     shown, (_, times) = (
         _SHOWN.search(record.key or ""),
-        split_windowed_key_into_key_and_timestamps(record.key or ""),
+        split_windowed_key(record.key or ""),
     )
     if shown is not None:
         found = [*map(float, shown.groups())]
@@ -105,7 +105,7 @@ def parse_window_start_and_end(record: OutputRecord) -> Span | None:
     return Span(start, *end)
 
 
-def infer_window_size_and_interval_from_spans(spans: Collection[Span]) -> WindowGrid | None:
+def infer_window_shape(spans: Collection[Span]) -> WindowGrid | None:
     """Infer the size and interval of equally long time windows from their start and end times, or return
     None. For tumbling windows, the interval (`hop`) equals the size.
     """
@@ -125,21 +125,19 @@ def infer_interval_between_windows(spans: Collection[Span]) -> int:
     return gcd(*(after - before for before, after in pairwise(starts)))
 
 
-def iter_nested_fields_with_matching_name(
-    document: Any, wanted: re.Pattern[str]
-) -> Iterator[tuple[str, Any]]:
+def iter_matching_fields(document: Any, wanted: re.Pattern[str]) -> Iterator[tuple[str, Any]]:
     """Yield the name and value of every nested field whose name matches `wanted`."""
     if isinstance(document, dict):
         for name, value in document.items():
             if wanted.search(_CAMEL.sub("_", name)):
                 yield name, value
             else:
-                yield from iter_nested_fields_with_matching_name(value, wanted)
+                yield from iter_matching_fields(value, wanted)
 
 
 def list_time_window_fields(record: OutputRecord) -> list[tuple[str, Any]]:
     """Return the name and value of each field in a record's value whose name contains `window`."""
-    return [*_iter_fields_describing_time_window(record.value)]
+    return [*_iter_window_fields(record.value)]
 
 
 def parse_time_in_milliseconds(value: Any) -> int:
@@ -147,9 +145,9 @@ def parse_time_in_milliseconds(value: Any) -> int:
     return _convert_to_milliseconds(_parse_timestamp(str(value)) or 0)
 
 
-def _iter_fields_describing_time_window(text: str) -> Iterator[tuple[str, Any]]:
-    for document in parse_record_value_as_json_documents(text) if "window" in text.lower() else ():
-        yield from iter_nested_fields_with_matching_name(document, _WINDOW)
+def _iter_window_fields(text: str) -> Iterator[tuple[str, Any]]:
+    for document in parse_documents(text) if "window" in text.lower() else ():
+        yield from iter_matching_fields(document, _WINDOW)
 
 
 def _parse_timestamp(text: str) -> float | None:

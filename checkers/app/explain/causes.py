@@ -14,14 +14,14 @@ from ....harness.histories.timeline import RankedEntry
 from .context import DiagnosisContext
 from .diagnosis import (
     Diagnosis,
-    describe_offset_and_producer_of_output,
     describe_offset_commit,
-    diagnose_offset_commit_before_output,
-    find_first_offset_commit_past_input,
-    find_write_event_of_output_record,
+    describe_output_origin,
+    diagnose_early_commit,
+    find_output_write,
+    first_commit_past,
     make_anomaly_timeline_entry,
 )
-from .duplicates import diagnose_duplicate_from_backward_seek, diagnose_duplicate_output
+from .duplicates import diagnose_backward_seek, diagnose_duplicate_output
 from .losses import diagnose_missing_output
 
 
@@ -35,15 +35,13 @@ def find_root_cause_of_anomaly(finding: Finding, around: DiagnosisContext) -> Di
         return diagnose_missing_output(finding, finding.input, around)
     if finding.name == DOUBLED:
         found = diagnose_duplicate_output(finding.input, finding.outputs, around)
-        return found or diagnose_duplicate_from_backward_seek(finding.input, finding.outputs, around.program)
+        return found or diagnose_backward_seek(finding.input, finding.outputs, around.program)
     if finding.name == REORDERED and finding.swapped is not None:
         return _diagnose_out_of_order_outputs(finding, *finding.swapped, around.program)
     return None
 
 
-def find_root_cause_common_to_consumer_groups(
-    finding: Finding, views: Sequence[DiagnosisContext]
-) -> Diagnosis | None:
+def find_common_cause(finding: Finding, views: Sequence[DiagnosisContext]) -> Diagnosis | None:
     """Diagnose an anomaly once per consumer group that read the input. Return the root cause if the
     diagnoses agree, otherwise None.
 
@@ -56,10 +54,10 @@ def find_root_cause_common_to_consumer_groups(
         if any(place in commit.offsets for _, commit in view.program.effective_offset_commits)
     ] or views[:1]
     stories = [find_root_cause_of_anomaly(finding, view) for view in concerned]
-    return get_diagnosis_if_all_name_same_cause(stories if finding.name == DOUBLED or all(stories) else ())
+    return common_diagnosis(stories if finding.name == DOUBLED or all(stories) else ())
 
 
-def get_diagnosis_if_all_name_same_cause(stories: Iterable[Diagnosis | None]) -> Diagnosis | None:
+def common_diagnosis(stories: Iterable[Diagnosis | None]) -> Diagnosis | None:
     """Return a diagnosis if all the given diagnoses name the same cause, otherwise None.
 
     None entries are ignored: a group that only monitors the input cannot explain a duplicate output.
@@ -76,21 +74,21 @@ def _diagnose_out_of_order_outputs(
     An idempotent producer preserves the order of its sends, so if it wrote both outputs, the application
     reordered them.
     """
-    late, early = (find_write_event_of_output_record(output, program) for output in finding.outputs)
+    late, early = (find_output_write(output, program) for output in finding.outputs)
     if late is None or early is None:
         return None
     beats = (
         make_anomaly_timeline_entry(
             early[0],
-            f"the output of {overtaker.id} is acknowledged: {describe_offset_and_producer_of_output(early[1], finding.outputs[1:])}",
+            f"the output of {overtaker.id} is acknowledged: {describe_output_origin(early[1], finding.outputs[1:])}",
         ),
         make_anomaly_timeline_entry(
             late[0],
-            f"the output of the earlier input {before.id} follows: {describe_offset_and_producer_of_output(late[1], finding.outputs[:1])}",
+            f"the output of the earlier input {before.id} follows: {describe_output_origin(late[1], finding.outputs[:1])}",
         ),
     )
     if late[1].producer_id != early[1].producer_id:
-        return _diagnose_reordering_after_partition_takeover(before, late[0], beats, program)
+        return _diagnose_reordering(before, late[0], beats, program)
     if late[1].producer_id < 0:
         return None
     return Diagnosis(
@@ -101,19 +99,19 @@ def _diagnose_out_of_order_outputs(
     )
 
 
-def _diagnose_reordering_after_partition_takeover(
+def _diagnose_reordering(
     before: Input, written_ns: int, beats: Sequence[RankedEntry], program: ClientActivity
 ) -> Diagnosis | None:
     """Explain outputs that are out of order because a new instance took over the partition while the old
     instance was still processing an input whose offset it had already committed.
     """
-    done = find_first_offset_commit_past_input(before, program)
+    done = first_commit_past(before, program)
     if done is None or done[0] > written_ns or done[1].producer_id >= 0:
         return None
     time, commit = done
     at = f"offset {commit.offsets[before.place]} was committed at {format_seconds(time)}"
     then = f"{format_seconds(written_ns - time)} before the output of {before.id}, and another producer resumed from that offset"
-    return diagnose_offset_commit_before_output(
+    return diagnose_early_commit(
         commit,
         program,
         at,

@@ -112,7 +112,7 @@ def detect_client_library(program: ClientActivity, client: str) -> str:
     return "kafka-go" if any("segmentio/kafka-go" in name for name in names) else ""
 
 
-def get_setting_that_fixes_misconfiguration(habit: ClientMisconfiguration, software: str) -> str:
+def fixing_setting(habit: ClientMisconfiguration, software: str) -> str:
     """Return the setting that fixes a misconfiguration in the given client library. Unknown libraries get
     the Java name.
     """
@@ -120,5 +120,5 @@ def get_setting_that_fixes_misconfiguration(habit: ClientMisconfiguration, softw
     return settings.get(software, settings["apache-kafka-java"])
 
 
-def get_name_of_partitions_revoked_callback(software: str) -> str:
+def revoke_callback_name(software: str) -> str:
     return REVOKE_CALLBACKS.get(software, "onPartitionsRevoked, on_partitions_revoked")

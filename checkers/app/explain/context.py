@@ -47,7 +47,7 @@ class DiagnosisContext:
     """All faults of the run."""
 
 
-def collect_root_cause_facts_per_consumer_group(
+def collect_group_facts(
     known: Observations,
     found: Sequence[Finding],
     program: ClientActivity,
@@ -66,7 +66,7 @@ def collect_root_cause_facts_per_consumer_group(
     for output in known.outputs:
         for id in output.of:
             homes.setdefault(keys.get(id), set()).add(output.place)
-    groups = _find_consumer_groups_that_wrote_outputs(known, program)
+    groups = _find_writing_groups(known, program)
     return [
         DiagnosisContext(
             view,
@@ -75,27 +75,27 @@ def collect_root_cause_facts_per_consumer_group(
             away,
             gone,
             usual_ns,
-            writes_first=_are_outputs_written_before_offset_commits(known, view),
+            writes_first=_writes_before_commit(known, view),
             everywhere=2 * doubled > len(known.inputs),
             homes=homes,
             faults=faults,
         )
-        for view in [program.keep_only_commits_of_consumer_group(group) for group in groups] or [program]
+        for view in [program.keep_group_commits(group) for group in groups] or [program]
     ]
 
 
-def _find_consumer_groups_that_wrote_outputs(known: Observations, program: ClientActivity) -> list[str]:
+def _find_writing_groups(known: Observations, program: ClientActivity) -> list[str]:
     """Return the consumer groups whose client ids also wrote outputs, or all groups if no client id
     matches.
     """
     places = {output.place for output in known.outputs}
     writers = {wrote.client for _, wrote in program.iter_events_of_type(Wrote) if wrote.partition in places}
     named = {commit.group for _, commit in program.iter_events_of_type(Committed) if commit.client in writers}
-    groups = program.list_groups_that_committed_offsets()
+    groups = program.committing_groups()
     return [group for group in groups if group in named] or groups
 
 
-def _are_outputs_written_before_offset_commits(known: Observations, program: ClientActivity) -> bool:
+def _writes_before_commit(known: Observations, program: ClientActivity) -> bool:
     written: dict[Place, int] = {}
     for time, wrote in program.iter_events_of_type(Wrote):
         for offset in range(wrote.first, wrote.first + wrote.count):
@@ -107,7 +107,7 @@ def _are_outputs_written_before_offset_commits(known: Observations, program: Cli
             continue
         for id in output.of:
             first[id] = min(acknowledged, first.get(id, acknowledged))
-    commits = _collect_commits_that_raised_partition_offsets(program)
+    commits = _advancing_commits(program)
     telling = set()
     for input in known.inputs:
         times, offsets = commits.get(input.place, ((), ()))
@@ -120,7 +120,7 @@ def _are_outputs_written_before_offset_commits(known: Observations, program: Cli
     return len(telling) >= MIN_ORDERED_COMMITS
 
 
-def _collect_commits_that_raised_partition_offsets(
+def _advancing_commits(
     program: ClientActivity,
 ) -> dict[str, tuple[list[int], list[int]]]:
     """Return, per partition, the times and offsets of the commits that advanced its highest committed

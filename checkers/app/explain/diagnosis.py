@@ -16,7 +16,7 @@ from .client_settings import (
     SAFE_SETTINGS,
     ClientMisconfiguration,
     detect_client_library,
-    get_name_of_partitions_revoked_callback,
+    revoke_callback_name,
 )
 
 AUTO_COMMIT_NS = 5_000_000_000
@@ -37,7 +37,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
     beats: tuple[RankedEntry, ...]
 
 
-def diagnose_offset_commit_before_output(
+def diagnose_early_commit(
     commit: Committed, program: ClientActivity, at: str, then: str, beats: Sequence[RankedEntry]
 ) -> Diagnosis:
     """Explain an anomaly caused by committing an input's offset, outside a transaction, before its output
@@ -51,11 +51,11 @@ def diagnose_offset_commit_before_output(
             f"commit an offset only after its output is acknowledged, not on a timer{_advise_disabling_auto_commit(kind)}",
             tuple(beats),
         )
-    if program.is_commit_just_before_partition_revocation(commit):
+    if program.precedes_revocation(commit):
         return Diagnosis(
             "committed-first",
             f"{at}, when the partition was revoked, {then}",
-            f"in the callback for revoked partitions ({get_name_of_partitions_revoked_callback(kind)}), write the pending outputs before you commit, or "
+            f"in the callback for revoked partitions ({revoke_callback_name(kind)}), write the pending outputs before you commit, or "
             "commit only the offsets whose outputs are written",
             tuple(beats),
         )
@@ -63,7 +63,7 @@ def diagnose_offset_commit_before_output(
         "committed-first",
         f"{at}, {then}",
         "commit an offset only after the outputs of all earlier records are acknowledged"
-        f"{_describe_commit_interval_if_auto_commit_default(commit, program, kind)}",
+        f"{_describe_auto_commit(commit, program, kind)}",
         tuple(beats),
     )
 
@@ -74,9 +74,7 @@ def _advise_disabling_auto_commit(library: str) -> str:
     return f"; if the timer is the client's auto-commit, disable it with {setting}" if setting else ""
 
 
-def find_first_offset_commit_past_input(
-    input: Input, program: ClientActivity
-) -> tuple[int, Committed] | None:
+def first_commit_past(input: Input, program: ClientActivity) -> tuple[int, Committed] | None:
     """Return the time and event of the first offset commit that covers the input, or None."""
     return next(
         ((t, c) for t, c in program.effective_offset_commits if c.offsets.get(input.place, 0) > input.offset),
@@ -104,19 +102,17 @@ def is_auto_commit(commit: Committed, program: ClientActivity) -> bool:
     Faults and rebalances add irregular commits, which are tolerated. The mean interval is checked too,
     because a consumer that commits every second also has commits five seconds apart.
     """
-    return _does_group_commit_at_fixed_interval(commit, program, AUTO_COMMIT_NS)
+    return _commits_periodically(commit, program, AUTO_COMMIT_NS)
 
 
-def _describe_commit_interval_if_auto_commit_default(
-    commit: Committed, program: ClientActivity, library: str
-) -> str:
+def _describe_auto_commit(commit: Committed, program: ClientActivity, library: str) -> str:
     """Return a remark for the user if the time between offset commits equals the client library's default
     auto-commit interval. Otherwise return an empty string.
 
     This is not proof of auto-commit, because inputs also arrive in bursts that are one second apart.
     """
     interval = AUTO_COMMIT_INTERVALS_NS.get(library)
-    if interval is None or not _does_group_commit_at_fixed_interval(commit, program, interval):
+    if interval is None or not _commits_periodically(commit, program, interval):
         return ""
     return (
         f" (the commits are {interval / 1e9:g} s apart, which is the default auto-commit interval of {library})"
@@ -124,7 +120,7 @@ def _describe_commit_interval_if_auto_commit_default(
     )
 
 
-def _does_group_commit_at_fixed_interval(commit: Committed, program: ClientActivity, interval: int) -> bool:
+def _commits_periodically(commit: Committed, program: ClientActivity, interval: int) -> bool:
     times: dict[str, list[int]] = {}
     for time, other in program.iter_events_of_type(Committed):
         if other.group == commit.group:
@@ -142,7 +138,7 @@ def _is_auto_commit_interval(gap: int, interval: int) -> bool:
     return abs(gap - interval) < interval // 20
 
 
-def find_write_event_of_output_record(output: Output, program: ClientActivity) -> tuple[int, Wrote] | None:
+def find_output_write(output: Output, program: ClientActivity) -> tuple[int, Wrote] | None:
     writes: Iterable[tuple[int, Wrote]] = program.iter_events_of_type(Wrote)
     return next(
         (
@@ -154,7 +150,7 @@ def find_write_event_of_output_record(output: Output, program: ClientActivity) -
     )
 
 
-def describe_offset_and_producer_of_output(wrote: Wrote, outputs: Sequence[Output]) -> str:
+def describe_output_origin(wrote: Wrote, outputs: Sequence[Output]) -> str:
     offset = next(
         o.offset
         for o in outputs

@@ -11,19 +11,19 @@ from ....harness.api.results import TimelineEntry
 from ....harness.app.client_activity import SOON_NS, ClientActivity, Committed, Read, Wrote
 from ....harness.app.comparison import Input, Output
 from ....harness.histories.timeline import TELLING, RankedEntry
-from ..groups import diagnose_duplicate_from_new_consumer_group, diagnose_duplicate_from_two_consumer_groups
+from ..groups import diagnose_new_group, diagnose_two_groups
 from .client_settings import (
     ClientMisconfiguration,
     detect_client_library,
-    get_setting_that_fixes_misconfiguration,
+    fixing_setting,
 )
 from .context import DiagnosisContext
 from .diagnosis import (
     Diagnosis,
-    describe_offset_and_producer_of_output,
     describe_offset_commit,
-    find_first_offset_commit_past_input,
-    find_write_event_of_output_record,
+    describe_output_origin,
+    find_output_write,
+    first_commit_past,
     get_commit_effective_time,
     make_anomaly_timeline_entry,
 )
@@ -41,9 +41,9 @@ def diagnose_duplicate_output(
     """
     program = around.program
     if len({(output.place, output.offset) for output in outputs}) == 1:
-        return _diagnose_input_repeated_in_one_output_record(input, outputs[0], program)
+        return _diagnose_repeat_in_record(input, outputs[0], program)
     writes = sorted(
-        (found for o in outputs if (found := find_write_event_of_output_record(o, program)) is not None),
+        (found for o in outputs if (found := find_output_write(o, program)) is not None),
         key=lambda w: w[0],
     )
     if len(writes) < 2:
@@ -53,11 +53,11 @@ def diagnose_duplicate_output(
     beats = [
         make_anomaly_timeline_entry(
             first_ns,
-            f"the output of {input.id} is acknowledged: {describe_offset_and_producer_of_output(first, outputs)}",
+            f"the output of {input.id} is acknowledged: {describe_output_origin(first, outputs)}",
         ),
         make_anomaly_timeline_entry(
             second_ns,
-            f"the output is written again: {describe_offset_and_producer_of_output(second, outputs)}",
+            f"the output is written again: {describe_output_origin(second, outputs)}",
         ),
     ]
     reads = [
@@ -67,12 +67,10 @@ def diagnose_duplicate_output(
     ]
     again = [(time, read) for time, read in reads if time > first_ns]
     if not again and around.everywhere:
-        return diagnose_duplicate_from_two_consumer_groups(input, first, second, beats, around.whole)
+        return diagnose_two_groups(input, first, second, beats, around.whole)
     if not again:
         if first.producer_id >= 0 and first.producer_id == second.producer_id:
-            return _diagnose_duplicate_from_rebalance_rewind(
-                input, [pair for pair in reads if pair[1].again], first, program, beats
-            )
+            return _diagnose_rewind(input, [pair for pair in reads if pair[1].again], first, program, beats)
         if len(reads) > 1:
             # An instance that was presumed dead and its successor may both have read the input before either
             # wrote.
@@ -86,7 +84,7 @@ def diagnose_duplicate_output(
             elif not _were_producers_concurrent(first.producer_id, second.producer_id, program):
                 return None
             told = f"{who} both wrote the output: one instance was presumed dead but kept running"
-            return _build_missing_transaction_diagnosis(told, kind, beats)
+            return _diagnose_no_transaction(told, kind, beats)
         if second.producer_id >= 0:
             return Diagnosis(
                 "retried-by-another",
@@ -98,7 +96,7 @@ def diagnose_duplicate_output(
         return Diagnosis(
             ClientMisconfiguration.NOT_IDEMPOTENT,
             "the input was not read again, but the output was resent without idempotence",
-            f"use {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.NOT_IDEMPOTENT, kind)} and let the producer retry; do not resend from application code",
+            f"use {fixing_setting(ClientMisconfiguration.NOT_IDEMPOTENT, kind)} and let the producer retry; do not resend from application code",
             tuple(beats),
         )
     time, read = again[0]
@@ -108,16 +106,16 @@ def diagnose_duplicate_output(
             time, f"{read.client} reads {input.place} again from offset {read.offset}"
         ),
     )
-    if (anew := diagnose_duplicate_from_new_consumer_group(input, time, beats, around.whole)) is not None:
+    if (anew := diagnose_new_group(input, time, beats, around.whole)) is not None:
         return anew
-    done = find_first_offset_commit_past_input(input, program)
+    done = first_commit_past(input, program)
     if done is not None and get_commit_effective_time(done, program) < time:
-        return _diagnose_duplicate_from_backward_commit(input, time, program, beats)
+        return _diagnose_backward_commit(input, time, program, beats)
     if done is not None:
         beats.append(RankedEntry(TimelineEntry(done[0], describe_offset_commit(done[1], input)), TELLING))
     told = f"the input's output was acknowledged at {format_seconds(first_ns)}, but its offset was not yet committed when it was read again at {format_seconds(time)}"
     if not (first.transactional and second.transactional):
-        return _build_missing_transaction_diagnosis(told, kind, beats)
+        return _diagnose_no_transaction(told, kind, beats)
     outside = [
         commit
         for _, commit in program.iter_events_of_type(Committed)
@@ -127,23 +125,23 @@ def diagnose_duplicate_output(
         return Diagnosis(
             "offsets-outside",
             f"{told}: offsets are committed outside the transactions",
-            f"commit the offsets inside the transaction: {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.NO_TRANSACTION, kind)}",
+            f"commit the offsets inside the transaction: {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, kind)}",
             tuple(beats),
         )
     if first.producer_id == second.producer_id:
         if not any(first_ns < rebalanced <= time for rebalanced, _ in program.dealt):
             return None
-        return _diagnose_duplicate_from_rebalance_rewind(input, again[:1], first, program, beats[::2])
+        return _diagnose_rewind(input, again[:1], first, program, beats[::2])
     return _diagnose_unfenced_producers(input, first, second, program, beats, f"{told}: ")
 
 
-def diagnose_duplicate_from_backward_seek(
+def diagnose_backward_seek(
     input: Input, outputs: Sequence[Output], program: ClientActivity
 ) -> Diagnosis | None:
     """Explain a duplicate that one producer wrote after its consumer went back to an offset that it had
     already processed. Return None if the events do not show this.
     """
-    found = (find_write_event_of_output_record(output, program) for output in outputs)
+    found = (find_output_write(output, program) for output in outputs)
     writes = sorted(filter(None, found), key=lambda write: write[0])
     if len(writes) < 2 or writes[0][1].producer_id != writes[1][1].producer_id:
         return None
@@ -166,20 +164,20 @@ def diagnose_duplicate_from_backward_seek(
         (
             make_anomaly_timeline_entry(
                 first_ns,
-                f"the output of {input.id} is acknowledged: {describe_offset_and_producer_of_output(first, outputs)}",
+                f"the output of {input.id} is acknowledged: {describe_output_origin(first, outputs)}",
             ),
             make_anomaly_timeline_entry(
                 time, f"{read.client} rewinds to offset {read.offset} of {input.place}"
             ),
             make_anomaly_timeline_entry(
                 second_ns,
-                f"the output is written again: {describe_offset_and_producer_of_output(second, outputs)}",
+                f"the output is written again: {describe_output_origin(second, outputs)}",
             ),
         ),
     )
 
 
-def _diagnose_duplicate_from_backward_commit(
+def _diagnose_backward_commit(
     input: Input, read_ns: int, program: ClientActivity, beats: Sequence[RankedEntry]
 ) -> Diagnosis | None:
     """Explain a duplicate caused by a commit that moved the group's offset backwards.
@@ -212,13 +210,11 @@ def _diagnose_duplicate_from_backward_commit(
     )
 
 
-def _diagnose_input_repeated_in_one_output_record(
-    input: Input, output: Output, program: ClientActivity
-) -> Diagnosis | None:
+def _diagnose_repeat_in_record(input: Input, output: Output, program: ClientActivity) -> Diagnosis | None:
     """Explain an input that appears twice in one output record: the application read it again while it was
     still buffered.
     """
-    written = find_write_event_of_output_record(output, program)
+    written = find_output_write(output, program)
     reads = [
         (time, read)
         for time, read in program.iter_events_of_type(Read)
@@ -239,17 +235,17 @@ def _diagnose_input_repeated_in_one_output_record(
             make_anomaly_timeline_entry(time, f"{read.client} reads {input.place} from offset {read.offset}"),
             make_anomaly_timeline_entry(
                 written[0],
-                f"one record contains {input.id} twice: {describe_offset_and_producer_of_output(written[1], [output])}",
+                f"one record contains {input.id} twice: {describe_output_origin(written[1], [output])}",
             ),
         ),
     )
 
 
-def _build_missing_transaction_diagnosis(told: str, software: str, beats: Sequence[RankedEntry]) -> Diagnosis:
+def _diagnose_no_transaction(told: str, software: str, beats: Sequence[RankedEntry]) -> Diagnosis:
     return Diagnosis(
         ClientMisconfiguration.NO_TRANSACTION,
         told,
-        f"write outputs and offsets in one transaction, with {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.NO_TRANSACTION, software)}; or make the write "
+        f"write outputs and offsets in one transaction, with {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, software)}; or make the write "
         "idempotent (upsert by key) and test with --expect at-least-once",
         tuple(beats),
     )
@@ -270,7 +266,7 @@ def _were_producers_concurrent(one: int, other: int, program: ClientActivity) ->
     return max(start for start, _ in spans) <= min(end for _, end in spans)
 
 
-def _diagnose_duplicate_from_rebalance_rewind(
+def _diagnose_rewind(
     input: Input,
     back: Sequence[tuple[int, Read]],
     first: Wrote,
@@ -289,8 +285,8 @@ def _diagnose_duplicate_from_rebalance_rewind(
         *beats,
     ]
     if not first.transactional:
-        return _build_missing_transaction_diagnosis(told, detect_client_library(program, first.client), beats)
-    return _diagnose_input_committed_by_two_transactions(input, (first.producer_id,), told, program, beats)
+        return _diagnose_no_transaction(told, detect_client_library(program, first.client), beats)
+    return _diagnose_double_commit(input, (first.producer_id,), told, program, beats)
 
 
 def _diagnose_unfenced_producers(
@@ -303,12 +299,12 @@ def _diagnose_unfenced_producers(
 ) -> Diagnosis:
     producers = (first.producer_id, second.producer_id)
     who = f"two producers, {first.producer_id} and {second.producer_id}, each processed the input in a transaction"
-    return _diagnose_input_committed_by_two_transactions(
+    return _diagnose_double_commit(
         input, producers, f"{told}{who}, and neither fenced the other", program, beats
     )
 
 
-def _diagnose_input_committed_by_two_transactions(
+def _diagnose_double_commit(
     input: Input, producers: Sequence[int], told: str, program: ClientActivity, beats: Sequence[RankedEntry]
 ) -> Diagnosis:
     """Explain why two transactions both committed the offset of the same input, which Kafka's fencing of

@@ -10,9 +10,9 @@ from ....harness.api.formatting import format_seconds
 from ....harness.app.client_activity import ClientActivity, SentWithoutAcks, Wrote
 from ....harness.app.comparison import DOUBLED, Finding, Input
 from ....harness.app.endpoints import RECORDER
-from ..groups import diagnose_duplicate_from_new_consumer_group
+from ..groups import diagnose_new_group
 from .context import DiagnosisContext
-from .diagnosis import Diagnosis, find_first_offset_commit_past_input, make_anomaly_timeline_entry
+from .diagnosis import Diagnosis, first_commit_past, make_anomaly_timeline_entry
 
 IDEMPOTENCY_KEY_ADVICE = (
     "send every request for an input with the same Idempotency-Key, such as the input's id, and deduplicate in the "
@@ -20,7 +20,7 @@ IDEMPOTENCY_KEY_ADVICE = (
 )
 
 
-def diagnose_duplicate_output_outside_kafka(finding: Finding, around: DiagnosisContext) -> Diagnosis | None:
+def diagnose_external_duplicate(finding: Finding, around: DiagnosisContext) -> Diagnosis | None:
     """Explain a duplicate output in a system other than Kafka: either the input was delivered again, or
     the application retried the write.
 
@@ -44,11 +44,11 @@ def diagnose_duplicate_output_outside_kafka(finding: Finding, around: DiagnosisC
         if read.partition == input.place and read.offset <= input.offset
     ]
     if len(reads) < 2:
-        return _diagnose_duplicate_from_retried_write(input, places, program) if reads else None
+        return _diagnose_retried_write(input, places, program) if reads else None
     (first, before), (again, after) = reads[:2]
-    if (anew := diagnose_duplicate_from_new_consumer_group(input, again, (), around.whole)) is not None:
+    if (anew := diagnose_new_group(input, again, (), around.whole)) is not None:
         return anew
-    done = find_first_offset_commit_past_input(input, program)
+    done = first_commit_past(input, program)
     if done is not None and done[0] < again:
         return None
     return Diagnosis(
@@ -68,11 +68,11 @@ def diagnose_duplicate_output_outside_kafka(finding: Finding, around: DiagnosisC
     )
 
 
-def _diagnose_duplicate_from_retried_write(
+def _diagnose_retried_write(
     input: Input, places: Collection[str], program: ClientActivity
 ) -> Diagnosis | None:
     """Explain a duplicate as a retried write, if the input was read only once before it was committed."""
-    done = find_first_offset_commit_past_input(input, program)
+    done = first_commit_past(input, program)
     begun = [
         (time, read) for time, read in program.partition_read_start_events if read.partition == input.place
     ]

@@ -19,14 +19,14 @@ from ....harness.api.formatting import format_seconds
 from ....harness.app.client_activity import ClientActivity, Read
 from ....harness.app.comparison import Input
 from ....harness.histories.timeline import RankedEntry
-from ..aggregates.external import find_redeliveries_of_counted_inputs, group_inputs_by_key
+from ..aggregates.external import find_redeliveries, group_inputs_by_key
 from ..final_reads import Observations
 from .client_settings import ClientMisconfiguration
 from .diagnosis import (
     Diagnosis,
     describe_offset_commit,
-    diagnose_offset_commit_before_output,
-    find_first_offset_commit_past_input,
+    diagnose_early_commit,
+    first_commit_past,
     make_anomaly_timeline_entry,
 )
 
@@ -83,13 +83,13 @@ class ExternalTotalsAnalyzer:
             self._found[places[0]] = self._find_miscounted_input_ranges(places[0])
         found = self._found[places[0]]
         if found is None:
-            return self._describe_redelivered_inputs_of_key(key)
+            return self._describe_redeliveries(key)
         column, stretches, twice = found
         if twice:
             return _diagnose_inputs_counted_twice(key, stretches, column, self._known)
         return _diagnose_skipped_inputs(key, stretches, column, self._known, self._program)
 
-    def _describe_redelivered_inputs_of_key(self, key: str) -> Diagnosis | None:
+    def _describe_redeliveries(self, key: str) -> Diagnosis | None:
         """If a key's total is too high, describe which of its inputs were delivered again. The description
         does not claim that they are the cause.
         """
@@ -105,9 +105,7 @@ class ExternalTotalsAnalyzer:
             return None
         time, read, inputs = self._first_redelivery_by_key[key]
         told = f"{_describe_miscounted_inputs(key, inputs, self._known)} already counted when {read.partition} was read again from offset {read.offset}"
-        beats = _build_timeline_of_input_write_and_read(
-            MiscountedRange(0, 0, time, read), inputs, self._known
-        )
+        beats = _input_timeline(MiscountedRange(0, 0, time, read), inputs, self._known)
         return Diagnosis("", f"{told} at {format_seconds(time)}", "", beats)
 
     @cached_property
@@ -116,14 +114,14 @@ class ExternalTotalsAnalyzer:
         included.
         """
         found: dict[str, tuple[int, Read, Sequence[Input]]] = {}
-        for time, read, inputs in find_redeliveries_of_counted_inputs(self._known, self._program):
+        for time, read, inputs in find_redeliveries(self._known, self._program):
             found.setdefault(str(inputs[0].key), (time, read, inputs))
         return found
 
     def _find_miscounted_input_ranges(
         self, place: str
     ) -> tuple[PartitionSums, Sequence[MiscountedRange], bool] | None:
-        column = _build_per_key_prefix_sums_of_partition_inputs(place, self._columns, self._known.worth)
+        column = _prefix_sums(place, self._columns, self._known.worth)
         if self._known.open.keys() & {*column.keys}:
             return None
         wrong = _subtract_per_key_sums(
@@ -133,24 +131,20 @@ class ExternalTotalsAnalyzer:
             (time, read, tuple(seen.get(name, 0) for name in column.keys))
             for time, read in self._program.partition_read_start_events
             if read.partition == place
-            and (
-                seen := {
-                    total.key: total.value for total in self._known.get_last_totals_snapshot_before_time(time)
-                }
-            )
+            and (seen := {total.key: total.value for total in self._known.last_snapshot_before(time)})
         ]
         twice = min(wrong) >= 0
         if not twice and max(wrong) > 0:
             return None
         found = (
-            _find_double_counted_input_ranges(column, wrong, had)
+            _double_counted_ranges(column, wrong, had)
             if twice
             else _find_skipped_input_ranges(column, wrong, had)
         )
         return None if found is None else (column, found, twice)
 
 
-def _build_per_key_prefix_sums_of_partition_inputs(
+def _prefix_sums(
     place: str, columns: Mapping[tuple[str, str], Sequence[Input]], worth: Mapping[str, float]
 ) -> PartitionSums:
     own = {name: inputs for (where, name), inputs in columns.items() if where == place}
@@ -167,7 +161,7 @@ def _build_per_key_prefix_sums_of_partition_inputs(
     return PartitionSums(inputs, keys, sums)
 
 
-def _find_double_counted_input_ranges(
+def _double_counted_ranges(
     column: PartitionSums, wrong: Sums, had: Sequence[tuple[int, Read, Sums]]
 ) -> Sequence[MiscountedRange] | None:
     """Return the fewest ranges of inputs that, if counted twice, explain why the totals are too high.
@@ -196,9 +190,7 @@ def _find_double_counted_input_ranges(
                         whole.setdefault(tuple(sorted((each.low, each.high) for each in told)), told)
                     # A killed instance stopped at `reached`; a paused one went on to count its buffered
                     # records.
-                    for end in _iter_possible_ends_of_miscounted_input_range(
-                        column, low, max(reached, low + 1), rest
-                    ):
+                    for end in _iter_range_ends(column, low, max(reached, low + 1), rest):
                         steps += 1
                         odd = (low > begins) + (end != reached)
                         more = _add_per_key_sums(
@@ -210,25 +202,17 @@ def _find_double_counted_input_ranges(
                 if steps > MOST_STEPS:
                     return None
         if whole:
-            ways = sorted(whole.values(), key=_score_candidate_double_counted_ranges)
-            return (
-                ways[0]
-                if len(ways) == 1
-                or _score_candidate_double_counted_ranges(ways[0])
-                < _score_candidate_double_counted_ranges(ways[1])
-                else None
-            )
+            ways = sorted(whole.values(), key=_score_ranges)
+            return ways[0] if len(ways) == 1 or _score_ranges(ways[0]) < _score_ranges(ways[1]) else None
         level = further
     return None
 
 
-def _score_candidate_double_counted_ranges(way: Sequence[MiscountedRange]) -> int:
+def _score_ranges(way: Sequence[MiscountedRange]) -> int:
     return sum(each.odd for each in way)
 
 
-def _iter_possible_ends_of_miscounted_input_range(
-    column: PartitionSums, low: int, first: int, rest: Sums
-) -> Iterator[int]:
+def _iter_range_ends(column: PartitionSums, low: int, first: int, rest: Sums) -> Iterator[int]:
     """Yield the possible end indices of a range of miscounted inputs that starts at index `low`. The
     amounts in the range must not exceed `rest`, the error in the totals that is still unexplained.
     """
@@ -274,7 +258,7 @@ def _subtract_per_key_sums(one: Sums, other: Sums) -> Sums:
 def _diagnose_inputs_counted_twice(
     key: str, found: Sequence[MiscountedRange], column: PartitionSums, known: Observations
 ) -> Diagnosis | None:
-    told = _find_first_miscounted_range_of_key(key, found, column)
+    told = _first_miscounted_range(key, found, column)
     if told is None:
         return None
     stretch, inputs = told
@@ -287,7 +271,7 @@ def _diagnose_inputs_counted_twice(
         + (f"; {more} more were counted twice later" if more else ""),
         "write the total and the input offset in one database transaction, and resume after that offset; make sure that "
         "the driver does not commit each statement separately (autocommit)",
-        _build_timeline_of_input_write_and_read(stretch, inputs, known),
+        _input_timeline(stretch, inputs, known),
     )
 
 
@@ -298,27 +282,27 @@ def _diagnose_skipped_inputs(
     known: Observations,
     program: ClientActivity,
 ) -> Diagnosis | None:
-    told = _find_first_miscounted_range_of_key(key, found, column)
+    told = _first_miscounted_range(key, found, column)
     if told is None:
         return None
     stretch, inputs = told
-    done = find_first_offset_commit_past_input(inputs[0], program)
+    done = first_commit_past(inputs[0], program)
     if done is None or done[0] > stretch.read_ns:
         return None
     time, commit = done
-    return diagnose_offset_commit_before_output(
+    return diagnose_early_commit(
         commit,
         program,
         f"{_describe_miscounted_inputs(key, inputs, known)} never counted: offset {commit.offsets[inputs[0].place]} was committed at {format_seconds(time)}",
         "before the total included it",
         (
             make_anomaly_timeline_entry(time, describe_offset_commit(commit, inputs[0])),
-            *_build_timeline_of_input_write_and_read(stretch, inputs, known),
+            *_input_timeline(stretch, inputs, known),
         ),
     )
 
 
-def _find_first_miscounted_range_of_key(
+def _first_miscounted_range(
     key: str, found: Sequence[MiscountedRange], column: PartitionSums
 ) -> tuple[MiscountedRange, list[Input]] | None:
     """Return the first range of miscounted inputs that contains inputs with the record key `key`, together
@@ -338,7 +322,7 @@ def _describe_miscounted_inputs(key: str, inputs: Sequence[Input], known: Observ
     return f"{len(inputs)} inputs of {key} from {inputs[0].id} to {inputs[-1].id}, together {come_to:g}, were"
 
 
-def _build_timeline_of_input_write_and_read(
+def _input_timeline(
     stretch: MiscountedRange, inputs: Sequence[Input], known: Observations
 ) -> tuple[RankedEntry, ...]:
     first, read = inputs[0], stretch.read

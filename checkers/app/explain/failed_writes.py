@@ -15,7 +15,7 @@ from ....harness.histories.timeline import RankedEntry
 from .client_settings import (
     ClientMisconfiguration,
     detect_client_library,
-    get_setting_that_fixes_misconfiguration,
+    fixing_setting,
 )
 from .context import DiagnosisContext
 from .diagnosis import Diagnosis, make_anomaly_timeline_entry
@@ -132,5 +132,5 @@ def diagnose_unreplicated_write(
 
 def _advise_acks_all(client: str, around: DiagnosisContext) -> str:
     library = detect_client_library(around.program, client)
-    setting = get_setting_that_fixes_misconfiguration(ClientMisconfiguration.LEADER_ALONE, library)
+    setting = fixing_setting(ClientMisconfiguration.LEADER_ALONE, library)
     return f"wait for all in-sync replicas to acknowledge each write, with {setting}"

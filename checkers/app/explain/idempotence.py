@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from ....harness.app.client_activity import ClientActivity, Read
-from ..aggregates.external import find_ids_of_inputs_reread_after_being_counted
+from ..aggregates.external import find_reread_ids
 from ..final_reads import Observations
 
 
@@ -50,7 +50,7 @@ class RedeliveryStats(msgspec.Struct, frozen=True):
         return keeps
 
     @property
-    def reason_duplicates_were_not_tested(self) -> str | None:
+    def why_untested(self) -> str | None:
         """A message that explains why the run did not really test for duplicates (for example, no input
         was redelivered), or None if it did.
         """
@@ -81,5 +81,5 @@ def count_redelivered_inputs(known: Observations, program: ClientActivity) -> Re
         }
     totals = known.totals is not None
     if totals:
-        again = find_ids_of_inputs_reread_after_being_counted(known, program)
+        again = find_reread_ids(known, program)
     return RedeliveryStats(len(again), resumed, known.apart, known.done is None, bool(begun), totals)

@@ -13,14 +13,14 @@ from ....harness.histories.timeline import RankedEntry
 from .client_settings import (
     ClientMisconfiguration,
     detect_client_library,
-    get_setting_that_fixes_misconfiguration,
+    fixing_setting,
 )
 from .context import DiagnosisContext
 from .diagnosis import (
     Diagnosis,
     describe_offset_commit,
-    diagnose_offset_commit_before_output,
-    find_first_offset_commit_past_input,
+    diagnose_early_commit,
+    first_commit_past,
     is_auto_commit,
     make_anomaly_timeline_entry,
 )
@@ -40,7 +40,7 @@ Place = tuple[str, int]
 def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisContext) -> Diagnosis | None:
     """Explain why an input has no output or only some of its outputs. Return None if the cause is unknown."""
     program = around.program
-    done = find_first_offset_commit_past_input(input, program)
+    done = first_commit_past(input, program)
     starts = [
         (time, read) for time, read in program.iter_events_of_type(Read) if read.partition == input.place
     ]
@@ -49,7 +49,7 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
         return _build_offset_reset_diagnosis(input, *starts[0], program)
     if done is None:
         return None
-    if (behind := _find_consumer_read_starting_after_input(input, done[0], around)) is not None:
+    if (behind := _find_later_read(input, done[0], around)) is not None:
         return _build_offset_reset_diagnosis(input, *behind, program)
     time, commit = done
     counted = describe_offset_commit(commit, input)
@@ -58,7 +58,7 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
     beats = [make_anomaly_timeline_entry(time, counted)]
     what = "all of its outputs" if finding.name == TORN else "an output"
     since = _find_previous_commit_time(input, time, program)
-    if (written := _find_lost_output_write_for_input(input, time, around)) is not None:
+    if (written := _find_lost_write(input, time, around)) is not None:
         return diagnose_unreplicated_write(*written, beats, around)
     if (failed := diagnose_failed_write(input, since, time, beats, around)) is not None:
         return failed
@@ -69,8 +69,8 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
     given = max((at for at, read in starts if at < time and read.offset <= input.offset), default=0)
     aborted = _was_transaction_aborted(commit, max(given, since), time, program)
     at = f"offset {commit.offsets[input.place]} was committed at {format_seconds(time)}"
-    unhurt = _did_consumer_keep_committing_after_input(input, done, around, taken_over=later is not None)
-    handed_over = _was_offset_committed_on_partition_revocation(input, done, around)
+    unhurt = _kept_committing(input, done, around, taken_over=later is not None)
+    handed_over = _committed_on_revoke(input, done, around)
     if (
         starts
         and not aborted
@@ -100,14 +100,12 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
             "after an abort, seek to the committed offsets before polling again: the consumer does not redeliver polled records",
             tuple(beats),
         )
-    return diagnose_offset_commit_before_output(
+    return diagnose_early_commit(
         commit, program, at, f"before there {'were' if finding.name == TORN else 'was'} {what}", beats
     )
 
 
-def _was_offset_committed_on_partition_revocation(
-    input: Input, done: tuple[int, Committed], around: DiagnosisContext
-) -> bool:
+def _committed_on_revoke(input: Input, done: tuple[int, Committed], around: DiagnosisContext) -> bool:
     """Return True if an offset commit was the consumer's last before a rebalance revoked its partitions,
     and no fault occurred between the commit and the rebalance.
 
@@ -167,9 +165,7 @@ def _iter_written_offsets(wrote: Wrote) -> Iterator[Place]:
     return ((wrote.partition, offset) for offset in range(wrote.first, wrote.first + wrote.count))
 
 
-def _find_lost_output_write_for_input(
-    input: Input, committed_ns: int, around: DiagnosisContext
-) -> tuple[int, Wrote] | None:
+def _find_lost_write(input: Input, committed_ns: int, around: DiagnosisContext) -> tuple[int, Wrote] | None:
     """Among the acknowledged writes that the brokers lost, return the write that was probably this input's
     output, or None.
 
@@ -222,7 +218,7 @@ def _diagnose_loss_in_unknown_stage(
     return None
 
 
-def _did_consumer_keep_committing_after_input(
+def _kept_committing(
     input: Input, done: tuple[int, Committed], around: DiagnosisContext, *, taken_over: bool
 ) -> bool:
     """Return True if the consumer kept committing later offsets long after this input, which shows that
@@ -256,9 +252,7 @@ def _was_transaction_aborted(commit: Committed, since: int, until: int, program:
     )
 
 
-def _find_consumer_read_starting_after_input(
-    input: Input, committed_ns: int, around: DiagnosisContext
-) -> tuple[int, Read] | None:
+def _find_later_read(input: Input, committed_ns: int, around: DiagnosisContext) -> tuple[int, Read] | None:
     """Return the read event of a consumer that skipped this input: it took over the partition before any
     offset was committed, and started at a later offset.
 
@@ -285,7 +279,7 @@ def _build_offset_reset_diagnosis(input: Input, time: int, read: Read, program: 
     return Diagnosis(
         ClientMisconfiguration.FROM_THE_END,
         f"the consumer group had not committed an offset yet, and consumer {read.client} started after this input, at offset {read.offset} of {input.place}",
-        f"make a group without committed offsets start at the earliest offset, with {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.FROM_THE_END, detect_client_library(program, read.client))}",
+        f"make a group without committed offsets start at the earliest offset, with {fixing_setting(ClientMisconfiguration.FROM_THE_END, detect_client_library(program, read.client))}",
         (
             make_anomaly_timeline_entry(
                 time, f"{read.client} starts reading {input.place} at offset {read.offset}"

@@ -61,7 +61,7 @@ def find_miscounted_inputs(
     inputs = sorted(inputs, key=lambda each: each.offset)
     if len({each.place for each in inputs}) != 1 or len({each.place for each in totals}) != 1:
         return None
-    written = _find_broker_write_event_of_each_total(totals, program)
+    written = _find_write_events(totals, program)
     if written is None:
         return None
     sums = [0.0, *accumulate(worth[each.id] for each in inputs)]
@@ -76,14 +76,11 @@ def find_miscounted_inputs(
         total = before[-1][1]
         begins = bisect_left(inputs, read.offset, key=lambda each: each.offset)
         for (off, _), first in list(ways.items()):
-            for now, low, high, how in _iter_possible_explanations_of_wrong_total(
-                total.value, off, begins, sums
-            ):
+            for now, low, high, how in _iter_explanations(total.value, off, begins, sums):
                 last, over_ns = before[-1], 0
                 if (
                     how is MiscountKind.NEVER
-                    and (newer := _find_total_overwritten_by_stale_producer(before, off + sums[high]))
-                    is not None
+                    and (newer := _find_stale_overwrite(before, off + sums[high])) is not None
                 ):
                     how, last, over_ns = MiscountKind.WRITTEN_OVER, *newer
                 found = Miscount(inputs[low], high - low, how, time, read, last[1], last[0], last[2], over_ns)
@@ -93,9 +90,7 @@ def find_miscounted_inputs(
     return right[0] if len(right) == 1 else None
 
 
-def _find_total_overwritten_by_stale_producer(
-    before: Sequence[Write], least: float
-) -> tuple[Write, int] | None:
+def _find_stale_overwrite(before: Sequence[Write], least: float) -> tuple[Write, int] | None:
     """Find the last case in which one producer wrote a total of `least` or more and another producer then
     overwrote it with a total below `least`. Return the first write and the time of the overwrite, or None.
     """
@@ -105,7 +100,7 @@ def _find_total_overwritten_by_stale_producer(
     return None
 
 
-def _iter_possible_explanations_of_wrong_total(
+def _iter_explanations(
     total: float, off: float, begins: int, sums: Sequence[float]
 ) -> Iterator[tuple[float, int, int, MiscountKind]]:
     """Yield the possible explanations of a wrong total after a consumer restarts at input index `begins`:
@@ -128,9 +123,7 @@ def _iter_possible_explanations_of_wrong_total(
         yield -sums[begins], 0, begins, MiscountKind.FORGOTTEN
 
 
-def _find_broker_write_event_of_each_total(
-    totals: Sequence[Total], program: ClientActivity
-) -> list[Write] | None:
+def _find_write_events(totals: Sequence[Total], program: ClientActivity) -> list[Write] | None:
     """Return the broker's write event for each total that the application emitted, in offset order. Return
     None if any of these events is missing.
     """

@@ -19,7 +19,7 @@ _INTERNAL_TOPIC = re.compile(r"-(?:changelog|repartition)/\d+")
 """Matches partitions of the changelog and repartition topics of Kafka Streams."""
 
 
-def diagnose_inputs_counted_twice_in_state_store(
+def diagnose_double_count(
     inputs: Sequence[Input], known: Observations, program: ClientActivity
 ) -> Diagnosis | None:
     """Explain a total that is too high because inputs were read again after the state store had counted

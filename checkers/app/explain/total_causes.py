@@ -12,17 +12,17 @@ from ..final_reads import Observations
 from .client_settings import (
     ClientMisconfiguration,
     detect_client_library,
-    get_setting_that_fixes_misconfiguration,
+    fixing_setting,
 )
 from .diagnosis import (
     Diagnosis,
     describe_offset_commit,
-    diagnose_offset_commit_before_output,
-    find_first_offset_commit_past_input,
+    diagnose_early_commit,
+    first_commit_past,
     make_anomaly_timeline_entry,
 )
 from .miscounts import Miscount, MiscountKind, find_miscounted_inputs
-from .state_stores import diagnose_inputs_counted_twice_in_state_store
+from .state_stores import diagnose_double_count
 
 
 def diagnose_wrong_total(finding: Finding, known: Observations, program: ClientActivity) -> Diagnosis | None:
@@ -34,11 +34,7 @@ def diagnose_wrong_total(finding: Finding, known: Observations, program: ClientA
     running = not any(total.part for total in totals)
     found = find_miscounted_inputs(inputs, known.worth, totals, program) if running else None
     if found is None:
-        return (
-            diagnose_inputs_counted_twice_in_state_store(inputs, known, program)
-            if finding.name == DOUBLED
-            else None
-        )
+        return diagnose_double_count(inputs, known, program) if finding.name == DOUBLED else None
     beats = [
         make_anomaly_timeline_entry(
             found.written_ns, f"a total of {found.total.value:g} is acknowledged for key {key}"
@@ -48,11 +44,11 @@ def diagnose_wrong_total(finding: Finding, known: Observations, program: ClientA
             f"{found.read.client} reads {found.read.partition} from offset {found.read.offset}",
         ),
     ]
-    done = find_first_offset_commit_past_input(found.input, program)
+    done = first_commit_past(found.input, program)
     if found.how is MiscountKind.FORGOTTEN:
-        return _diagnose_total_restarted_from_zero(found, beats)
+        return _diagnose_zero_restart(found, beats)
     if found.how is MiscountKind.WRITTEN_OVER:
-        return _diagnose_total_overwritten_by_stale_instance(found, beats, program)
+        return _diagnose_stale_instance(found, beats, program)
     if found.how is MiscountKind.TWICE:
         return (
             None
@@ -77,7 +73,7 @@ def _diagnose_inputs_counted_twice(
     return Diagnosis(
         ClientMisconfiguration.NO_TRANSACTION,
         told,
-        f"write totals and offsets in one transaction, with {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.NO_TRANSACTION, kind)}",
+        f"write totals and offsets in one transaction, with {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, kind)}",
         tuple(beats),
     )
 
@@ -86,7 +82,7 @@ def _diagnose_skipped_inputs(
     found: Miscount, time: int, commit: Committed, beats: list[RankedEntry], program: ClientActivity
 ) -> Diagnosis:
     at = f"{_describe_miscounted_inputs(found)} never counted: offset {commit.offsets[found.input.place]} was committed at {format_seconds(time)}"
-    return diagnose_offset_commit_before_output(
+    return diagnose_early_commit(
         commit,
         program,
         at,
@@ -95,7 +91,7 @@ def _diagnose_skipped_inputs(
     )
 
 
-def _diagnose_total_restarted_from_zero(found: Miscount, beats: list[RankedEntry]) -> Diagnosis:
+def _diagnose_zero_restart(found: Miscount, beats: list[RankedEntry]) -> Diagnosis:
     return Diagnosis(
         "began-with-nothing",
         f"{_describe_miscounted_inputs(found)} dropped from the total: the instance that took over at {format_seconds(found.read_ns)} started from zero",
@@ -104,9 +100,7 @@ def _diagnose_total_restarted_from_zero(found: Miscount, beats: list[RankedEntry
     )
 
 
-def _diagnose_total_overwritten_by_stale_instance(
-    found: Miscount, beats: list[RankedEntry], program: ClientActivity
-) -> Diagnosis:
+def _diagnose_stale_instance(found: Miscount, beats: list[RankedEntry], program: ClientActivity) -> Diagnosis:
     kind = detect_client_library(program, found.wrote.client)
     over = make_anomaly_timeline_entry(
         found.over_ns, "another producer overwrites the key's total with a lower total"
@@ -115,7 +109,7 @@ def _diagnose_total_overwritten_by_stale_instance(
         "written-over",
         f"{_describe_miscounted_inputs(found)} dropped from the total: the total written at {format_seconds(found.written_ns)} included it, and at {format_seconds(found.over_ns)} an instance that "
         "was presumed dead overwrote it with a stale total",
-        f"to stop a replaced instance from overwriting newer totals, write totals and offsets in one transaction, with {get_setting_that_fixes_misconfiguration(ClientMisconfiguration.NO_TRANSACTION, kind)}",
+        f"to stop a replaced instance from overwriting newer totals, write totals and offsets in one transaction, with {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, kind)}",
         (beats[0], over, *beats[1:]),
     )
 

@@ -22,7 +22,7 @@ from ....harness.app.matching import OutputRecord
 _PLAIN = re.compile(r"[A-Za-z_]\w*")
 
 
-def evaluate_candidate_match_expressions(
+def evaluate_candidates(
     records: Sequence[OutputRecord], topics: Sequence[str]
 ) -> dict[str, list[tuple[str, ...]]]:
     """Map each candidate `--match` expression to the ids that it selects in each record. `topics` gives each
@@ -33,9 +33,7 @@ def evaluate_candidate_match_expressions(
     """
     told = [_find_input_ids_by_field(record) for record in records]
     usual = {
-        topic: _find_fields_that_usually_hold_input_id(
-            [places for places, of in zip(told, topics, strict=True) if of == topic]
-        )
+        topic: _find_id_fields([places for places, of in zip(told, topics, strict=True) if of == topic])
         for topic in {*topics}
     }
     if all(
@@ -57,14 +55,14 @@ def evaluate_candidate_match_expressions(
     }
 
 
-def _find_fields_that_usually_hold_input_id(told: Sequence[Mapping[str, tuple[str, ...]]]) -> list[str]:
+def _find_id_fields(told: Sequence[Mapping[str, tuple[str, ...]]]) -> list[str]:
     """Return the fields that hold an input id in more than two thirds of the records that have any id."""
     naming = [places for places in told if places]
     counts = Counter(place for places in naming for place in places if place)
     return [place for place, count in counts.items() if 3 * count > 2 * len(naming)]
 
 
-def keep_findings_common_to_match_expressions(
+def keep_common_findings(
     found: Mapping[str, Sequence[Finding]],
 ) -> tuple[list[Finding], str | None]:
     """Return the anomalies that appear under every candidate `--match` expression. If the candidates

@@ -14,23 +14,23 @@ from typing import Any
 import msgspec
 
 from ....harness.app.comparison import Input, Output
-from ....harness.app.documents import parse_record_value_as_json_documents
+from ....harness.app.documents import parse_documents
 from ....harness.app.matching import (
     Match,
     OutputRecord,
     build_input_id_extractor,
-    is_first_to_last_match_expression,
+    is_range_expression,
 )
 from ..aggregates.cumulative_lists import (
     Place,
-    drop_input_ids_repeated_from_previous_output,
-    keep_last_cumulative_list_per_key,
+    drop_repeated_ids,
+    keep_last_lists,
 )
 from ..repeated_inputs import count_repeated_inputs_per_record
-from .ambiguous_matches import evaluate_candidate_match_expressions
+from .ambiguous_matches import evaluate_candidates
 from .batches import (
-    detect_outputs_with_only_first_and_last_input_of_batch,
-    expand_batch_boundaries_to_input_ids,
+    detect_batch_bounds,
+    expand_batches,
 )
 
 TRACING_HEADERS = frozenset(
@@ -65,25 +65,25 @@ def match_output_records_to_inputs(
     tombstone, which counts as an output only if `tombstones` is true.
     """
     named = build_input_id_extractor(expression, records.values())
-    batches = is_first_to_last_match_expression(expression)
+    batches = is_range_expression(expression)
     whole = whole and not batches
     there = [
         (place, part)
         for place, record in records.items()
         for part in ([record] if whole else _split_record_into_json_objects(record, named))
     ]
-    there = keep_last_cumulative_list_per_key(there, named) if whole else there
+    there = keep_last_lists(there, named) if whole else there
     repeats = (
         count_repeated_inputs_per_record([part for _, part in there], named) if whole else [{} for _ in there]
     )
 
     def build_outputs_from_matched_ids(named_there: Sequence[Sequence[str]]) -> list[Output]:
-        ids = drop_input_ids_repeated_from_previous_output(named_there, there) if whole else named_there
+        ids = drop_repeated_ids(named_there, there) if whole else named_there
         found = [
             Output(
                 tuple(dict.fromkeys(of)),
                 *place,
-                _serialize_output_record_for_comparison(part, place[0] if topics else ""),
+                _serialize_output(part, place[0] if topics else ""),
             )
             for of, (place, part) in zip(ids, there, strict=True)
         ]
@@ -93,31 +93,22 @@ def match_output_records_to_inputs(
             for id, count in more.items()
             for _ in range(count if id in output.of else 0)
         ]
-        return (
-            _remove_input_ids_deleted_by_tombstones([*found, *again], records, tombstones)
-            if topics
-            else [*found, *again]
-        )
+        return _drop_deleted_ids([*found, *again], records, tombstones) if topics else [*found, *again]
 
     others = (
         {}
         if expression
-        else evaluate_candidate_match_expressions(
+        else evaluate_candidates(
             [part for _, part in there], [place[0].rpartition("/")[0] for place, _ in there]
         )
     )
     own: Sequence[Sequence[str]] = [named(part) for _, part in there]
     unclear = ""
     if batches:
-        own, unclear = msgspec.structs.astuple(expand_batch_boundaries_to_input_ids(own, inputs))
+        own, unclear = msgspec.structs.astuple(expand_batches(own, inputs))
     elif (
         whole
-        and (
-            found := detect_outputs_with_only_first_and_last_input_of_batch(
-                [part for _, part in there], own, inputs, expression
-            )
-        )
-        is not None
+        and (found := detect_batch_bounds([part for _, part in there], own, inputs, expression)) is not None
     ):
         way, meant = found
         unclear = meant.unclear
@@ -130,7 +121,7 @@ def match_output_records_to_inputs(
 
 
 def _split_record_into_json_objects(record: OutputRecord, named: Match) -> Iterator[OutputRecord]:
-    found = parse_record_value_as_json_documents(record.value)
+    found = parse_documents(record.value)
     listed = len(found) == 1 and isinstance(found[0], list)
     elements: list[Any] = found[0] if listed else found
     if len(elements) < (1 if listed else 2) or not all(isinstance(each, dict) for each in elements):
@@ -141,7 +132,7 @@ def _split_record_into_json_objects(record: OutputRecord, named: Match) -> Itera
     yield from parts if any(map(named, parts)) else [record]
 
 
-def _remove_input_ids_deleted_by_tombstones(
+def _drop_deleted_ids(
     outputs: list[Output], records: Mapping[Place, OutputRecord], tombstones: bool
 ) -> list[Output]:
     """Remove the input ids from outputs that a later tombstone (a record with the same key and no value)
@@ -179,7 +170,7 @@ def _remove_input_ids_deleted_by_tombstones(
     ]
 
 
-def _serialize_output_record_for_comparison(record: OutputRecord, place: str) -> str:
+def _serialize_output(record: OutputRecord, place: str) -> str:
     """Return the text used to compare two outputs of an input. Tracing headers are left out because they
     differ on every call.
     """

@@ -14,7 +14,7 @@ from itertools import permutations
 import msgspec
 
 from ....harness.app.comparison import Input
-from ....harness.app.documents import parse_record_value_as_json_documents
+from ....harness.app.documents import parse_documents
 from ....harness.app.input_ids import find_input_ids_in_text, normalize_input_id
 from ....harness.app.matching import TO, OutputRecord
 from .ambiguous_matches import iter_string_leaves
@@ -31,7 +31,7 @@ class Batches(msgspec.Struct, frozen=True):
     unclear: str = ""
 
 
-def expand_batch_boundaries_to_input_ids(ends: Sequence[Sequence[str]], inputs: Sequence[Input]) -> Batches:
+def expand_batches(ends: Sequence[Sequence[str]], inputs: Sequence[Input]) -> Batches:
     """Expand batch boundaries into full lists of input ids. `ends` holds each record's first and last ids,
     for one or more batches.
     """
@@ -47,16 +47,14 @@ def expand_batch_boundaries_to_input_ids(ends: Sequence[Sequence[str]], inputs: 
         ]
         for line in lines
     ]
-    apart = next(
-        (pair for own in pairs for pair in own if lines[0].are_inputs_in_different_sequences(*pair)), None
-    )
+    apart = next((pair for own in pairs for pair in own if lines[0].in_different_sequences(*pair)), None)
     return Batches(
-        min(ways, key=lambda way: _count_inputs_not_in_exactly_one_batch(way, inputs)),
+        min(ways, key=lambda way: _count_misplaced_inputs(way, inputs)),
         "" if apart is None else _describe_cross_partition_batch(*apart),
     )
 
 
-def detect_outputs_with_only_first_and_last_input_of_batch(
+def detect_batch_bounds(
     records: Sequence[OutputRecord], named: Sequence[Sequence[str]], inputs: Sequence[Input], expression: str
 ) -> tuple[str, Batches] | None:
     """Detect output records that name only the first and last input of a batch. Return a suitable
@@ -78,7 +76,7 @@ def detect_outputs_with_only_first_and_last_input_of_batch(
         ends = [[each.get(first, each.get(last, "")), each.get(last, each.get(first, ""))] for each in said]
         if not there.issuperset(id for pair in ends for id in pair):
             continue
-        found = expand_batch_boundaries_to_input_ids(ends, inputs)
+        found = expand_batches(ends, inputs)
         if found.unclear:
             often = Counter(id for pair in ends for id in {*pair})
             alone = 2 * sum(count > 1 for count in often.values()) < len(often)
@@ -89,7 +87,7 @@ def detect_outputs_with_only_first_and_last_input_of_batch(
         if expression and 2 * sum(len(ids) > 2 for ids in found.of) <= len(ends):
             continue
         # Count a batch that was written twice only once.
-        if lost & {id for ids in found.of for id in ids} and 2 * _count_inputs_not_in_exactly_one_batch(
+        if lost & {id for ids in found.of for id in ids} and 2 * _count_misplaced_inputs(
             {*found.of}, inputs
         ) < len(there):
             own = iter(found.of)
@@ -118,30 +116,23 @@ class _InputSequences:
         sequences (partitions or keys), return only their own ids.
         """
         stretches = [
-            (abs(to - start), min(start, to), line)
-            for line, start, to in self._iter_indices_of_two_inputs_in_shared_sequence(first, last)
+            (abs(to - start), min(start, to), line) for line, start, to in self._iter_index_pairs(first, last)
         ]
         if not stretches:
             return first, last
         length, start, line = min(stretches)
         return self._lines[line][start : start + length + 1]
 
-    def are_inputs_in_different_sequences(self, first: str, last: str) -> bool:
-        return (
-            first in self._at
-            and last in self._at
-            and not any(self._iter_indices_of_two_inputs_in_shared_sequence(first, last))
-        )
+    def in_different_sequences(self, first: str, last: str) -> bool:
+        return first in self._at and last in self._at and not any(self._iter_index_pairs(first, last))
 
-    def _iter_indices_of_two_inputs_in_shared_sequence(
-        self, first: str, last: str
-    ) -> Iterator[tuple[str, int, int]]:
+    def _iter_index_pairs(self, first: str, last: str) -> Iterator[tuple[str, int, int]]:
         others = self._at.get(last, {})
         for line, starts in self._at.get(first, {}).items():
             yield from ((line, start, to) for start in starts for to in others.get(line, ()))
 
 
-def _count_inputs_not_in_exactly_one_batch(way: Collection[Ids], inputs: Sequence[Input]) -> int:
+def _count_misplaced_inputs(way: Collection[Ids], inputs: Sequence[Input]) -> int:
     """Count the inputs that do not appear in exactly one of the batches of input ids in `way`."""
     counts = Counter(id for ids in way for id in ids)
     return sum(counts[id] != 1 for id in {each.id for each in inputs})
@@ -160,7 +151,7 @@ def _find_input_id_fields(record: OutputRecord, *, numbers: bool) -> dict[str, s
     """
     texts = {} if record.key is None else {"key": record.key}
     texts |= {f"header:{name}": value for name, value in record.headers}
-    for document in parse_record_value_as_json_documents(record.value):
+    for document in parse_documents(record.value):
         texts |= dict(iter_string_leaves(json.loads(json.dumps(document), parse_int=str), "$"))
     return {
         place: id

@@ -31,21 +31,21 @@ _INPUT = re.compile(rf"{ID_PREFIX}\d+", re.IGNORECASE)
 _NUMBER = re.compile(r"\d+(?:\.\d+)?")
 
 
-def strip_ids_and_timestamps_from_output_text(output: Output) -> str:
+def strip_ids_and_times(output: Output) -> str:
     """Return an output's text without the parts that vary between records, such as input ids and
     timestamps, so that outputs of the same kind compare equal.
     """
     return _INPUT.sub("#", VOLATILE_VALUES.sub("", output.text))
 
 
-def strip_ids_and_numbers_from_output_text(output: Output) -> str:
+def strip_ids_and_numbers(output: Output) -> str:
     """Return an output's text without input ids, numbers and other parts that vary between records, so
     that outputs of the same kind compare equal.
     """
-    return _NUMBER.sub("0", strip_ids_and_timestamps_from_output_text(output))
+    return _NUMBER.sub("0", strip_ids_and_times(output))
 
 
-def _choose_functions_to_categorize_outputs(made: Sequence[Output]) -> Sequence[Classifier]:
+def _choose_categorizers(made: Sequence[Output]) -> Sequence[Classifier]:
     """Return the functions that sort output records into categories, by topic or by text. If any record
     covers several inputs, only the topic is used, because the text then varies.
     """
@@ -54,8 +54,8 @@ def _choose_functions_to_categorize_outputs(made: Sequence[Output]) -> Sequence[
         if any(len(output.of) > 1 for output in made)
         else (
             get_topic_of_output_record,
-            strip_ids_and_numbers_from_output_text,
-            strip_ids_and_timestamps_from_output_text,
+            strip_ids_and_numbers,
+            strip_ids_and_times,
         )
     )
 
@@ -74,16 +74,14 @@ def suggest_outputs_per_input_option(inputs: Sequence[Input], made: Sequence[Out
     if len(usual) > 1 and 2 * many > all and {count for _, count in usual} == {1}:
         each = "+".join("1" for _ in usual)
         return f"most inputs have an output in each of {' and '.join(name for name, _ in usual)}: pass --each {each}"
-    if _choose_functions_to_categorize_outputs(made) == (get_topic_of_output_record,):
+    if _choose_categorizers(made) == (get_topic_of_output_record,):
         return None
     unlike = [
         len(outputs)
         for outputs in several.values()
-        if len({*map(strip_ids_and_numbers_from_output_text, outputs)}) == len(outputs)
+        if len({*map(strip_ids_and_numbers, outputs)}) == len(outputs)
     ]
-    usual, many, all = _find_most_common_output_pattern(
-        inputs, made, strip_ids_and_timestamps_from_output_text
-    )
+    usual, many, all = _find_most_common_output_pattern(inputs, made, strip_ids_and_times)
     if 2 * len(unlike) > len(named):
         [(count, _)] = Counter(unlike).most_common(1)
     elif len(usual) > 1 and 2 * many > all and {count for _, count in usual} == {1}:
@@ -95,27 +93,21 @@ def suggest_outputs_per_input_option(inputs: Sequence[Input], made: Sequence[Out
     )
 
 
-def describe_input_with_unusual_outputs(
-    inputs: Sequence[Input], made: Sequence[Output], each: int
-) -> str | None:
+def describe_unusual_input(inputs: Sequence[Input], made: Sequence[Output], each: int) -> str | None:
     """Return a message about an input that has the expected number of outputs but an unusual mix of them,
     such as two in one topic and none in the other. Return None if there is no such input.
 
     Nothing is reported if there is no dominant pattern, as when outputs are routed by content.
     """
-    for sort in _choose_functions_to_categorize_outputs(made) if each > 1 else ():
+    for sort in _choose_categorizers(made) if each > 1 else ():
         usual, many, all = _find_most_common_output_pattern(inputs, made, sort)
-        if (
-            len(usual) < 2
-            or sum(n for _, n in usual) != each
-            or _get_min_fraction_of_inputs_sharing_output_pattern(sort) * all >= many
-        ):
+        if len(usual) < 2 or sum(n for _, n in usual) != each or _min_pattern_share(sort) * all >= many:
             continue
         right = dict(usual)
         odd = next(
             (
                 (id, shape)
-                for id, shape in _count_outputs_per_category_for_each_input(inputs, made, sort).items()
+                for id, shape in _count_by_category(inputs, made, sort).items()
                 if sum(n for _, n in shape) == each and any(n > right.get(name, each) for name, n in shape)
             ),
             None,
@@ -135,7 +127,7 @@ def describe_input_with_unusual_outputs(
     return None
 
 
-def _get_min_fraction_of_inputs_sharing_output_pattern(sort: Classifier) -> float:
+def _min_pattern_share(sort: Classifier) -> float:
     """Return the fraction of inputs that must have the same mix of outputs (such as one per topic) before
     that mix is expected of every input.
 
@@ -154,16 +146,14 @@ def _find_most_common_output_pattern(
     """Find the most common mix of outputs per input, such as one in each topic. Return that mix, the
     number of inputs that have it, and the number of inputs with any output.
     """
-    shapes = [*_count_outputs_per_category_for_each_input(inputs, made, sort).values()]
+    shapes = [*_count_by_category(inputs, made, sort).values()]
     if not shapes:
         return (), 0, 0
     [(usual, many)] = Counter(shapes).most_common(1)
     return usual, many, len(shapes)
 
 
-def _count_outputs_per_category_for_each_input(
-    inputs: Sequence[Input], made: Sequence[Output], sort: Classifier
-) -> dict[str, Shape]:
+def _count_by_category(inputs: Sequence[Input], made: Sequence[Output], sort: Classifier) -> dict[str, Shape]:
     """Map each input id to the number of its outputs in each category, such as per topic. The input's key
     is ignored when outputs are categorized by text.
     """
@@ -193,9 +183,9 @@ def _group_outputs_by_input(inputs: Sequence[Input], made: Sequence[Output]) -> 
 
 
 def _mask_record_key_in_text(text: str, key: str | None) -> str:
-    return _compile_regex_matching_record_key(key).sub("@", text) if key else text
+    return _compile_key_pattern(key).sub("@", text) if key else text
 
 
 @cache
-def _compile_regex_matching_record_key(key: str) -> re.Pattern[str]:
+def _compile_key_pattern(key: str) -> re.Pattern[str]:
     return re.compile(rf"(?<!\w){re.escape(_NUMBER.sub('0', key))}(?!\w)|(?<!\w){re.escape(key)}(?!\w)")

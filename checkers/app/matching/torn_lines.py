@@ -11,7 +11,7 @@ from typing import TypeVar
 
 import msgspec
 
-from ....harness.app.documents import parse_record_value_as_json_documents
+from ....harness.app.documents import parse_documents
 from ....harness.app.input_ids import ID_PREFIX
 from ....harness.app.matching import OutputRecord
 
@@ -21,7 +21,7 @@ _MARK = re.compile(rf"{ID_PREFIX}\d+", re.IGNORECASE)
 _NUMBER = re.compile(r"\d+(?:\.\d+)?")
 
 
-def strip_partially_written_line_prefixes(lines: Mapping[K, OutputRecord]) -> dict[K, OutputRecord]:
+def strip_torn_prefixes(lines: Mapping[K, OutputRecord]) -> dict[K, OutputRecord]:
     """Remove the partial line that a killed instance left at the start of a line in an output file. This
     is done only if most lines share one format. A line that holds only a JSON fragment becomes empty.
     """
@@ -34,12 +34,12 @@ def strip_partially_written_line_prefixes(lines: Mapping[K, OutputRecord]) -> di
     return {
         place: line
         if forms[place] == usual
-        else msgspec.structs.replace(line, value=_strip_partially_written_prefix_from_line(line.value, usual))
+        else msgspec.structs.replace(line, value=_strip_torn_prefix(line.value, usual))
         for place, line in lines.items()
     }
 
 
-def _strip_partially_written_prefix_from_line(line: str, usual: str) -> str:
+def _strip_torn_prefix(line: str, usual: str) -> str:
     starts = (at for at in range(1, len(line)) if usual != JSON or line[at] in "{[")
     whole = next((line[at:] for at in starts if _classify_line_format(line[at:]) == usual), None)
     torn = usual == JSON and line[:1] in ("{", "[")
@@ -47,6 +47,6 @@ def _strip_partially_written_prefix_from_line(line: str, usual: str) -> str:
 
 
 def _classify_line_format(line: str) -> str:
-    if line[:1] in ("{", "[") and parse_record_value_as_json_documents(line):
+    if line[:1] in ("{", "[") and parse_documents(line):
         return JSON
     return _NUMBER.sub("0", _MARK.sub("#", line))

@@ -9,9 +9,9 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from ....harness.app.documents import parse_json_embedded_in_strings, parse_record_value_as_json_documents
-from ....harness.app.matching import OutputRecord, build_text_extractor_for_match_expression
-from ..aggregates.windows import iter_nested_fields_with_matching_name
+from ....harness.app.documents import parse_documents, parse_json_embedded_in_strings
+from ....harness.app.matching import OutputRecord, text_extractor
+from ..aggregates.windows import iter_matching_fields
 from .ambiguous_matches import iter_string_leaves
 
 _WORDS = re.compile(r"[^\w.-]+")
@@ -41,13 +41,11 @@ def map_output_texts_to_input_keys(texts: Sequence[str], known: Collection[str])
     return [key or text for text, key in zip(texts, keys, strict=True)] if len(forms) == 1 else [*texts]
 
 
-def find_match_expressions_selecting_aggregation_key(
-    records: Sequence[OutputRecord], known: Collection[str]
-) -> list[str]:
+def find_key_expressions(records: Sequence[OutputRecord], known: Collection[str]) -> list[str]:
     """Return the `--match` expressions that select the input key to which an output's total belongs. This
     is `key` if the record key holds it, and otherwise each field that does.
     """
-    of = build_text_extractor_for_match_expression("key")
+    of = text_extractor("key")
     if any(
         key in known
         for key in map_output_texts_to_input_keys([key for record in records for key in of(record)], known)
@@ -71,7 +69,7 @@ def find_match_expressions_selecting_aggregation_key(
 def _collect_string_fields(record: OutputRecord) -> dict[str, str]:
     """Return the first string found at each JSONPath in the record's value."""
     found: dict[str, str] = {}
-    for document in parse_record_value_as_json_documents(record.value):
+    for document in parse_documents(record.value):
         for place, text in iter_string_leaves(parse_json_embedded_in_strings(document), "$"):
             found.setdefault(place, text)
     return found
@@ -87,7 +85,5 @@ def extract_time_period_fields(record: OutputRecord) -> str:
 def list_time_period_fields(record: OutputRecord) -> list[tuple[str, Any]]:
     """Return the name and value of each field whose name suggests a time period."""
     return [
-        field
-        for document in parse_record_value_as_json_documents(record.value)
-        for field in iter_nested_fields_with_matching_name(document, _SLOT)
+        field for document in parse_documents(record.value) for field in iter_matching_fields(document, _SLOT)
     ]

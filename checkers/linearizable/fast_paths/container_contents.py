@@ -31,7 +31,7 @@ class ContainerContents:
     empty: Calls
     """Removals that found the container empty."""
 
-    def get_time_intervals_when_values_are_present(self) -> tuple[Ints, Ints]:
+    def presence_intervals(self) -> tuple[Ints, Ints]:
         """Return the start and end of the interval in which each value is certainly in the container,
         omitting empty intervals.
         """
@@ -74,7 +74,7 @@ def pair_insertions_with_removals(
     return ContainerContents(inserted.select_rows(lasts), begins[lasts], ends[lasts], lost, empty)
 
 
-def truncate_history_omitting_values_being_removed(calls: Calls, place: int, put: str, take: str) -> Calls:
+def truncate_history(calls: Calls, place: int, put: str, take: str) -> Calls:
     """Return the history up to the event at index `place`, leaving out each value whose removal is still
     in progress at that event.
 

@@ -16,7 +16,7 @@ from ....harness.api.history.integers import stable_argsort
 from ..partition import Calls
 
 
-def check_grow_only_set_linearizability(calls: Calls, initial: Any) -> bool | None:
+def check_growing_set(calls: Calls, initial: Any) -> bool | None:
     """Return whether one key's history is linearizable as a set, or None if an element was removed or
     added twice.
     """

@@ -20,7 +20,7 @@ from ..partition import Calls
 from .container_contents import ContainerContents, pair_insertions_with_removals
 
 
-def check_priority_queue_linearizability(calls: Calls, initial: Any) -> bool | None:
+def check_priority_queue(calls: Calls, initial: Any) -> bool | None:
     """Return whether one key's history is linearizable as a priority queue.
 
     Return None if this fast path does not apply, or if only a crashed removal, which may have removed any
@@ -47,7 +47,7 @@ def _are_removals_in_priority_order(found: ContainerContents, order: Ints) -> bo
     events = np.sort(np.concatenate((put.start, put.end, begins, ends, empty.start, empty.end)))
     free = list(range(len(events) + 1))
 
-    def find_next_time_when_queue_has_no_smaller_value(moment: int) -> int:
+    def next_time_as_minimum(moment: int) -> int:
         while free[moment] != moment:
             free[moment] = moment = free[free[moment]]
         return moment
@@ -56,15 +56,13 @@ def _are_removals_in_priority_order(found: ContainerContents, order: Ints) -> bo
     sure, gone = np.searchsorted(events, put.end), np.searchsorted(events, begins)
     columns = (column[order].tolist() for column in (from_, until, sure, gone, ends == begins))
     for earliest, latest, inside, out, never in zip(*columns, strict=True):
-        if not never and find_next_time_when_queue_has_no_smaller_value(earliest) >= latest:
+        if not never and next_time_as_minimum(earliest) >= latest:
             return False
-        moment = find_next_time_when_queue_has_no_smaller_value(inside)
+        moment = next_time_as_minimum(inside)
         while moment < out:
             free[moment] = moment + 1
-            moment = find_next_time_when_queue_has_no_smaller_value(moment)
+            moment = next_time_as_minimum(moment)
     asked = zip(
         *(np.searchsorted(events, column).tolist() for column in (empty.start, empty.end)), strict=True
     )
-    return all(
-        find_next_time_when_queue_has_no_smaller_value(earliest) < latest for earliest, latest in asked
-    )
+    return all(next_time_as_minimum(earliest) < latest for earliest, latest in asked)

@@ -32,19 +32,17 @@ def check_fifo_queue_linearizability(calls: Calls, initial: Any) -> bool | None:
     return not (
         _has_fifo_inversion(found.put.select_rows(~stays), found.begins[~stays], found.ends[~stays])
         or _has_value_skipped_by_dequeues(found.put, stays, found.ends, np.sort(found.lost.start))
-        or _did_dequeue_return_nothing_from_nonempty_queue(found, stays)
+        or _has_false_empty(found, stays)
     )
 
 
-def check_unordered_queue_linearizability(calls: Calls, initial: Any) -> bool | None:
+def check_unordered_queue(calls: Calls, initial: Any) -> bool | None:
     """Return whether one key's history is linearizable as an unordered queue, or None if this fast path
     does not apply.
     """
     found = pair_insertions_with_removals(calls, initial, "enqueue", "dequeue")
     return (
-        not _did_dequeue_return_nothing_from_nonempty_queue(found, found.begins == NEVER)
-        if isinstance(found, ContainerContents)
-        else found
+        not _has_false_empty(found, found.begins == NEVER) if isinstance(found, ContainerContents) else found
     )
 
 
@@ -70,7 +68,7 @@ def _has_value_skipped_by_dequeues(put: Calls, stays: Mask, ends: Ints, lost: In
     return len(until) > len(lost) or bool((lost[: len(until)] > until).any())
 
 
-def _did_dequeue_return_nothing_from_nonempty_queue(found: ContainerContents, stays: Mask) -> bool:
+def _has_false_empty(found: ContainerContents, stays: Mask) -> bool:
     """Return True if a dequeue returned nothing although the queue cannot have been empty at any time
     during the call.
     """

@@ -38,8 +38,8 @@ def check_stack_linearizability(calls: Calls, initial: Any) -> bool | None:
     ended = np.where(popped == NEVER, NEVER + 1, found.ends[inside])
     order = np.argsort(pushed)
     columns = started[order], pushed[order], popped[order], ended[order]
-    fits = _could_stack_be_empty_at_each_empty_pop(found.empty, *columns[1:3]) and (
-        are_pushes_and_pops_in_lifo_order_using_c if library(SOURCE) else are_pushes_and_pops_in_lifo_order
+    fits = _empty_pops_are_legal(found.empty, *columns[1:3]) and (
+        is_lifo_in_c if library(SOURCE) else is_lifo_order
     )(*columns)
     return fits or (None if len(found.lost) else False)
 
@@ -54,7 +54,7 @@ def _group_overlapping_intervals(pushed: Ints, popped: Ints) -> tuple[Ints, Ints
     return first, latest[np.append(first[1:], len(pushed)) - 1]
 
 
-def _could_stack_be_empty_at_each_empty_pop(empty: Calls, pushed: Ints, popped: Ints) -> bool:
+def _empty_pops_are_legal(empty: Calls, pushed: Ints, popped: Ints) -> bool:
     if not len(empty) or not len(pushed):
         return True
     first, until = _group_overlapping_intervals(pushed, popped)
@@ -62,7 +62,7 @@ def _could_stack_be_empty_at_each_empty_pop(empty: Calls, pushed: Ints, popped: 
     return not ((place >= 0) & (empty.end < until[place])).any()
 
 
-def are_pushes_and_pops_in_lifo_order(started: Ints, pushed: Ints, popped: Ints, ended: Ints) -> bool:
+def is_lifo_order(started: Ints, pushed: Ints, popped: Ints, ended: Ints) -> bool:
     """Return True if the pushes and pops can be nested in LIFO order.
 
     The arguments are the start and end of each value's push and the start and end of its pop, sorted by the
@@ -78,7 +78,7 @@ def are_pushes_and_pops_in_lifo_order(started: Ints, pushed: Ints, popped: Ints,
     return True
 
 
-def are_pushes_and_pops_in_lifo_order_using_c(started: Ints, pushed: Ints, popped: Ints, ended: Ints) -> bool:
+def is_lifo_in_c(started: Ints, pushed: Ints, popped: Ints, ended: Ints) -> bool:
     if not len(pushed):
         return True
     until = np.searchsorted(pushed, popped) - 1

@@ -34,11 +34,9 @@ def step(queue: Queue, f: str, value: Any, answer: Any) -> Queue:
     priority, bag = queue[-1 if f == "delete-max" else 0]
     if answer is UNKNOWN:
         return (
-            queue
-            if f == "peek"
-            else _build_sorted_queue({**dict(queue), priority: bags.record_removal_of_unknown_element(bag)})
+            queue if f == "peek" else _build_sorted_queue({**dict(queue), priority: bags.remove_unknown(bag)})
         )
-    element = _find_stored_element_matching_result(bag, answer)
+    element = _find_matching_element(bag, answer)
     left = bags.remove_element(bag, element)
     assert left is not None
     if f == "peek":
@@ -54,7 +52,7 @@ def _parse_priority(priority: Any) -> Any:
     return float(priority) if digits else priority
 
 
-def _find_stored_element_matching_result(bag: bags.Bag, answer: Any) -> Any:
+def _find_matching_element(bag: bags.Bag, answer: Any) -> Any:
     """Return the stored element that `answer` refers to. A result may omit the element's priority."""
     return next((one for one in bag if isinstance(one, tuple) and one[1:] == (answer,)), answer)
 

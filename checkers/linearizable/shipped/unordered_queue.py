@@ -15,7 +15,7 @@ def step(queue: bags.Bag, f: str, value: Any, answer: Any) -> bags.Bag:
     if f == "enqueue":
         return bags.add_element(queue, value)
     if answer is UNKNOWN:
-        return bags.record_removal_of_unknown_element(queue)
+        return bags.remove_unknown(queue)
     if answer is None:
         assert not queue
         return queue

@@ -22,7 +22,7 @@ from ..micro_operations import Flags, Ints, Transactions
 from ..ordering.contradictions import Contradiction, Dependency
 from ..ordering.partial_orders import INITIAL, PartialVersionOrder
 from ..ordering.realtime import build_process_order_edges
-from .components import label_strongly_connected_components
+from .components import label_strong_components
 
 MAX_CLOCK_ENTRIES: Final = 100_000_000
 """The limit on (transactions or reads) times sessions. Larger histories are left undecided."""
@@ -61,9 +61,7 @@ def find_causal_violation(
     if len(missed):
         at = int(missed[np.argmin((place[known] - read_at)[missed])])
         name = "WriteCOInitRead" if seen[at] == INITIAL else "WriteCORead"
-        return CausalViolation(
-            name, (causes.build_cycle_for_read_that_missed_write(int(read[at]), int(known[at])),)
-        )
+        return CausalViolation(name, (causes.missed_write_cycle(int(read[at]), int(known[at])),))
     is_open = place[known] == read_at
     known, read, seen = known[is_open], read[is_open], seen[is_open]
     write, writer = orders.write, txns.txn[orders.write]
@@ -74,9 +72,7 @@ def find_causal_violation(
         return None
     by_pair = dict(zip(zip(known.tolist(), seen.tolist(), strict=True), read.tolist(), strict=True))
     pairs = [(step.earlier, step.later) for step in way if step.later >= 0]
-    beside = tuple(
-        causes.build_cycle_for_read_that_missed_write(by_pair[pair], pair[0]) for pair in dict.fromkeys(pairs)
-    )
+    beside = tuple(causes.missed_write_cycle(by_pair[pair], pair[0]) for pair in dict.fromkeys(pairs))
     return CausalViolation("WriteCORead" if len(pairs) == 1 else "CyclicCF", (*beside, way))
 
 
@@ -155,7 +151,7 @@ class _CausalGraph:
         nothing = np.zeros(0, dtype=np.int64)
         return np.concatenate([nothing, *versions]), np.concatenate([nothing, *rows])
 
-    def build_cycle_for_read_that_missed_write(self, row: int, version: int) -> Contradiction:
+    def missed_write_cycle(self, row: int, version: int) -> Contradiction:
         """Build the dependency cycle that arises if a read missed the write `version`, which causally
         precedes the read and is newer than the value it returned.
         """
@@ -164,7 +160,7 @@ class _CausalGraph:
         back = self._find_shortest_causal_path(int(txns.txn[orders.write[version]]), reader)
         at = {step.source: place for place, step in enumerate(back)}
         steps: list[Dependency] = []
-        for following in self._list_key_writes_between_two_versions(int(txns.key[read]), seen, version):
+        for following in self._writes_between(int(txns.key[read]), seen, version):
             writer = int(txns.txn[orders.write[following]])
             if steps:
                 kind, source, evidence = WW, steps[-1].target, int(orders.write[seen])
@@ -181,7 +177,7 @@ class _CausalGraph:
             "internal error: no dependency path leads from the writing transaction to the reading one"
         )
 
-    def _list_key_writes_between_two_versions(self, key: int, seen: int, version: int) -> Sequence[int]:
+    def _writes_between(self, key: int, seen: int, version: int) -> Sequence[int]:
         """Return the writes to `key` that are known to come after the write `seen` and before the write
         `version`, followed by `version` itself.
         """
@@ -208,7 +204,7 @@ class _CausalGraph:
                     ready.append(before)
         steps = []
         while source != target:
-            steps.append(_convert_edge_array_to_dependency(self.edges[:, onward[source]]))
+            steps.append(_edge_to_dependency(self.edges[:, onward[source]]))
             source = steps[-1].target
         return steps
 
@@ -229,7 +225,7 @@ def _build_edge_array(
     return found[:, source != target]
 
 
-def _convert_edge_array_to_dependency(edge: Ints) -> Dependency:
+def _edge_to_dependency(edge: Ints) -> Dependency:
     return Dependency(*edge.tolist())
 
 
@@ -258,7 +254,7 @@ def _find_short_cycle(txns: Transactions, edges: Ints, first: int) -> Contradict
     """Return a short cycle through an edge with index `first` or higher, or an empty tuple if there is
     none.
     """
-    label = label_strongly_connected_components(len(txns), edges[0], edges[1], txns.invoked)
+    label = label_strong_components(len(txns), edges[0], edges[1], txns.invoked)
     inside = np.flatnonzero((label[edges[0]] >= 0) & (label[edges[0]] == label[edges[1]]))
     after: dict[int, list[int]] = {}
     for row, source in zip(inside.tolist(), edges[0, inside].tolist(), strict=True):
@@ -268,7 +264,7 @@ def _find_short_cycle(txns: Transactions, edges: Ints, first: int) -> Contradict
         for start in inside[inside >= first][:MAX_START_EDGES].tolist()
     ]
     best = min(found, key=lambda way: (len(way), sum(row >= first for row in way)), default=[])
-    return tuple(_convert_edge_array_to_dependency(edges[:, row]) for row in best)
+    return tuple(_edge_to_dependency(edges[:, row]) for row in best)
 
 
 def _find_cycle_through_edge(edges: Ints, after: dict[int, list[int]], start: int) -> list[int]:

@@ -19,9 +19,7 @@ propagation.
 """
 
 
-def label_strongly_connected_components(
-    nodes: int, source: Ints, target: Ints, when: Ints | None = None
-) -> Ints:
+def label_strong_components(nodes: int, source: Ints, target: Ints, when: Ints | None = None) -> Ints:
     """Label each node with its strongly connected component, or with -1 if the node is on no cycle.
 
     `when` gives an order that most edges follow, and defaults to the node order. The graph must have no
@@ -33,7 +31,7 @@ def label_strongly_connected_components(
     labels = np.full(nodes, -1, dtype=np.int64)
     patience = MAX_VISITS_PER_EDGE * len(source)
     while len(source):
-        latest, spent = propagate_highest_node_rank_along_edges(rank, source, target, patience)
+        latest, spent = propagate_ranks(rank, source, target, patience)
         patience -= spent
         if patience <= 0:
             _label_components_with_networkx(labels, source, target)
@@ -51,9 +49,7 @@ def label_strongly_connected_components(
     return labels
 
 
-def propagate_highest_node_rank_along_edges(
-    rank: Ints, source: Ints, target: Ints, patience: int
-) -> tuple[Ints, int]:
+def propagate_ranks(rank: Ints, source: Ints, target: Ints, patience: int) -> tuple[Ints, int]:
     """Propagate node ranks along the graph's edges. Return, for each node, the highest rank among itself
     and the nodes that can reach it. Also return the number of edge visits.
 

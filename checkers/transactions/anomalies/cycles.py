@@ -24,17 +24,17 @@ import numpy as np
 
 from ..graph import DEPENDENCY, ITEM, ORDER, PO, RW, WR, WW, Graph
 from ..micro_operations import NEVER, Flags, Ints, Transactions
-from ..ordering.realtime import build_process_order_edges, label_graph_components_including_real_time_edges
+from ..ordering.realtime import build_process_order_edges, label_with_real_time
 from ..ordering.topological_order import find_topological_positions
-from .components import label_strongly_connected_components
+from .components import label_strong_components
 from .walks import (
     Mode,
     Step,
     Timeline,
     WalkFinder,
     WalkRule,
-    build_per_process_order_of_transactions,
-    build_real_time_order_of_transactions,
+    process_order,
+    real_time_order,
 )
 
 Layer = Literal["", "-process", "-realtime"]
@@ -88,17 +88,12 @@ def find_cycles(txns: Transactions, graph: Graph, committed: Flags) -> CycleSear
     order = find_topological_positions(graph, txns.invoked, completed)
     if order is not None:
         return CycleSearchResult({}, (), order)
-    on_cycle = (
-        label_graph_components_including_real_time_edges(
-            len(txns), graph.source, graph.target, txns.invoked, completed
-        )
-        >= 0
-    )
+    on_cycle = label_with_real_time(len(txns), graph.source, graph.target, txns.invoked, completed) >= 0
     if not on_cycle.any():
         return CycleSearchResult({}, ())
     search = CycleSearch(txns, graph, committed, on_cycle)
     for layer in LAYERS:
-        search.search_cycles_of_all_anomaly_classes(layer)
+        search.search_all_cycles(layer)
     found = {name: sorted(search.found[name], key=len) for name in sorted(search.found)}
     return CycleSearchResult(found, tuple(search.cut))
 
@@ -124,23 +119,23 @@ class CycleSearch:
         self.found: dict[str, list[Cycle]] = {}
         self.cut: list[str] = []
 
-    def search_cycles_of_all_anomaly_classes(self, layer: Layer) -> None:
+    def search_all_cycles(self, layer: Layer) -> None:
         """Search for cycles of every anomaly class, adding the process-order or real-time edges of
         `layer`.
         """
         walks = self.build_shortest_cycle_finder(layer)
         timed = layer != ""
         for name, kinds, start in (("G0", WW, WW), ("G1c", DEPENDENCY, WR)):
-            labels = self.label_strongly_connected_components(walks, kinds, layer)
+            labels = self.label_strong_components(walks, kinds, layer)
             self._search_cycles_of_anomaly_class(
                 name, layer, walks, WalkRule(kinds, "none", timed), start, labels, labels
             )
-        after_dependency, after_rw = self.label_components_without_consecutive_read_write_edges(walks, layer)
+        after_dependency, after_rw = self.label_nonadjacent(walks, layer)
         for name, kinds, mode in _CLASSES_WITHOUT_ADJACENT_RW:
             if name != "long-fork" or not timed:
                 rule = WalkRule(kinds, mode, timed)
                 self._search_cycles_of_anomaly_class(name, layer, walks, rule, RW, after_dependency, after_rw)
-        labels = self.label_strongly_connected_components(walks, ITEM, layer)
+        labels = self.label_strong_components(walks, ITEM, layer)
         self._search_cycles_of_anomaly_class(
             "G2-item", layer, walks, WalkRule(ITEM, "adjacent", timed), RW, labels, labels
         )
@@ -148,20 +143,16 @@ class CycleSearch:
     def build_shortest_cycle_finder(self, layer: Layer) -> WalkFinder:
         timeline: Timeline | None = None
         if layer == "-process":
-            timeline = build_per_process_order_of_transactions(self._process, self._committed)
+            timeline = process_order(self._process, self._committed)
         elif layer == "-realtime":
-            timeline = build_real_time_order_of_transactions(self._invoked, self._completed, self._process)
+            timeline = real_time_order(self._invoked, self._completed, self._process)
         return WalkFinder(self._source, self._target, self._kind, self._edge, len(self.names), timeline)
 
-    def label_strongly_connected_components(self, walks: WalkFinder, kinds: int, layer: Layer) -> Ints:
+    def label_strong_components(self, walks: WalkFinder, kinds: int, layer: Layer) -> Ints:
         chosen = (walks.kind & kinds) != 0
-        return self._label_components_including_process_or_real_time_edges(
-            layer, walks.source[chosen], walks.target[chosen]
-        )
+        return self._label_with_order_edges(layer, walks.source[chosen], walks.target[chosen])
 
-    def label_components_without_consecutive_read_write_edges(
-        self, walks: WalkFinder, layer: Layer
-    ) -> tuple[Ints, Ints]:
+    def label_nonadjacent(self, walks: WalkFinder, layer: Layer) -> tuple[Ints, Ints]:
         """Label the strongly connected components of the dependency graph, allowing only paths without two
         consecutive read-write (rw) edges.
 
@@ -171,7 +162,7 @@ class CycleSearch:
         n = len(self.names)
         rw = walks.kind == RW
         source, target = walks.source[~rw], walks.target[~rw]
-        labels = self._label_components_including_process_or_real_time_edges(
+        labels = self._label_with_order_edges(
             layer,
             np.concatenate([source, source + n, walks.source[rw]]),
             np.concatenate([target, target, walks.target[rw] + n]),
@@ -179,7 +170,7 @@ class CycleSearch:
         )
         return labels[:n], labels[n:]
 
-    def _label_components_including_process_or_real_time_edges(
+    def _label_with_order_edges(
         self, layer: Layer, source: Ints, target: Ints, twins: tuple[int, ...] = ()
     ) -> Ints:
         """Label the strongly connected components of the dependency graph, after adding the process-order
@@ -190,16 +181,12 @@ class CycleSearch:
         """
         nodes = len(self.names) * (1 + len(twins))
         if layer == "-realtime":
-            return label_graph_components_including_real_time_edges(
-                nodes, source, target, self._invoked, self._completed, twins
-            )
+            return label_with_real_time(nodes, source, target, self._invoked, self._completed, twins)
         if layer == "-process":
             before, after = build_process_order_edges(self._process, self._committed)
             source = np.concatenate([source, before, *(before + twin for twin in twins)])
             target = np.concatenate([target, after, *(after for _ in twins)])
-        return label_strongly_connected_components(
-            nodes, source, target, np.tile(self._invoked, 1 + len(twins))
-        )
+        return label_strong_components(nodes, source, target, np.tile(self._invoked, 1 + len(twins)))
 
     def _search_cycles_of_anomaly_class(
         self,
@@ -225,7 +212,7 @@ class CycleSearch:
         inside = inside[(label >= 0) & (label == arrives[walks.target[inside]])]
         if not len(inside):
             return
-        walks.restrict_search_to_strongly_connected_components(after_dependency, after_rw)
+        walks.restrict_to_components(after_dependency, after_rw)
         inside = inside[np.argsort(self.estimate_cycle_lengths(walks, inside, layer), kind="stable")]
         best: dict[int, Cycle] = {}
         other: dict[int, int] = {}
@@ -242,9 +229,7 @@ class CycleSearch:
             if spent > 4 * BUDGET:
                 self.cut.append(name)
                 break
-            walk, cost = walks.find_shortest_closed_walk_through_edge(
-                edge, rule, None if known is None else len(known)
-            )
+            walk, cost = walks.shortest_walk_through(edge, rule, None if known is None else len(known))
             spent += cost
             for cycle in split_into_simple_cycles(walk):
                 called = self._get_anomaly_name_for_cycle(cycle, name)

@@ -72,7 +72,7 @@ class Inference:
     """The partially known version order of each key, or None if there are no versions."""
 
 
-def build_result_without_dependencies_or_anomalies(txns: Transactions) -> Inference:
+def empty_result(txns: Transactions) -> Inference:
     """Return an `Inference` with no dependencies and no anomalies, for a history whose transactions
     contain no reads or writes.
     """

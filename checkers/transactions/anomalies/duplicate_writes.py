@@ -28,15 +28,13 @@ from ..micro_operations import (
     format_value,
 )
 from ..own_writes import (
-    build_mask_of_reads_before_first_write,
-    link_accesses_to_earlier_writes_in_same_transaction,
+    link_own_writes,
+    mask_external_reads,
 )
 from .direct_anomalies import DirectAnomalies, DirectAnomaly
 
 
-def find_lost_updates_with_duplicate_writes(
-    txns: Transactions, model: Model
-) -> tuple[DirectAnomalies, set[int]]:
+def find_ambiguous_lost_updates(txns: Transactions, model: Model) -> tuple[DirectAnomalies, set[int]]:
     """Return the lost updates on keys that have duplicate writes, and the keys on which they occur.
 
     If more committed transactions read a value and then wrote its key than there are writes of that value, two of
@@ -45,9 +43,7 @@ def find_lost_updates_with_duplicate_writes(
     possible = np.flatnonzero((txns.kind == WRITE) & (txns.outcome[txns.txn] != FAIL))
     writes = Counter(zip(txns.key[possible].tolist(), txns.value[possible].tolist(), strict=True))
     doubled = [key for (key, _), count in writes.items() if count > 1]
-    updates = build_mask_of_reads_before_first_write(
-        txns, link_accesses_to_earlier_writes_in_same_transaction(txns)
-    )
+    updates = mask_external_reads(txns, link_own_writes(txns))
     updates &= (txns.outcome[txns.txn] == OK) & np.isin(txns.key, doubled)
     lists = model == "list-append"
     readers: dict[tuple[int, int | bytes], list[int]] = {}
@@ -86,13 +82,13 @@ def _describe_lost_update(txns: Transactions, ops: list[int], *, lists: bool) ->
     return DirectAnomaly("lost-update", members, tuple(ops), sentence)
 
 
-def exclude_keys_with_duplicate_writes(
+def exclude_ambiguous_keys(
     txns: Transactions, model: Model, decided: Collection[int] = ()
 ) -> tuple[Transactions, list[str]]:
     """Remove from the transactions every key to which the same value was written twice. Also return a
     message about each removed key, except the keys in `decided`, which already prove a violation.
     """
-    txns = _drop_failed_writes_that_were_retried(txns)
+    txns = _drop_retried_failures(txns)
     write = np.flatnonzero(txns.kind == WRITE)
     key, value = txns.key[write], txns.value[write]
     order = np.lexsort((value, key))
@@ -112,7 +108,7 @@ def exclude_keys_with_duplicate_writes(
     return _filter_micro_operations(txns, ~doubled[txns.key]), told
 
 
-def _drop_failed_writes_that_were_retried(txns: Transactions) -> Transactions:
+def _drop_retried_failures(txns: Transactions) -> Transactions:
     """Remove each failed write whose value was also written by a retry.
 
     The failed write is kept if its value was read before the retry started, because that read must have
@@ -133,7 +129,7 @@ def _drop_failed_writes_that_were_retried(txns: Transactions) -> Transactions:
     order = np.lexsort((begun, failed, pair))
     first = order[np.searchsorted(pair[order], np.arange(len(pairs)))]
     seen_too_soon = np.zeros(len(pairs), dtype=np.bool_)
-    for place in _find_values_read_before_history_position(txns, pairs, begun[first]):
+    for place in _values_read_before(txns, pairs, begun[first]):
         seen_too_soon[place] = not failed[first[place]]
     retried = failed & (first[pair] != np.arange(len(write))) & ~seen_too_soon[pair]
     kept = np.ones(len(txns.txn), dtype=np.bool_)
@@ -141,7 +137,7 @@ def _drop_failed_writes_that_were_retried(txns: Transactions) -> Transactions:
     return _filter_micro_operations(txns, kept)
 
 
-def _find_values_read_before_history_position(txns: Transactions, pairs: Ints, begun: Ints) -> Ints:
+def _values_read_before(txns: Transactions, pairs: Ints, begun: Ints) -> Ints:
     """Return the indices of the (key, value) `pairs` that some transaction had finished reading before the
     corresponding history position in `begun`.
     """
@@ -169,16 +165,16 @@ def _describe_duplicate_write(txns: Transactions, model: Model, first: int, seco
     if one == other:
         again = "twice"
     else:
-        one, other = sorted((one, other), key=lambda t: _get_history_position_of_transaction(txns, t))
+        one, other = sorted((one, other), key=lambda t: _history_position(txns, t))
         again = f"although {txns.format_transaction_name(one)} did so already"
     verb = {"append": "appends", "w": "writes"}[WRITES[model]]
     return (
-        f"{txns.where(_get_history_position_of_transaction(txns, other))}: {txns.format_transaction_name(other)} {verb} {txns.decode_value(int(txns.value[second]))!r} "
+        f"{txns.where(_history_position(txns, other))}: {txns.format_transaction_name(other)} {verb} {txns.decode_value(int(txns.value[second]))!r} "
         f"to {key} {again}: each value may be written to a key only once, so that reads can be traced to writes; {key} was not checked"
     )
 
 
-def _get_history_position_of_transaction(txns: Transactions, txn: int) -> int:
+def _history_position(txns: Transactions, txn: int) -> int:
     end = int(txns.completed[txn])
     return int(txns.invoked[txn]) if end == NEVER else end
 

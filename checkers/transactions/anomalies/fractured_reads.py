@@ -40,7 +40,7 @@ def report_fractured_reads(
     final write of each committed transaction to each key. `quoted` formats the result of a read.
     """
     seen, write, row = loops.select_c_or_numpy_implementation(
-        _find_possibly_fractured_reads_in_c, _find_possibly_fractured_reads
+        _fractured_reads_in_c, _find_possibly_fractured_reads
     )(txns, op, source, writes)
     broken = missed(row, write)
     seen, write, row = seen[broken], write[broken], row[broken]
@@ -90,7 +90,7 @@ def _find_possibly_fractured_reads(
     return seen[other], write[other], row[other]
 
 
-def _find_possibly_fractured_reads_in_c(
+def _fractured_reads_in_c(
     txns: Transactions, op: Ints, source: Ints, writes: Ints
 ) -> tuple[Ints, Ints, Ints]:
     left = np.zeros(len(txns.kind), dtype=np.bool_)

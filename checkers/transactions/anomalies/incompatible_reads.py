@@ -21,7 +21,7 @@ from .direct_anomalies import DirectAnomalies, DirectAnomaly
 from .lists import describe_aborted_read
 
 
-def remove_rolled_back_values_from_conflicting_reads(
+def remove_rolled_back(
     txns: Transactions,
     reads: ListReads,
     orders: ListVersionOrders,
@@ -41,13 +41,10 @@ def remove_rolled_back_values_from_conflicting_reads(
     end = np.searchsorted(key_of_read[in_order], doubtful, side="right")
     for key, first, last in zip(doubtful.tolist(), begin.tolist(), end.tolist(), strict=True):
         rows = in_order[first:last]
-        lists = [
-            _get_list_elements_returned_by_read(txns, int(reads.op[row]), int(reads.length[row]))
-            for row in rows
-        ]
-        outcome = _map_values_to_outcome_of_writing_transaction(txns, key, lists, written_by)
+        lists = [_elements_read(txns, int(reads.op[row]), int(reads.length[row])) for row in rows]
+        outcome = _writer_outcomes(txns, key, lists, written_by)
         _report_aborted_reads(txns, key, reads.op[rows], lists, outcome, written_by, directs)
-        order, kept, unknown = _drop_uncommitted_values_until_lists_agree(lists, outcome)
+        order, kept, unknown = _drop_uncommitted(lists, outcome)
         replaced[key] = order
         if unknown:
             without_unknown.add(key)
@@ -65,22 +62,19 @@ def remove_rolled_back_values_from_conflicting_reads(
         directs.record_anomaly_occurrences(
             "incompatible-order",
             len(wrong),
-            (
-                _describe_reads_with_conflicting_list_orders(txns, int(reads.op[row]), int(shown_by[key]))
-                for row in wrong
-            ),
+            (_describe_conflict(txns, int(reads.op[row]), int(shown_by[key])) for row in wrong),
         )
     return ListReads(reads.op, length), _replace_version_orders(
         orders, replaced, shown_by, agrees, frozenset(without_unknown), written_by
     )
 
 
-def _get_list_elements_returned_by_read(txns: Transactions, op: int, length: int) -> list[int]:
+def _elements_read(txns: Transactions, op: int, length: int) -> list[int]:
     start = int(txns.start[op])
     return [int(v) for v in txns.elements[start : start + length]]
 
 
-def _map_values_to_outcome_of_writing_transaction(
+def _writer_outcomes(
     txns: Transactions, key: int, lists: Sequence[Sequence[int]], written_by: WriteIndex
 ) -> dict[int, int]:
     """Map each value that was both read and written to the outcome of the transaction that wrote it."""
@@ -91,7 +85,7 @@ def _map_values_to_outcome_of_writing_transaction(
     }
 
 
-def _drop_uncommitted_values_until_lists_agree(
+def _drop_uncommitted(
     lists: Sequence[list[int]], outcome: dict[int, int]
 ) -> tuple[list[int], list[list[int]], bool]:
     """Try to make the lists read from one key agree by removing the values of failed transactions. If the
@@ -188,7 +182,7 @@ def _describe_rolled_back_read(
     )
 
 
-def _describe_reads_with_conflicting_list_orders(txns: Transactions, op: int, longest: int) -> DirectAnomaly:
+def _describe_conflict(txns: Transactions, op: int, longest: int) -> DirectAnomaly:
     one, other = int(txns.txn[op]), int(txns.txn[longest])
     key = txns.keys[int(txns.key[op])]
     return DirectAnomaly(

@@ -10,15 +10,15 @@ import numpy as np
 
 from ..micro_operations import FAIL, INFO, OK, Ints, Transactions, format_key, format_list
 from ..ordering.list_orders import ListReads, ListVersionOrders, UsableVersionOrder
-from ..own_writes import OwnWrites, build_mask_of_reads_before_first_write
+from ..own_writes import OwnWrites, mask_external_reads
 from .direct_anomalies import DirectAnomalies, DirectAnomaly
 
 
-def report_duplicate_and_never_written_elements(
+def report_bad_elements(
     txns: Transactions, reads: ListReads, orders: ListVersionOrders, directs: DirectAnomalies
 ) -> None:
     known = orders.write >= 0
-    again = known & ~orders.mask_first_occurrence_of_each_append(txns)
+    again = known & ~orders.mask_first_appends(txns)
     for name, place, told in (
         ("garbage-read", ~known, "which was never appended"),
         ("duplicate-elements", again, "twice"),
@@ -27,18 +27,18 @@ def report_duplicate_and_never_written_elements(
         directs.record_anomaly_occurrences(
             name,
             len(where),
-            (_describe_duplicate_or_unwritten_element(txns, orders, name, int(p), told) for p in where),
+            (_describe_bad_element(txns, orders, name, int(p), told) for p in where),
         )
 
 
-def get_key_owning_version_array_position(orders: ListVersionOrders, place: int) -> int:
+def key_at_position(orders: ListVersionOrders, place: int) -> int:
     return int(np.searchsorted(orders.begin, place, side="right")) - 1
 
 
-def _describe_duplicate_or_unwritten_element(
+def _describe_bad_element(
     txns: Transactions, orders: ListVersionOrders, name: str, place: int, told: str
 ) -> DirectAnomaly:
-    key = get_key_owning_version_array_position(orders, place)
+    key = key_at_position(orders, place)
     op = int(orders.shown_by[key])
     txn = int(txns.txn[op])
     value = txns.decode_value(int(orders.value[place]))
@@ -84,9 +84,7 @@ def describe_aborted_read(txns: Transactions, op: int, write: int) -> DirectAnom
     )
 
 
-def report_appends_following_aborted_appends(
-    txns: Transactions, orders: ListVersionOrders, directs: DirectAnomalies
-) -> None:
+def report_dirty_updates(txns: Transactions, orders: ListVersionOrders, directs: DirectAnomalies) -> None:
     """Report each committed append that follows a failed append in the list, with only appends of unknown
     outcome in between.
     """
@@ -99,7 +97,7 @@ def report_appends_following_aborted_appends(
     begin = np.repeat(orders.begin[:-1], np.diff(orders.begin))
     built = np.flatnonzero((outcome == OK) & (before >= begin) & (outcome[before] == FAIL))
 
-    def describe_appends_following_aborted_appends() -> Iterator[DirectAnomaly]:
+    def describe_dirty_updates() -> Iterator[DirectAnomaly]:
         for at in built:
             base, update = int(orders.write[before[at]]), int(orders.write[at])
             aborted, writer = int(txns.txn[base]), int(txns.txn[update])
@@ -113,12 +111,10 @@ def report_appends_following_aborted_appends(
                 f"{format_key(key)} {right} {txns.decode_value(int(txns.value[base]))!r} of {txns.format_transaction_name(aborted)}, which failed",
             )
 
-    directs.record_anomaly_occurrences(
-        "dirty-update", len(built), describe_appends_following_aborted_appends()
-    )
+    directs.record_anomaly_occurrences("dirty-update", len(built), describe_dirty_updates())
 
 
-def report_reads_of_intermediate_transaction_state(
+def report_intermediate_reads(
     txns: Transactions, own: OwnWrites, chain: UsableVersionOrder, directs: DirectAnomalies
 ) -> None:
     """Report an intermediate read (G1b) for each list read that ends partway through another transaction's
@@ -144,7 +140,7 @@ def report_reads_of_intermediate_transaction_state(
     directs.record_anomaly_occurrences("G1b", len(hits), describe_intermediate_reads())
 
 
-def report_reads_of_own_later_appends(
+def report_future_reads(
     txns: Transactions, own: OwnWrites, reads: ListReads, orders: ListVersionOrders, directs: DirectAnomalies
 ) -> None:
     """Report each read that contains an element that the same transaction appended only later."""
@@ -166,11 +162,11 @@ def report_reads_of_own_later_appends(
     directs.record_anomaly_occurrences(
         "future-read",
         len(read),
-        (describe_read_of_own_later_append(txns, int(o), int(w)) for o, w in zip(read, write, strict=True)),
+        (describe_future_read(txns, int(o), int(w)) for o, w in zip(read, write, strict=True)),
     )
 
 
-def describe_read_of_own_later_append(txns: Transactions, op: int, write: int) -> DirectAnomaly:
+def describe_future_read(txns: Transactions, op: int, write: int) -> DirectAnomaly:
     txn = int(txns.txn[op])
     key, value = format_key(txns.keys[int(txns.key[op])]), txns.decode_value(int(txns.value[write]))
     return DirectAnomaly(
@@ -189,7 +185,7 @@ def report_lost_updates(
 
     Either both transactions read the same version, or the list shows the intervening append.
     """
-    both = build_mask_of_reads_before_first_write(txns, own)[chain.read]
+    both = mask_external_reads(txns, own)[chain.read]
     op, last, following = chain.read[both], chain.last[both], chain.following[both]
     version = np.where(last >= 0, last, -1 - txns.key[op])
     order = np.lexsort((txns.txn[op], version))

@@ -69,7 +69,7 @@ need real time.
 """
 
 
-def build_real_time_order_of_transactions(invoked: Ints, completed: Ints, process: Ints) -> Timeline:
+def real_time_order(invoked: Ints, completed: Ints, process: Ints) -> Timeline:
     """Build a `Timeline` of the real-time order of transactions. Transactions are numbered by invocation,
     so those that follow a given one form a contiguous range.
 
@@ -91,7 +91,7 @@ def build_real_time_order_of_transactions(invoked: Ints, completed: Ints, proces
     )
 
 
-def build_per_process_order_of_transactions(process: Ints, chosen: Flags) -> Timeline:
+def process_order(process: Ints, chosen: Flags) -> Timeline:
     """Build a `Timeline` that lists, for each client process, its `chosen` transactions in the order in
     which the process ran them.
     """
@@ -124,13 +124,11 @@ class WalkFinder:
         self._targets, self._kinds = self.target.tolist(), self.kind.tolist()
         self._inside: tuple[list[int], list[int]] = ([], [])
 
-    def restrict_search_to_strongly_connected_components(
-        self, after_dependency: Ints, after_rw: Ints
-    ) -> None:
+    def restrict_to_components(self, after_dependency: Ints, after_rw: Ints) -> None:
         """Restrict each later search to the strongly connected component in which it starts."""
         self._inside = (after_dependency.tolist(), after_rw.tolist())
 
-    def find_shortest_closed_walk_through_edge(
+    def shortest_walk_through(
         self, start: int, rule: WalkRule, shorter_than: int | None
     ) -> tuple[tuple[Step, ...], int]:
         """Return the shortest closed walk that starts with the edge in row `start`, and the number of edges
@@ -153,14 +151,14 @@ class WalkFinder:
                 steps = [
                     (
                         self._targets[row],
-                        _update_read_write_edge_flags_of_path(memory, self._kinds[row], rule),
+                        _update_rw_flags(memory, self._kinds[row], rule),
                         row,
                     )
                     for row in range(self._begin[node], self._begin[node + 1])
                     if self._kinds[row] & rule.kinds
                 ]
                 if self._timeline is not None:
-                    steps += self._list_unvisited_nodes_later_in_time(node, memory, unreached)
+                    steps += self._unvisited_later_nodes(node, memory, unreached)
                 cost += 1 + len(steps)
                 for target, after, row in steps:
                     if after < 0 or self._inside[after & _LAST_RW][target] != label:
@@ -168,13 +166,13 @@ class WalkFinder:
                     reached = target * _STATES + after
                     if reached not in parents:
                         parents[reached] = (state, row)
-                        if target == goal and _does_closed_walk_match_anomaly_class(after, rule):
+                        if target == goal and _matches_class(after, rule):
                             return self._reconstruct_walk(parents, reached), cost
                         following.append(reached)
             level = following
         return (), cost
 
-    def _list_unvisited_nodes_later_in_time(
+    def _unvisited_later_nodes(
         self, node: int, memory: int, unreached: dict[tuple[int, int], int]
     ) -> list[tuple[int, int, int]]:
         """Return the nodes that follow `node` in time and have not yet been reached in the same search
@@ -205,7 +203,7 @@ class WalkFinder:
         return tuple(reversed(steps))
 
 
-def _update_read_write_edge_flags_of_path(memory: int, kind: int, rule: WalkRule) -> int:
+def _update_rw_flags(memory: int, kind: int, rule: WalkRule) -> int:
     """Update the flags that track a path's read-write edges after it follows one more dependency edge.
     Return the new flags, or -1 if `rule` forbids the edge.
     """
@@ -217,7 +215,7 @@ def _update_read_write_edge_flags_of_path(memory: int, kind: int, rule: WalkRule
     return memory & ~_LAST_RW
 
 
-def _does_closed_walk_match_anomaly_class(memory: int, rule: WalkRule) -> bool:
+def _matches_class(memory: int, rule: WalkRule) -> bool:
     if rule.timed and not memory & _TIMED:
         return False
     if rule.mode in ("none", "any"):

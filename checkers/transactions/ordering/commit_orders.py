@@ -14,7 +14,7 @@ import numpy as np
 from ..graph import RW, Graph
 from ..micro_operations import NEVER, Flags, Transactions
 from ..verification.cycles import DecodedTransaction
-from ..verification.replay import verify_commit_order_by_replaying_transactions
+from ..verification.replay import verify_commit_order
 from .contradictions import IsolationRules
 from .realtime import build_process_order_edges
 
@@ -22,7 +22,7 @@ MAX_TRANSACTIONS_IN_ORDER: Final = 1_000
 """The maximum number of committed transactions for which the order is included in the result."""
 
 
-def build_order_of_transaction_reads_and_commits(
+def order_reads_and_commits(
     txns: Transactions, committed: Flags, graph: Graph, level: IsolationRules
 ) -> list[int]:
     """Return a schedule that lists each committed transaction twice: first where it reads, then where it
@@ -77,7 +77,7 @@ def build_order_of_transaction_reads_and_commits(
     return found
 
 
-def verify_and_format_transaction_schedule(
+def verify_schedule(
     course: Sequence[int], plain: Callable[[int], DecodedTransaction], committed: int, level: str
 ) -> list[str]:
     """Verify the schedule by replaying it, and return its steps as text, such as `T1 reads` and `T1 commits`.
@@ -86,7 +86,7 @@ def verify_and_format_transaction_schedule(
     exception and indicates a bug in the checker.
     """
     if course:
-        verify_commit_order_by_replaying_transactions([plain(txn) for txn in course], committed, level)
+        verify_commit_order([plain(txn) for txn in course], committed, level)
     if committed > MAX_TRANSACTIONS_IN_ORDER:
         return []
     words: list[str] = []

@@ -15,17 +15,17 @@ from typing import Final, Literal
 
 import numpy as np
 
-from ..anomalies.components import label_strongly_connected_components
+from ..anomalies.components import label_strong_components
 from ..anomalies.cycles import CycleSearch, Layer, split_into_simple_cycles
 from ..anomalies.walks import Mode, Step, WalkRule
-from ..graph import DEPENDENCY, ITEM, RW, WR, WW, Graph, build_graph_with_edges_of_one_kind, merge_graphs
+from ..graph import DEPENDENCY, ITEM, RW, WR, WW, Graph, merge_graphs, single_kind_graph
 from ..micro_operations import NEVER, Flags, Ints, Transactions
 from ..own_writes import (
-    build_mask_of_reads_before_first_write,
-    link_accesses_to_earlier_writes_in_same_transaction,
+    link_own_writes,
+    mask_external_reads,
 )
 from .partial_orders import PartialVersionOrder
-from .realtime import build_process_order_edges, label_graph_components_including_real_time_edges
+from .realtime import build_process_order_edges, label_with_real_time
 
 Pairwise = Literal["lost-update", "fractured-read", "observed-transaction-vanishes"]
 MAX_CYCLES_PER_ROUND: Final = 400
@@ -110,7 +110,7 @@ class ForbiddenCycleFinder:
         self._reader = txns.txn[orders.read]
         self._first = np.searchsorted(self._key, txns.key[orders.read], side="left")
         seen = orders.seen >= 0
-        self._wr = build_graph_with_edges_of_one_kind(
+        self._wr = single_kind_graph(
             WR,
             len(txns),
             self._writer[orders.seen[seen]],
@@ -147,7 +147,7 @@ class ForbiddenCycleFinder:
                 )
                 for step in cycle
             ]
-            found.append(self._shorten_cycle_by_skipping_intermediate_writes(steps))
+            found.append(self._shorten_cycle(steps))
         return found, complete
 
     def build_dependency_graph(self, ranked: Ints) -> tuple[Graph, Ints, Ints]:
@@ -168,11 +168,11 @@ class ForbiddenCycleFinder:
         other = self._writer[over] != reader
         read, seen, reader, over = read[other], seen[other], reader[other], over[other]
         parts = [
-            build_graph_with_edges_of_one_kind(
+            single_kind_graph(
                 WW, n, self._writer[before], self._writer[after], orders.write[before], orders.write[after]
             ),
             self._wr,
-            build_graph_with_edges_of_one_kind(RW, n, reader, self._writer[over], read, orders.write[over]),
+            single_kind_graph(RW, n, reader, self._writer[over], read, orders.write[over]),
         ]
         unhung = np.full(len(self._wr), -1, dtype=np.int64)
         return (
@@ -201,20 +201,16 @@ class ForbiddenCycleFinder:
             rules.append((WalkRule(ITEM, level.mode, False), True))
         for rule, from_rw in rules:
             if level.mode == "apart" and from_rw:
-                after_dependency, after_rw = search.label_components_without_consecutive_read_write_edges(
-                    walks, level.layer
-                )
+                after_dependency, after_rw = search.label_nonadjacent(walks, level.layer)
             else:
-                after_dependency = after_rw = search.label_strongly_connected_components(
-                    walks, rule.kinds, level.layer
-                )
+                after_dependency = after_rw = search.label_strong_components(walks, rule.kinds, level.layer)
             arrives = after_rw if from_rw else after_dependency
             start = np.flatnonzero((walks.kind == RW) == from_rw)
             label = after_dependency[walks.source[start]]
             start = start[(label >= 0) & (label == arrives[walks.target[start]])]
             if not len(start):
                 continue
-            walks.restrict_search_to_strongly_connected_components(after_dependency, after_rw)
+            walks.restrict_to_components(after_dependency, after_rw)
             for edge in start[
                 np.argsort(search.estimate_cycle_lengths(walks, start, level.layer), kind="stable")
             ].tolist():
@@ -222,7 +218,7 @@ class ForbiddenCycleFinder:
                     continue
                 if len(found) >= MAX_CYCLES_PER_ROUND or (found and self.spent > until):
                     return found, True
-                walk, cost = walks.find_shortest_closed_walk_through_edge(edge, rule, None)
+                walk, cost = walks.shortest_walk_through(edge, rule, None)
                 self.spent += cost
                 for cycle in split_into_simple_cycles(walk):
                     if self._is_forbidden_cycle(cycle):
@@ -244,16 +240,11 @@ class ForbiddenCycleFinder:
         n, txns = len(self._txns), self._txns
         source, target = graph.source, graph.target
         if layer == "-realtime":
-            return (
-                label_graph_components_including_real_time_edges(
-                    n, source, target, txns.invoked, self._completed
-                )
-                >= 0
-            )
+            return label_with_real_time(n, source, target, txns.invoked, self._completed) >= 0
         if layer == "-process":
             before, after = build_process_order_edges(txns.process, self._committed)
             source, target = np.concatenate([source, before]), np.concatenate([target, after])
-        return label_strongly_connected_components(n, source, target, txns.invoked) >= 0
+        return label_strong_components(n, source, target, txns.invoked) >= 0
 
     def _is_forbidden_cycle(self, cycle: Sequence[Step]) -> bool:
         rw = [step.kind == RW for step in cycle]
@@ -263,7 +254,7 @@ class ForbiddenCycleFinder:
             return not any(a and b for a, b in zip(rw, rw[1:] + rw[:1], strict=True))
         return self._level.mode == "any" or not any(rw)
 
-    def _shorten_cycle_by_skipping_intermediate_writes(self, steps: list[Dependency]) -> Contradiction:
+    def _shorten_cycle(self, steps: list[Dependency]) -> Contradiction:
         """Shorten a cycle by skipping each version that lies between two other versions of the same key."""
         at = 0
         while at < len(steps) and len(steps) > 2:
@@ -284,9 +275,9 @@ class ForbiddenCycleFinder:
             steps[at] = joined
             del steps[(at + 1) % len(steps)]
             at = 0
-        return tuple(self._drop_write_order_assumption_from_edge_if_proven(step) for step in steps)
+        return tuple(self._drop_proven_assumption(step) for step in steps)
 
-    def _drop_write_order_assumption_from_edge_if_proven(self, step: Dependency) -> Dependency:
+    def _drop_proven_assumption(self, step: Dependency) -> Dependency:
         """Mark a dependency edge as unconditional if the history already proves the order of writes on
         which the edge depends.
         """
@@ -310,29 +301,23 @@ class ForbiddenCycleFinder:
             return
         for read, missed, seen, by in self._fractured_read_candidates:
             if seen < 0 or place[seen] < place[missed]:
-                yield self._build_cycle_for_read_that_missed_write(
+                yield self._cycle_of_missed_write(
                     read, seen, missed, Dependency(-1, -1, WR, int(self._orders.write[by[0]]), by[1])
                 )
 
-    def _build_cycle_for_read_that_missed_write(
-        self, read: int, seen: int, missed: int, back: Dependency
-    ) -> Contradiction:
+    def _cycle_of_missed_write(self, read: int, seen: int, missed: int, back: Dependency) -> Contradiction:
         """Build a cycle of two transactions. The reader precedes the writer because it missed the write
         `missed`, and the writer precedes the reader through the dependency `back`.
         """
         reader, writer = int(self._txns.txn[read]), int(self._writer[missed])
         over = Dependency(reader, writer, RW, read, int(self._orders.write[missed]), seen, missed)
-        return self._drop_write_order_assumption_from_edge_if_proven(
-            over
-        ), self._drop_write_order_assumption_from_edge_if_proven(replace(back, source=writer, target=reader))
+        return self._drop_proven_assumption(over), self._drop_proven_assumption(
+            replace(back, source=writer, target=reader)
+        )
 
     def _iter_lost_update_cycles(self, ranked: Ints, place: Ints) -> Iterator[Contradiction]:
         orders, txns = self._orders, self._txns
-        rows = np.flatnonzero(
-            build_mask_of_reads_before_first_write(
-                txns, link_accesses_to_earlier_writes_in_same_transaction(txns)
-            )[orders.read]
-        )
+        rows = np.flatnonzero(mask_external_reads(txns, link_own_writes(txns))[orders.read])
         for row in rows.tolist():
             read, seen = int(orders.read[row]), int(orders.seen[row])
             own = self._version_by_transaction_and_key.get((int(txns.txn[read]), int(txns.key[read])))
@@ -342,7 +327,7 @@ class ForbiddenCycleFinder:
             between = int(ranked[following])
             write = orders.write
             back = Dependency(-1, -1, WW, int(write[between]), int(write[own]), between, own)
-            yield self._build_cycle_for_read_that_missed_write(read, seen, between, back)
+            yield self._cycle_of_missed_write(read, seen, between, back)
 
     @cached_property
     def _version_by_transaction_and_key(self) -> dict[tuple[int, int], int]:

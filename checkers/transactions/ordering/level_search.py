@@ -20,10 +20,10 @@ from ..models import (
     CAUSAL,
     MODELS,
     get_forbidden_anomalies,
-    list_strongest_models_not_ruled_out,
     list_violated_models,
+    strongest_remaining,
 )
-from .commit_orders import build_order_of_transaction_reads_and_commits
+from .commit_orders import order_reads_and_commits
 from .contradictions import LEVELS, Contradiction, ForbiddenCycleFinder, IsolationRules
 from .first_order import (
     CommittedTransactions,
@@ -33,7 +33,7 @@ from .first_order import (
 )
 from .partial_orders import PartialVersionOrder
 from .topological_order import is_order_consistent_with_reads
-from .version_order_search import BUDGET, VersionOrderResult, search_write_order_allowed_by_isolation_level
+from .version_order_search import BUDGET, VersionOrderResult, search_write_order
 
 MAX_TRANSACTIONS_FOR_FULL_REPORT: Final = 20_000
 """The maximum size of a history for which levels other than the requested one are also decided."""
@@ -57,7 +57,7 @@ class LevelResults:
     course: list[int] = field(default_factory=list)
 
 
-def determine_satisfied_isolation_levels(
+def satisfied_levels(
     txns: Transactions, inference: Inference, names: Collection[str], asked: str, order: Ints | None = None
 ) -> LevelResults:
     """Determine whether the history satisfies the requested isolation level (`asked`). For a small
@@ -72,18 +72,16 @@ def determine_satisfied_isolation_levels(
     if asked == CAUSAL.name:
         # Skip the stronger levels: their violations are named after their worst cycle, and causal consistency
         # may forbid that name too.
-        search.determine_whether_causal_consistency_holds()
+        search.decide_causal()
         return search.settled
     if asked not in list_violated_models(names):
-        search.determine_whether_isolation_level_holds(asked)
-        search.build_commit_order_proving_isolation_level(asked)
+        search.decide_level(asked)
+        search.build_commit_order(asked)
     if len(txns) <= MAX_TRANSACTIONS_FOR_FULL_REPORT:
         while left := [
-            name
-            for name in list_strongest_models_not_ruled_out(search.names)
-            if search.is_isolation_level_undecided(name)
+            name for name in strongest_remaining(search.names) if search.is_isolation_level_undecided(name)
         ]:
-            search.determine_whether_isolation_level_holds(left[0])
+            search.decide_level(left[0])
     return search.settled
 
 
@@ -106,7 +104,7 @@ class _LevelSearch:
             and level not in list_violated_models(self.names)
         )
 
-    def determine_whether_isolation_level_holds(self, level: str) -> None:
+    def decide_level(self, level: str) -> None:
         """Decide whether the history satisfies the level, and record the result.
 
         A violation is reported as the anomaly of the weakest violated level. The requested level's own
@@ -115,18 +113,18 @@ class _LevelSearch:
         """
         if not self.is_isolation_level_undecided(level):
             return
-        if self._does_topological_order_reproduce_all_reads():
+        if self._reproduces_reads():
             self.settled.fits |= {level, *_get_all_weaker_isolation_levels(level)}
             return
-        found = self._search_write_order_satisfying_isolation_level(level)
+        found = self._search_level(level)
         if found.answer == "fits":
             self.settled.fits |= {level, *_get_all_weaker_isolation_levels(level)}
         elif found.answer == "open":
             self.settled.given_up[level] = found.settled
         else:
-            for milder in _list_next_weaker_isolation_levels(level):
-                self.determine_whether_isolation_level_holds(milder)
-            name = choose_anomaly_name_for_set_of_cycles(self._txns, level, found.core)
+            for milder in _next_weaker_levels(level):
+                self.decide_level(milder)
+            name = name_cycles(self._txns, level, found.core)
             if level not in list_violated_models(self.names) or (
                 level == self._asked
                 and name not in self.names
@@ -138,7 +136,7 @@ class _LevelSearch:
                 self.names.add(name)
                 self.settled.refuted[name] = tuple(cycle for cycle in found.core if cycle)
 
-    def _does_topological_order_reproduce_all_reads(self) -> bool:
+    def _reproduces_reads(self) -> bool:
         """Return True if running the transactions in the topological order of their dependencies explains
         the history, so that no search is needed.
 
@@ -149,7 +147,7 @@ class _LevelSearch:
             return False
         return is_order_consistent_with_reads(self._order, self._txns, orders)
 
-    def determine_whether_causal_consistency_holds(self) -> None:
+    def decide_causal(self) -> None:
         orders = self._inference.orders
         if orders is None or self.names & get_forbidden_anomalies(CAUSAL.name):
             return
@@ -163,7 +161,7 @@ class _LevelSearch:
         else:
             self.settled.refuted[found.name] = found.core
 
-    def build_commit_order_proving_isolation_level(self, level: str) -> None:
+    def build_commit_order(self, level: str) -> None:
         """Record a schedule that explains the history, if the level is satisfied and guarantees a commit
         order.
         """
@@ -174,14 +172,12 @@ class _LevelSearch:
             return
         contradictions = ForbiddenCycleFinder(self._txns, committed, orders, LEVELS[level])
         graph, _, _ = contradictions.build_dependency_graph(np.argsort(self._likely))
-        self.settled.course = build_order_of_transaction_reads_and_commits(
-            self._txns, committed, graph, LEVELS[level]
-        )
+        self.settled.course = order_reads_and_commits(self._txns, committed, graph, LEVELS[level])
 
-    def _search_write_order_satisfying_isolation_level(self, level: str) -> VersionOrderResult:
+    def _search_level(self, level: str) -> VersionOrderResult:
         txns, inference, orders = self._txns, self._inference, self._inference.orders
         assert orders is not None
-        found = search_write_order_allowed_by_isolation_level(
+        found = search_write_order(
             txns,
             inference.committed,
             orders,
@@ -214,7 +210,7 @@ def _count_edges_in_cycles(core: tuple[Contradiction, ...]) -> int:
     return sum(len(cycle) for cycle in core)
 
 
-def _list_next_weaker_isolation_levels(level: str) -> list[str]:
+def _next_weaker_levels(level: str) -> list[str]:
     """Return the isolation levels directly weaker than `level`, and the nearest ones that forbid fewer
     anomalies. They are checked to find the most specific name for a violation.
     """
@@ -228,15 +224,11 @@ def _get_all_weaker_isolation_levels(level: str) -> set[str]:
     return weaker.union(*(_get_all_weaker_isolation_levels(name) for name in weaker))
 
 
-def choose_anomaly_name_for_set_of_cycles(
-    txns: Transactions, level: str, core: tuple[Contradiction, ...]
-) -> str:
+def name_cycles(txns: Transactions, level: str, core: tuple[Contradiction, ...]) -> str:
     """Choose the anomaly name for a set of cycles (`core`) of which at least one must occur. The result is
     the most severe name such that any consistency model that forbids it also forbids all these cycles.
     """
-    classes = {
-        choose_cycle_anomaly_name_for_isolation_level(txns, LEVELS[level], cycle) for cycle in core if cycle
-    }
+    classes = {name_for_level(txns, LEVELS[level], cycle) for cycle in core if cycle}
     out = [set(list_violated_models([name])) for name in classes]
     every = set(MODELS).intersection(*out)
     candidates = [*sorted(classes), *sorted(get_forbidden_anomalies(level))]
@@ -248,15 +240,13 @@ def choose_anomaly_name_for_set_of_cycles(
     return max(fitting, key=lambda name: len(list_violated_models([name])))
 
 
-def choose_cycle_anomaly_name_for_isolation_level(
-    txns: Transactions, level: IsolationRules, cycle: Contradiction
-) -> str:
+def name_for_level(txns: Transactions, level: IsolationRules, cycle: Contradiction) -> str:
     if level.pairwise and any(step.kind == RW for step in cycle):
         return level.pairwise
-    return choose_cycle_anomaly_name_from_edge_kinds(txns, cycle)
+    return name_from_edges(txns, cycle)
 
 
-def choose_cycle_anomaly_name_from_edge_kinds(txns: Transactions, cycle: Contradiction) -> str:
+def name_from_edges(txns: Transactions, cycle: Contradiction) -> str:
     """Return the anomaly name of a cycle, based only on its edges."""
     steps = [Step(step.source, step.target, step.kind, -1) for step in cycle]
     if is_long_fork(steps) and did_writers_write_different_keys(

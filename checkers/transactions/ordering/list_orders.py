@@ -44,7 +44,7 @@ class ListVersionOrders:
     without_unknown: frozenset[int] = frozenset()
     """Keys whose reads agree only after removing the values of transactions with an unknown outcome."""
 
-    def mask_first_occurrence_of_each_append(self, txns: Transactions) -> Flags:
+    def mask_first_appends(self, txns: Transactions) -> Flags:
         """Return a mask of the positions at which an append occurs for the first time."""
         place = np.arange(len(self.write))
         first = np.empty(len(txns.kind) + 1, dtype=np.int64)
@@ -54,9 +54,7 @@ class ListVersionOrders:
         return found
 
 
-def extract_reads_excluding_own_appends(
-    txns: Transactions, own: OwnWrites, directs: DirectAnomalies
-) -> ListReads:
+def extract_external_reads(txns: Transactions, own: OwnWrites, directs: DirectAnomalies) -> ListReads:
     """Return the reads with the reader's own trailing appends removed.
 
     Report `internal` if a read lacks some of those appends, or differs from an earlier read of the key in the
@@ -65,26 +63,24 @@ def extract_reads_excluding_own_appends(
     op = np.flatnonzero((txns.kind == READ) & (txns.outcome[txns.txn] == OK))
     length = txns.length[op].copy()
     every = np.arange(len(op))
-    _strip_readers_own_appends_from_lists(txns, own, op, length, every)
+    _strip_own_suffixes(txns, own, op, length, every)
     good = txns.length[op] - length == own.before[op]
     left = every[~good]
     while len(left):
         # Also strip own appends that are out of order, since they reveal nothing about other transactions.
         before = length[left].copy()
-        _strip_readers_own_appends_from_lists(txns, own, op, length, left)
+        _strip_own_suffixes(txns, own, op, length, left)
         left = left[length[left] < before]
     without_own = np.full(len(txns.kind), -1, dtype=np.int64)
     without_own[op[good]] = length[good]
     broken = op[~good | _mask_nonrepeatable_reads(txns, own, op, without_own)]
     directs.record_anomaly_occurrences(
-        "internal", len(broken), (describe_read_contradicting_own_transaction(txns, int(o)) for o in broken)
+        "internal", len(broken), (describe_internal_read(txns, int(o)) for o in broken)
     )
     return ListReads(op, length)
 
 
-def _strip_readers_own_appends_from_lists(
-    txns: Transactions, own: OwnWrites, op: Ints, length: Ints, rows: Ints
-) -> None:
+def _strip_own_suffixes(txns: Transactions, own: OwnWrites, op: Ints, length: Ints, rows: Ints) -> None:
     """Shorten the list reads selected by `rows` so that they exclude trailing elements that the reading
     transaction appended itself. Updates the array `length`.
     """
@@ -116,7 +112,7 @@ def _mask_nonrepeatable_reads(txns: Transactions, own: OwnWrites, op: Ints, with
     return differs
 
 
-def describe_read_contradicting_own_transaction(txns: Transactions, op: int) -> DirectAnomaly:
+def describe_internal_read(txns: Transactions, op: int) -> DirectAnomaly:
     txn = int(txns.txn[op])
     key = txns.keys[int(txns.key[op])]
     return DirectAnomaly(
@@ -134,9 +130,9 @@ def derive_append_order_of_each_key(
     that order.
     """
     key = txns.key[reads.op]
-    longest = loops.select_c_or_numpy_implementation(
-        _find_longest_list_read_per_key_in_c, _find_longest_list_read_per_key
-    )(key, reads.length, len(txns.keys))
+    longest = loops.select_c_or_numpy_implementation(_longest_reads_in_c, _find_longest_list_read_per_key)(
+        key, reads.length, len(txns.keys)
+    )
     size = np.zeros(len(txns.keys), dtype=np.int64)
     size[key[longest]] = reads.length[longest]
     shown_by = np.full(len(txns.keys), -1, dtype=np.int64)
@@ -144,9 +140,7 @@ def derive_append_order_of_each_key(
     begin = np.concatenate([np.zeros(1, dtype=np.int64), np.cumsum(size)])
     value = txns.elements[concatenate_ranges(txns.start[np.maximum(shown_by, 0)], size)]
     keys = np.repeat(np.arange(len(size)), size)
-    agreeing = loops.select_c_or_numpy_implementation(
-        _mask_reads_that_are_prefixes_of_longest_read_in_c, _mask_reads_that_are_prefixes_of_longest_read
-    )
+    agreeing = loops.select_c_or_numpy_implementation(_mask_prefixes_in_c, _mask_prefixes)
     agrees = agreeing(txns.elements, txns.start[reads.op], reads.length, key, begin, value)
     return ListVersionOrders(begin, value, written_by.find_writes(keys, value), shown_by, agrees)
 
@@ -159,15 +153,13 @@ def _find_longest_list_read_per_key(key: Ints, length: Ints, keys: int) -> Ints:
     return by_length[last]
 
 
-def _find_longest_list_read_per_key_in_c(key: Ints, length: Ints, keys: int) -> Ints:
+def _longest_reads_in_c(key: Ints, length: Ints, keys: int) -> Ints:
     row = np.empty(keys, dtype=np.int64)
     loops.call_c_function("chaos_longest_reads", len(key), keys, key, length, row)
     return row[row >= 0]
 
 
-def _mask_reads_that_are_prefixes_of_longest_read(
-    elements: Ints, start: Ints, length: Ints, key: Ints, begin: Ints, value: Ints
-) -> Flags:
+def _mask_prefixes(elements: Ints, start: Ints, length: Ints, key: Ints, begin: Ints, value: Ints) -> Flags:
     """Return a mask of the reads that are a prefix of their key's version order."""
     agrees = np.ones(len(key), dtype=np.bool_)
     for rows in iter_row_batches(length):
@@ -179,7 +171,7 @@ def _mask_reads_that_are_prefixes_of_longest_read(
     return agrees
 
 
-def _mask_reads_that_are_prefixes_of_longest_read_in_c(
+def _mask_prefixes_in_c(
     elements: Ints, start: Ints, length: Ints, key: Ints, begin: Ints, value: Ints
 ) -> Flags:
     agrees = np.empty(len(key), dtype=np.bool_)
@@ -206,13 +198,13 @@ def iter_row_batches(length: Ints) -> Iterator[Ints]:
         begin = end
 
 
-def mask_appends_of_non_failed_transactions(txns: Transactions, orders: ListVersionOrders) -> Flags:
+def mask_possible_appends(txns: Transactions, orders: ListVersionOrders) -> Flags:
     """Return a boolean mask of the list elements appended by transactions that did not fail. Only the
     first occurrence of each element counts.
     """
     known = orders.write >= 0
     usable: Flags = known & (txns.outcome[txns.txn[np.maximum(orders.write, 0)]] != FAIL)
-    usable &= orders.mask_first_occurrence_of_each_append(txns)
+    usable &= orders.mask_first_appends(txns)
     return usable
 
 

@@ -38,7 +38,7 @@ class PartialVersionOrder:
     promised: tuple[Ints, Ints]
 
 
-def build_partial_order_of_register_writes(
+def build_partial_order(
     txns: Transactions,
     own: OwnWrites,
     committed: Flags,
@@ -53,7 +53,7 @@ def build_partial_order_of_register_writes(
     """
     write = np.flatnonzero((txns.kind == WRITE) & own.final & committed[txns.txn])
     write = write[stable_argsort(txns.key[write])]
-    row = map_operations_to_rows_of_values_written(len(txns.kind), write)
+    row = written_rows(len(txns.kind), write)
     initial = version >= len(txns.kind)
     seen = np.where(initial, INITIAL, row[np.minimum(version, len(txns.kind) - 1)])
     known = initial | (seen >= 0)
@@ -66,7 +66,7 @@ def build_partial_order_of_register_writes(
     )
 
 
-def build_partial_order_of_list_appends(
+def order_list_appends(
     txns: Transactions, own: OwnWrites, committed: Flags, shown: Ints, read: Ints, last: Ints
 ) -> PartialVersionOrder:
     """Build the partial version order of a list-append history.
@@ -76,18 +76,18 @@ def build_partial_order_of_list_appends(
     """
     write = np.flatnonzero((txns.kind == WRITE) & own.final & committed[txns.txn])
     write = write[stable_argsort(txns.key[write])]
-    row = map_operations_to_rows_of_values_written(len(txns.kind), write)
+    row = written_rows(len(txns.kind), write)
     place = np.full(len(txns.kind), len(shown), dtype=np.int64)
     place[shown] = np.arange(len(shown))
     seen = np.where(last >= 0, row[shown[last]], INITIAL) if len(shown) else last
     known = (last < 0) | (seen >= 0)
     nothing = np.zeros(0, dtype=np.int64)
-    first = _find_each_transactions_first_write_to_key(own, write)
+    first = _first_writes(own, write)
     first = np.where((place[first] < len(shown)) == (place[write] < len(shown)), first, write)
     return PartialVersionOrder(write, first, place[write], read[known], seen[known], (nothing, nothing))
 
 
-def _find_each_transactions_first_write_to_key(own: OwnWrites, last: Ints) -> Ints:
+def _first_writes(own: OwnWrites, last: Ints) -> Ints:
     """Return, for each write in `last`, the same transaction's first write to the same key."""
     found = last.copy()
     row = np.arange(len(last))
@@ -128,7 +128,7 @@ def select_writes_with_unknown_order(
     )
 
 
-def map_operations_to_rows_of_values_written(operations: int, write: Ints) -> Ints:
+def written_rows(operations: int, write: Ints) -> Ints:
     """Return, for each micro-operation, the row of the version (committed value) that it wrote, or -1 if
     it wrote none.
     """

@@ -15,13 +15,13 @@ import numpy as np
 from ....harness.api.history.integers import find_insertion_points, stable_argsort
 from ..anomalies.components import (
     MAX_VISITS_PER_EDGE,
-    label_strongly_connected_components,
-    propagate_highest_node_rank_along_edges,
+    label_strong_components,
+    propagate_ranks,
 )
 from ..micro_operations import NEVER, Flags, Ints
 
 
-def label_graph_components_including_real_time_edges(
+def label_with_real_time(
     nodes: int, source: Ints, target: Ints, invoked: Ints, completed: Ints, twins: Sequence[int] = ()
 ) -> Ints:
     """Label the cyclic components of the graph combined with real-time order. Nodes on no cycle get -1.
@@ -33,10 +33,10 @@ def label_graph_components_including_real_time_edges(
         return np.full(nodes, -1, dtype=np.int64)
     if not twins:
         patience = MAX_VISITS_PER_EDGE * len(source)
-        latest, spent = propagate_highest_node_rank_along_edges(np.arange(nodes), source, target, patience)
+        latest, spent = propagate_ranks(np.arange(nodes), source, target, patience)
         if spent < patience and (invoked[latest] <= completed).all():
             # Some order respects both the graph and real time, so real time adds no cycle.
-            return label_strongly_connected_components(nodes, source, target)
+            return label_strong_components(nodes, source, target)
     ended = np.flatnonzero(completed != NEVER)
     ended = ended[stable_argsort(completed[ended])]
     last_before = find_insertion_points(completed[ended], invoked, side="left") - 1
@@ -56,7 +56,7 @@ def label_graph_components_including_real_time_edges(
     links = np.arange(nodes, chain[-1] if len(chain) else nodes)
     when = np.concatenate([np.tile(invoked, 1 + len(twins)), np.zeros(len(links) + 1, dtype=np.int64)])
     when[chain] = completed[ended]
-    return label_strongly_connected_components(
+    return label_strong_components(
         len(when),
         np.concatenate([source, *(ended + twin for twin in (0, *twins)), links, chain[last_before[began]]]),
         np.concatenate([target, *(chain for _ in (0, *twins)), links + 1, began]),

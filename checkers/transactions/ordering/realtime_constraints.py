@@ -14,7 +14,7 @@ from ..graph import RT, RW, WR, WW
 from ..micro_operations import Flags, Transactions
 from .contradictions import Contradiction, Dependency
 from .partial_orders import INITIAL, PartialVersionOrder, select_writes_with_unknown_order
-from .register_orders import iter_key_access_pairs_ordered_by_real_time
+from .register_orders import iter_real_time_pairs
 
 
 def iter_real_time_constraints(
@@ -31,9 +31,7 @@ def iter_real_time_constraints(
     row = {int(op): at for at, op in enumerate(write.tolist())}
     writer = txns.txn[write].tolist()
     place = orders.place.tolist()
-    for before, after in iter_key_access_pairs_ordered_by_real_time(
-        txns, committed, orders.read, version, write
-    ):
+    for before, after in iter_real_time_pairs(txns, committed, orders.read, version, write):
         earlier, later = row.get(before.version), row.get(after.version)
         if earlier is None or later is None or place[earlier] != place[later] or writer[earlier] == after.txn:
             continue

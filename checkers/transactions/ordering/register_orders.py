@@ -27,7 +27,7 @@ class VersionAccess(NamedTuple):
         return self.op == self.version
 
 
-def _list_committed_reads_and_final_writes(
+def _reads_and_final_writes(
     txns: Transactions, committed: Flags, op: Ints, version: Ints, final: Ints
 ) -> list[VersionAccess]:
     """Return the committed reads and final writes, sorted by transaction, with each transaction's reads
@@ -42,7 +42,7 @@ def _list_committed_reads_and_final_writes(
     return sorted(rows, key=lambda met: (met.txn, met.is_write))
 
 
-def infer_write_order_from_process_order(
+def infer_from_processes(
     txns: Transactions, committed: Flags, op: Ints, version: Ints, final: Ints, *, wfr_only: bool
 ) -> tuple[Ints, Ints]:
     """Return (earlier, later) version pairs from the consecutive accesses of each process to each key.
@@ -52,7 +52,7 @@ def infer_write_order_from_process_order(
     """
     last: dict[tuple[int, int], int] = {}
     pairs: list[tuple[int, int]] = []
-    for met in _list_committed_reads_and_final_writes(txns, committed, op, version, final):
+    for met in _reads_and_final_writes(txns, committed, op, version, final):
         place = (int(txns.process[met.txn]), met.key)
         if place in last and last[place] != met.version and (met.is_write or not wfr_only):
             pairs.append((last[place], met.version))
@@ -67,11 +67,11 @@ def infer_write_order_from_real_time(
     """Return (earlier, later) pairs of writes to the same key, as ordered by real time: an access to the
     first value completed before an access to the second value started.
     """
-    pairs = iter_key_access_pairs_ordered_by_real_time(txns, committed, op, version, final)
+    pairs = iter_real_time_pairs(txns, committed, op, version, final)
     return _split_pairs_into_two_arrays([(before.version, after.version) for before, after in pairs])
 
 
-def iter_key_access_pairs_ordered_by_real_time(
+def iter_real_time_pairs(
     txns: Transactions, committed: Flags, op: Ints, version: Ints, final: Ints
 ) -> Iterator[tuple[VersionAccess, VersionAccess]]:
     """Yield pairs of accesses to different versions of a key, where the first transaction completed before
@@ -81,7 +81,7 @@ def iter_key_access_pairs_ordered_by_real_time(
     completed transactions that no other completed transaction follows in real time.
     """
     by_key: dict[int, dict[int, tuple[VersionAccess, VersionAccess]]] = {}
-    for met in _list_committed_reads_and_final_writes(txns, committed, op, version, final):
+    for met in _reads_and_final_writes(txns, committed, op, version, final):
         first, _ = by_key.setdefault(met.key, {}).get(met.txn, (met, met))
         by_key[met.key][met.txn] = (first, met)
     for met_by in by_key.values():

@@ -16,7 +16,7 @@ import numpy as np
 from ....harness.native import library
 from .. import loops
 from ..micro_operations import NEVER, Transactions
-from .topological_order import sort_transactions_topologically_respecting_real_time
+from .topological_order import sort_transactions
 
 SOURCE: Final = Path(__file__).with_name("serial.c")
 
@@ -32,7 +32,7 @@ class SerialExecutionStats:
     unread: int
 
 
-def try_explaining_history_by_serial_execution(txns: Transactions) -> SerialExecutionStats | None:
+def try_serial_execution(txns: Transactions) -> SerialExecutionStats | None:
     """Return statistics if a serial execution in real-time order explains the history.
 
     Return None if no such execution is easily found or the C code is unavailable.
@@ -59,7 +59,7 @@ def try_explaining_history_by_serial_execution(txns: Transactions) -> SerialExec
         room = edges
     if edges < 0:
         return None
-    order = sort_transactions_topologically_respecting_real_time(
+    order = sort_transactions(
         len(txns), source[:edges], target[:edges], txns.invoked, np.where(committed, txns.completed, NEVER)
     )
     if order is None:

@@ -26,9 +26,7 @@ def find_topological_positions(graph: Graph, invoked: Ints, completed: Ints) -> 
     """Return each transaction's position in a topological order that respects real time, or None if there
     is none or the C code is unavailable.
     """
-    order = sort_transactions_topologically_respecting_real_time(
-        graph.nodes, graph.source, graph.target, invoked, completed
-    )
+    order = sort_transactions(graph.nodes, graph.source, graph.target, invoked, completed)
     if order is None:
         return None
     place = np.empty_like(order)
@@ -36,9 +34,7 @@ def find_topological_positions(graph: Graph, invoked: Ints, completed: Ints) -> 
     return place
 
 
-def sort_transactions_topologically_respecting_real_time(
-    txns: int, source: Ints, target: Ints, invoked: Ints, completed: Ints
-) -> Ints | None:
+def sort_transactions(txns: int, source: Ints, target: Ints, invoked: Ints, completed: Ints) -> Ints | None:
     """Return the transactions sorted topologically and consistently with real time, or None if that is
     impossible or the C code is unavailable.
     """

@@ -46,7 +46,7 @@ class VersionOrderResult:
     settled: int = 0
 
 
-def search_write_order_allowed_by_isolation_level(
+def search_write_order(
     txns: Transactions,
     committed: Flags,
     orders: PartialVersionOrder,
@@ -68,7 +68,7 @@ def search_write_order_allowed_by_isolation_level(
                 pairs.forbid_cycle(cycle)
         while True:
             if pairs.clauses:
-                following = pairs.find_satisfying_write_order_closest_to_candidate(ranked)
+                following = pairs.find_closest_order(ranked)
                 if following is None:
                     return VersionOrderResult(
                         "impossible", ranked, pairs.get_unsatisfiable_core(), len(pairs.variables)
@@ -137,7 +137,7 @@ class _VersionOrderSolver:
         if self._solver is not None:
             self._solver.delete()
 
-    def find_satisfying_write_order_closest_to_candidate(self, ranked: Ints) -> Ints | None:
+    def find_closest_order(self, ranked: Ints) -> Ints | None:
         """Return a version order that satisfies all clauses and otherwise follows `ranked`, or None if no
         order does.
         """

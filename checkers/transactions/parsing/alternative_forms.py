@@ -48,7 +48,7 @@ def normalize_micro_operations(history: History) -> History:
             if op.type == "invoke":
                 asked[op.process] = program
             elif op.type == "ok":
-                program = _copy_written_values_from_invocation(program, asked.get(op.process))
+                program = _copy_invoked_writes(program, asked.get(op.process))
             if program != op.value:
                 op, changed = msgspec.structs.replace(op, value=program), True
         ops.append(op)
@@ -57,7 +57,7 @@ def normalize_micro_operations(history: History) -> History:
 
 def _normalize_micro_operation(given: Any) -> Any:
     if isinstance(given, Mapping):
-        given = _convert_micro_operation_map_to_list(given)
+        given = _map_to_list(given)
     if isinstance(given, list) and len(given) in (2, 3) and isinstance(given[0], str):
         f = _NAMES.get(given[0].lower(), given[0])
         return (
@@ -68,7 +68,7 @@ def _normalize_micro_operation(given: Any) -> Any:
     return given
 
 
-def _convert_micro_operation_map_to_list(given: Mapping[str, Any]) -> Any:
+def _map_to_list(given: Mapping[str, Any]) -> Any:
     if len(given) == 1:
         [(f, inside)] = given.items()
         if str(f).lower() not in _NAMES:
@@ -76,7 +76,7 @@ def _convert_micro_operation_map_to_list(given: Mapping[str, Any]) -> Any:
         return (
             [f, *inside]
             if isinstance(inside, list)
-            else _convert_micro_operation_map_to_list({**inside, "f": f})
+            else _map_to_list({**inside, "f": f})
             if isinstance(inside, dict)
             else given
         )
@@ -85,7 +85,7 @@ def _convert_micro_operation_map_to_list(given: Mapping[str, Any]) -> Any:
     return [said[f], said[key], said.get(value)] if f and key else given
 
 
-def _copy_written_values_from_invocation(done: Sequence[Any], asked: Any) -> list[Any]:
+def _copy_invoked_writes(done: Sequence[Any], asked: Any) -> list[Any]:
     if (
         not isinstance(asked, list)
         or len(asked) != len(done)

@@ -22,7 +22,7 @@ from ....harness.api.history.limits import MAX_LINE_BYTES
 from ....harness.api.history.ops import NEMESIS, Op, OpType, Process
 from ....harness.api.history.strict_lines import (
     make_strict_json_line_decoder,
-    reject_successful_events_with_error_field,
+    reject_ok_with_error,
 )
 from ..micro_operations import Model, Transactions
 from .native_parser import (
@@ -30,7 +30,7 @@ from .native_parser import (
     FileRange,
     TransactionJoiner,
     UnsupportedInputError,
-    load_c_libraries_for_transaction_parsing,
+    load_parser_libraries,
     parse_chunks_in_parallel,
 )
 
@@ -75,13 +75,13 @@ def make_event_decoder(skippable: Collection[str] | None) -> Callable[[bytes], E
     """
     decode = make_strict_json_line_decoder(EventLine, skippable).decode
 
-    def decode_line_rejecting_unknown_fields(line: bytes) -> EventLine:
+    def decode_strict_line(line: bytes) -> EventLine:
         event: Any = decode(line)
         if event.error is not None:
-            reject_successful_events_with_error_field([event])
+            reject_ok_with_error([event])
         return event  # type: ignore[no-any-return]
 
-    return decode if skippable is None else decode_line_rejecting_unknown_fields
+    return decode if skippable is None else decode_strict_line
 
 
 def read_history_file_with_c_parser(
@@ -90,7 +90,7 @@ def read_history_file_with_c_parser(
     """Load the file with the C parser. Return None if its format is unusual or the C code is unavailable.
     Raises `OSError`.
     """
-    kernels = load_c_libraries_for_transaction_parsing()
+    kernels = load_parser_libraries()
     if kernels is None or model == "kafka":
         return None
     parser, joiner = kernels

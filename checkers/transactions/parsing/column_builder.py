@@ -12,8 +12,8 @@ import numpy as np
 from ....harness.api.errors import UserError
 from ....harness.api.history.integers import stable_argsort
 from ....harness.api.history.ops import Process
-from ....harness.api.history.pairs import is_unordered_collection, prefix_transaction_keys_with_outer_key
-from ....harness.histories.normalize.booleans import make_booleans_distinct_from_integers
+from ....harness.api.history.pairs import is_unordered_collection, prefix_transaction_keys
+from ....harness.histories.normalize.booleans import separate_booleans
 from ..micro_operations import (
     INFO,
     INTERNED,
@@ -148,7 +148,7 @@ class TransactionsBuilder:
             # Independent keys are checked separately, so a session must not span several of them.
             session = process, _convert_value_to_hashable_key(value[0])
             self._process[txn] = self._processes.setdefault(session, len(self._processes))
-            value = prefix_transaction_keys_with_outer_key(*value)
+            value = prefix_transaction_keys(*value)
         for micro in value:
             try:
                 f, name, seen = micro
@@ -199,30 +199,30 @@ class TransactionsBuilder:
                 self._start.append(0)
                 self._length.append(0)
             else:
-                raise UserError(f"{self._where(position)}: {self._describe_unknown_micro_operation(f)}")
+                raise UserError(f"{self._where(position)}: {self._describe_unknown_step(f)}")
             self._key.append(key)
         self._count[txn] = len(self._key) - self._first[txn]
 
-    def _describe_unknown_micro_operation(self, f: Any) -> str:
+    def _describe_unknown_step(self, f: Any) -> str:
         known = f"{WRITES[self._model]}, {READS[self._model]}"
         other = {"append": "list-append", "w": "rw-register", "send": "kafka", "poll": "kafka"}.get(f)
         hint = f": is this a history of --model {other}?" if other else ""
         return f"unknown micro-operation {f!r} for --model {self._model} (known: {known}){hint}"
 
     def _encode_key_as_integer(self, name: Any) -> int:
-        name = _convert_whole_number_float_to_int(name)
+        name = _whole_float_to_int(name)
         code = self._keys.setdefault(_convert_value_to_hashable_key(name), len(self._keys))
         if code == len(self._key_names):
-            self._key_names.append(make_booleans_distinct_from_integers(name))
+            self._key_names.append(separate_booleans(name))
         return code
 
     def _encode_value_as_integer(self, value: Any) -> int:
-        value = _convert_whole_number_float_to_int(value)
+        value = _whole_float_to_int(value)
         if type(value) is int and NIL < value < -INTERNED:
             return value
         code = self._others.setdefault(_convert_value_to_hashable_key(value), len(self._others))
         if code == len(self._other_names):
-            self._other_names.append(make_booleans_distinct_from_integers(value))
+            self._other_names.append(separate_booleans(value))
         return INTERNED + code
 
     def _encode_values_as_integers(self, values: Sequence[Any]) -> array[int]:
@@ -308,7 +308,7 @@ def _to_numpy_array(numbers: array[int]) -> Ints:
     return np.frombuffer(numbers, dtype=np.int64) if numbers else np.zeros(0, dtype=np.int64)
 
 
-def _convert_whole_number_float_to_int(value: Any) -> Any:
+def _whole_float_to_int(value: Any) -> Any:
     """Convert a float such as 1.0 to an integer. Some drivers and spreadsheets write integers as floats."""
     return int(value) if type(value) is float and value.is_integer() else value
 

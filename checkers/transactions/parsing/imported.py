@@ -26,7 +26,7 @@ from .native_parser import (
     ChunkParser,
     TransactionJoiner,
     UnsupportedInputError,
-    load_c_libraries_for_transaction_parsing,
+    load_parser_libraries,
     parse_chunks_in_parallel,
 )
 
@@ -38,18 +38,18 @@ _EVENT_BOUNDARY: Final = re.compile(rb"\}[\s,]+(?=[{#])")
 """The boundary between two events. An event that contains this pattern is treated as nonstandard."""
 
 
-def read_imported_history_with_c_parser(
+def read_with_c_parser(
     path: Path, model: Model, skippable: Collection[str] | None = None
 ) -> LoadedHistory | None:
     """Load the file with the C parser. Return None if its format is unusual or the C code is unavailable.
     Raises `OSError`.
     """
-    kernels = load_c_libraries_for_transaction_parsing()
+    kernels = load_parser_libraries()
     if kernels is None or model == "kafka" or path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
         return None
     parser, joiner = kernels
     lists = model == "list-append"
-    text = _strip_outer_brackets_from_history_text(path.read_bytes())
+    text = _strip_brackets(path.read_bytes())
     is_edn = _EDN.match(text) is not None
     if is_edn and any(mark.encode() in text for mark in (edn.PROCESS_NAME, edn.TUPLE)):
         return None
@@ -74,7 +74,7 @@ def read_imported_history_with_c_parser(
             return None
 
 
-def _strip_outer_brackets_from_history_text(text: bytes) -> bytes:
+def _strip_brackets(text: bytes) -> bytes:
     """Remove the brackets from a history that is written as one list."""
     text = text.strip(_GAPS)
     return text[1:-1].strip(_GAPS) if text[-1:] == _CLOSES.get(text[:1]) else text
@@ -105,7 +105,7 @@ def _reject_nonstandard_line(line: bytes) -> Op:
 def _build_loaded_history(joining: TransactionJoiner) -> LoadedHistory:
     txns = joining.build_transactions(str)
     state, faults = joining.state, joining.faults
-    if state.line < 2 or (faults and not _do_fault_event_indices_match_file_order(txns, joining)):
+    if state.line < 2 or (faults and not _fault_indices_match(txns, joining)):
         raise UnsupportedInputError
     last = faults[-1][1].time if faults and faults[-1][0] == state.line - 1 else state.time
 
@@ -119,7 +119,7 @@ def _build_loaded_history(joining: TransactionJoiner) -> LoadedHistory:
     )
 
 
-def _do_fault_event_indices_match_file_order(txns: Transactions, joining: TransactionJoiner) -> bool:
+def _fault_indices_match(txns: Transactions, joining: TransactionJoiner) -> bool:
     """Return True if the index of each fault event agrees with its position among the other events."""
     if not joining.state.fields & INDEX:
         return False

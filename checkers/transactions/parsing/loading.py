@@ -87,7 +87,7 @@ def read_transactions(
         raise UserError(f"{path}: {error.strerror}") from None
     if usual is None:
         return read_history_file_line_by_line(path, model, skippable)
-    return _wrap_loaded_transactions_as_history(path, usual, model, read_history)
+    return _wrap_as_history(path, usual, model, read_history)
 
 
 def read_imported_transactions(
@@ -97,13 +97,13 @@ def read_imported_transactions(
     reader.
     """
     try:
-        usual = imported.read_imported_history_with_c_parser(path, model, skippable)
+        usual = imported.read_with_c_parser(path, model, skippable)
     except OSError:
         return None
-    return None if usual is None else _wrap_loaded_transactions_as_history(path, usual, model, reading.read)
+    return None if usual is None else _wrap_as_history(path, usual, model, reading.read)
 
 
-def _wrap_loaded_transactions_as_history(
+def _wrap_as_history(
     path: Path, usual: bulk_loading.LoadedHistory, model: Model, again: Callable[[Path], History]
 ) -> TransactionHistory:
     txns = usual.transactions
@@ -147,8 +147,8 @@ def read_history_file_line_by_line(
                 index, time = event.index, event.time
                 if event.f == TRANSACTION:
                     if skippable is not None:
-                        _require_completion_writes_match_invocation(invoked, event)
-                    _add_event_to_transactions_builder(columns, position, event)
+                        _require_matching_writes(invoked, event)
+                    _add_to_builder(columns, position, event)
             except (msgspec.DecodeError, RecursionError) as error:
                 raise UserError(f"{path}: line {position + 1}: {error}") from None
     except OSError as error:
@@ -158,14 +158,10 @@ def read_history_file_line_by_line(
     except (msgspec.DecodeError, RecursionError) as error:
         raise UserError(f"{path}: cannot decode a transaction that never completed: {error}") from None
     last = max([time, *(op.time for op in faults)])
-    return TransactionHistory(
-        path, txns, model, _count_operations_by_function_and_outcome(events), faults, last, warnings
-    )
+    return TransactionHistory(path, txns, model, _count_outcomes(events), faults, last, warnings)
 
 
-def _require_completion_writes_match_invocation(
-    invoked: dict[Process, bytes], event: bulk_loading.EventLine
-) -> None:
+def _require_matching_writes(invoked: dict[Process, bytes], event: bulk_loading.EventLine) -> None:
     """Raise `msgspec.ValidationError` if an `ok` event reports different written values than its
     invocation. The slower, general history reader then handles the file.
     """
@@ -181,9 +177,7 @@ def _require_completion_writes_match_invocation(
             raise msgspec.ValidationError("the 'ok' event lists different writes than its 'invoke' event")
 
 
-def _add_event_to_transactions_builder(
-    columns: TransactionsBuilder, position: int, event: bulk_loading.EventLine
-) -> None:
+def _add_to_builder(columns: TransactionsBuilder, position: int, event: bulk_loading.EventLine) -> None:
     index, time = event.index, event.time
     if event.type == "invoke":
         columns.add_invocation(position, event.process, index, time, bytes(event.value))
@@ -193,7 +187,7 @@ def _add_event_to_transactions_builder(
         )
 
 
-def _count_operations_by_function_and_outcome(events: Counter[tuple[str, str]]) -> Counter[tuple[str, str]]:
+def _count_outcomes(events: Counter[tuple[str, str]]) -> Counter[tuple[str, str]]:
     """Count the operations by function and outcome. An invocation without a completion counts as `info`."""
     tally: Counter[tuple[str, str]] = Counter()
     for (f, kind), count in events.items():

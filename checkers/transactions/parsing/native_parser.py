@@ -39,7 +39,7 @@ class UnsupportedInputError(Exception):
     """Raised when the fast loader cannot handle the input and the general loader must be used."""
 
 
-def load_c_libraries_for_transaction_parsing() -> tuple[CDLL, CDLL] | None:
+def load_parser_libraries() -> tuple[CDLL, CDLL] | None:
     """Return the two C libraries that parse history events and assemble them into transactions, or None if
     they cannot be built.
     """

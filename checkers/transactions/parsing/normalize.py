@@ -16,15 +16,15 @@ from ....harness.api.history.history import History
 from ....harness.api.history.integers import compute_membership_mask, sort_and_deduplicate
 from ....harness.api.history.ops import Op
 from ....harness.api.history.pairs import make_hashable
-from ....harness.histories.normalize.booleans import make_booleans_distinct_from_integers
+from ....harness.histories.normalize.booleans import separate_booleans
 from ....harness.histories.normalize.conventions import make_unknown_operation_error
 from ....harness.histories.normalize.numbers_as_text import NumberCoercer, iter_scalars
-from ....harness.histories.normalize.type_mismatches import check_read_types_match_write_types
+from ....harness.histories.normalize.type_mismatches import check_matching_types
 from ..micro_operations import INTERNED, NIL, READ, WRITE, WRITES, Ints, Model, Transactions, format_key
 from .loading import TRANSACTION
 
 
-def rename_transaction_operations_to_txn(history: History) -> History:
+def rename_to_txn(history: History) -> History:
     """Rename to `txn` every operation whose values are lists of micro-operations.
 
     Raise `UserError` for any other operation, unless it definitely failed.
@@ -70,23 +70,23 @@ def normalize_transactions(
     `initial` is the initial value of every register. Raise `UserError` if that value is also written to a key
     from which it is read.
     """
-    txns, told = (txns, None) if strict_types else _convert_numeric_strings_to_numbers(txns)
+    txns, told = (txns, None) if strict_types else _parse_numeric_strings(txns)
     if initial is None:
         return txns, told
     if model != "rw-register":
         raise UserError(
             f"--initial {initial}: the lists of {model} always start empty; only rw-register supports an initial value"
         )
-    return _replace_reads_of_initial_value_with_nil(txns, initial), told
+    return _initial_reads_to_nil(txns, initial), told
 
 
-def raise_if_read_and_written_types_differ(txns: Transactions, initial: Any) -> None:
+def reject_mixed_types(txns: Transactions, initial: Any) -> None:
     """Raise `UserError` if register reads return a type of value that no write can have stored, which
     indicates a recording error.
     """
     written = sort_and_deduplicate(txns.value[txns.kind == WRITE])
     _, reads = np.unique(np.where(txns.kind == READ, txns.value, NIL), return_index=True)
-    check_read_types_match_write_types(
+    check_matching_types(
         (make_hashable(txns.decode_value(int(code))) for code in written),
         (
             (
@@ -101,7 +101,7 @@ def raise_if_read_and_written_types_differ(txns: Transactions, initial: Any) -> 
     )
 
 
-def raise_if_completion_omits_invoked_write(history: History, model: Model) -> None:
+def reject_omitted_writes(history: History, model: Model) -> None:
     """Raise `UserError` if an `ok` event omits a write that its invocation contains, for example because it
     lists only the reads.
 
@@ -129,7 +129,7 @@ def _list_write_micro_operations(value: Any, model: Model) -> list[Any]:
     ]
 
 
-def _replace_reads_of_initial_value_with_nil(txns: Transactions, initial: Any) -> Transactions:
+def _initial_reads_to_nil(txns: Transactions, initial: Any) -> Transactions:
     """Replace reads of the initial value with `NIL`, which means "never written"."""
     code = _find_integer_encoding_of_value(txns, initial)
     if code is None:
@@ -146,7 +146,7 @@ def _replace_reads_of_initial_value_with_nil(txns: Transactions, initial: Any) -
     return replace(txns, value=np.where(read, NIL, txns.value))
 
 
-def _convert_numeric_strings_to_numbers(txns: Transactions) -> tuple[Transactions, str | None]:
+def _parse_numeric_strings(txns: Transactions) -> tuple[Transactions, str | None]:
     texts = [INTERNED + place for place, value in enumerate(txns.others) if type(value) is str]
     if not texts:
         return txns, None
@@ -162,9 +162,7 @@ def _convert_numeric_strings_to_numbers(txns: Transactions) -> tuple[Transaction
     if not len(read) or not numbers:
         return txns, None
     meant = [
-        _find_integer_encoding_of_value(
-            txns, numbers.convert_read_value_to_type_of_written_value(txns.decode_value(int(code)))
-        )
+        _find_integer_encoding_of_value(txns, numbers.coerce_read_value(txns.decode_value(int(code))))
         for code in read
     ]
     if numbers.met is None:
@@ -189,7 +187,7 @@ def _find_integer_encoding_of_value(txns: Transactions, value: Any) -> int | Non
     """Return the integer code of a value, or None if the value has no code in this history."""
     if type(value) is int and NIL < value < -INTERNED:
         return value
-    value = make_booleans_distinct_from_integers(value)
+    value = separate_booleans(value)
     same = (place for place, other in enumerate(txns.others) if type(other) is type(value) and other == value)
     place = next(same, None)
     return None if place is None else INTERNED + place

@@ -66,13 +66,13 @@ def verify_cycle(name: str, links: Sequence[CycleEdge], model: str, *, assumed_o
             )
     if len({link.source.name for link in links}) != len(links):
         raise InvalidCycleError(f"{name}: a transaction occurs twice in the cycle")
-    if not _do_cycle_edges_match_anomaly_class(name, links):
+    if not _edges_match_class(name, links):
         raise InvalidCycleError(
             f"{name}: the anomaly name does not match the cycle's edges {[link.kind for link in links]}"
         )
 
 
-def _do_cycle_edges_match_anomaly_class(name: str, links: Sequence[CycleEdge]) -> bool:
+def _edges_match_class(name: str, links: Sequence[CycleEdge]) -> bool:
     kinds = [link.kind for link in links]
     rw = kinds.count("rw")
     pairs = list(zip(kinds, kinds[1:] + kinds[:1], strict=True))
@@ -102,9 +102,7 @@ def _did_transaction_write_value(plain: DecodedTransaction, key: Any, value: Any
     return any(f in ("append", "w", "send") and k == key and v == value for f, k, v in plain.operations)
 
 
-def _does_append_directly_follow_value_read(
-    order: Sequence[Any], left_out: Sequence[Any], seen: Any, written: Any
-) -> bool:
+def _append_follows_read(order: Sequence[Any], left_out: Sequence[Any], seen: Any, written: Any) -> bool:
     """Return True if the value `written` directly follows the value `seen` in a key's append order,
     ignoring the values in `left_out`. `seen` is None for the empty list.
 
@@ -126,15 +124,11 @@ def _is_valid_write_write_edge(link: CycleEdge, model: str, assumed: bool) -> bo
     if link.assumed:
         return True
     if model == "list-append":
-        return _does_append_directly_follow_value_read(link.order, link.left_out, link.seen, link.written)
-    return assumed or _did_transaction_read_value_before_writing(
-        link.target, link.key, link.seen, link.written
-    )
+        return _append_follows_read(link.order, link.left_out, link.seen, link.written)
+    return assumed or _read_before_writing(link.target, link.key, link.seen, link.written)
 
 
-def _did_transaction_read_value_before_writing(
-    plain: DecodedTransaction, key: Any, seen: Any, written: Any
-) -> bool:
+def _read_before_writing(plain: DecodedTransaction, key: Any, seen: Any, written: Any) -> bool:
     micro = [(f, v) for f, k, v in plain.operations if k == key]
     return ("r", seen) in micro[: micro.index(("w", written))]
 
@@ -142,30 +136,24 @@ def _did_transaction_read_value_before_writing(
 def _is_valid_write_read_edge(link: CycleEdge, model: str, assumed: bool) -> bool:
     if not _did_transaction_write_value(link.source, link.key, link.seen):
         return False
-    return any(last == link.seen for last in _list_values_transaction_read_from_key(link.target, link, model))
+    return any(last == link.seen for last in _values_read(link.target, link, model))
 
 
 def _is_valid_read_write_edge(link: CycleEdge, model: str, assumed: bool) -> bool:
     if not _did_transaction_write_value(link.target, link.key, link.written):
         return False
-    if not any(
-        last == link.seen for last in _list_values_transaction_read_from_key(link.source, link, model)
-    ):
+    if not any(last == link.seen for last in _values_read(link.source, link, model)):
         return False
     if link.assumed:
         return True
     if model == "list-append":
-        return _does_append_directly_follow_value_read(link.order, link.left_out, link.seen, link.written)
+        return _append_follows_read(link.order, link.left_out, link.seen, link.written)
     return (
-        link.seen is None
-        or assumed
-        or _did_transaction_read_value_before_writing(link.target, link.key, link.seen, link.written)
+        link.seen is None or assumed or _read_before_writing(link.target, link.key, link.seen, link.written)
     )
 
 
-def _list_values_transaction_read_from_key(
-    plain: DecodedTransaction, link: CycleEdge, model: str
-) -> list[Any]:
+def _values_read(plain: DecodedTransaction, link: CycleEdge, model: str) -> list[Any]:
     """Return the versions of the edge's key that the transaction read. For lists, its own appends and
     uncommitted values are ignored.
     """

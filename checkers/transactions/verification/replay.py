@@ -19,9 +19,7 @@ class InvalidOrderError(AssertionError):
     """
 
 
-def verify_commit_order_by_replaying_transactions(
-    course: Sequence[DecodedTransaction], transactions: int, level: str
-) -> None:
+def verify_commit_order(course: Sequence[DecodedTransaction], transactions: int, level: str) -> None:
     """Execute a schedule and raise `InvalidOrderError` if it contradicts the history or the isolation level.
 
     `course` lists each transaction twice: first where it reads, then where it commits.
@@ -35,7 +33,7 @@ def verify_commit_order_by_replaying_transactions(
         if txn.name not in began:
             began[txn.name] = place
             latest[session] = max(latest.get(session, -1), txn.began)
-            _verify_reads_match_replayed_state(txn, state)
+            _verify_reads(txn, state)
             continue
         if level.startswith("str") and txn.ended is not None and txn.ended < latest[session]:
             raise InvalidOrderError(
@@ -55,7 +53,7 @@ def verify_commit_order_by_replaying_transactions(
         raise InvalidOrderError("some transactions are missing from the schedule")
 
 
-def _verify_reads_match_replayed_state(txn: DecodedTransaction, state: dict[str, Any]) -> None:
+def _verify_reads(txn: DecodedTransaction, state: dict[str, Any]) -> None:
     own: dict[str, Any] = {}
     for f, name, value in txn.operations:
         key = repr(name)

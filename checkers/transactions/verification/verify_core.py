@@ -14,14 +14,12 @@ Pair = tuple[str, str, str]
 """An ordering assumption: the `repr` of the key, of the earlier value and of the later value."""
 
 
-def verify_every_write_order_produces_cycle(
-    cycles: Sequence[Sequence[CycleEdge]], promised: Sequence[Pair] = ()
-) -> None:
+def verify_unavoidable(cycles: Sequence[Sequence[CycleEdge]], promised: Sequence[Pair] = ()) -> None:
     """Verify that every order of the writes produces one of the dependency cycles, and raise
     `InvalidCycleError` otherwise. Only orders that respect the guaranteed pairs in `promised` count.
     """
     asked = [{get_write_order_assumed_by_edge(link) for link in cycle if link.assumed} for cycle in cycles]
-    escape = _find_write_order_avoiding_all_cycles(asked, frozenset(promised))
+    escape = _find_acyclic_order(asked, frozenset(promised))
     if escape is not None:
         raise InvalidCycleError(
             f"the checker's proof of the anomaly is wrong: the reported cycles are all avoided by the version order {sorted(escape)}"
@@ -32,9 +30,7 @@ def get_write_order_assumed_by_edge(link: CycleEdge) -> Pair:
     return repr(link.key), repr(link.seen), repr(link.written)
 
 
-def _find_write_order_avoiding_all_cycles(
-    cycles: Sequence[set[Pair]], holds: frozenset[Pair]
-) -> frozenset[Pair] | None:
+def _find_acyclic_order(cycles: Sequence[set[Pair]], holds: frozenset[Pair]) -> frozenset[Pair] | None:
     """Search for an order of writes that avoids all the dependency cycles, extending the (earlier, later)
     pairs already fixed in `holds`. Return None if there is no such order.
     """
@@ -49,9 +45,9 @@ def _find_write_order_avoiding_all_cycles(
         return holds
     shortest = min(left, key=len)
     one = min(shortest)
-    escape = _find_write_order_avoiding_all_cycles(left, holds | {_reverse_write_order_pair(one)})
+    escape = _find_acyclic_order(left, holds | {_reverse_write_order_pair(one)})
     if escape is None and len(shortest) > 1:
-        escape = _find_write_order_avoiding_all_cycles(left, holds | {one})
+        escape = _find_acyclic_order(left, holds | {one})
     return escape
 
 

@@ -168,12 +168,12 @@ def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
     folder = Path(meant[1]) if meant else path.parent
     module = execute_source_as_module(text, path, folder)
     adapter = Adapter(path, folder, module)
-    _check_adapter_defines_start_and_client_functions(adapter)
-    _reject_functions_without_return_value(ast.parse(text), path)
+    _require_functions(adapter)
+    _require_return_values(ast.parse(text), path)
     return adapter
 
 
-def _reject_functions_without_return_value(tree: ast.Module, path: Path) -> None:
+def _require_return_values(tree: ast.Module, path: Path) -> None:
     """Raise `UserError` if an adapter function whose result is needed, such as `get`, never returns a
     value.
     """
@@ -204,7 +204,7 @@ def execute_source_as_module(text: str | ast.Module, path: Path, folder: Path) -
     except SyntaxError as error:
         raise UserError(f"{error.filename or path}:{error.lineno}: {error.msg}") from None
     except Exception as error:
-        raise convert_adapter_exception_to_user_error(error, path) from error
+        raise to_adapter_error(error, path) from error
     return module
 
 
@@ -221,7 +221,7 @@ def _add_to_import_path(folder: Path) -> None:
     sys.path.insert(next(installed, len(sys.path)), str(folder))
 
 
-def _check_adapter_defines_start_and_client_functions(adapter: Adapter) -> None:
+def _require_functions(adapter: Adapter) -> None:
     where, start = adapter.path, adapter.get("start")
     if not adapter.uses_containers and not callable(start) and not _is_valid_start_command(start):
         raise UserError(
@@ -254,7 +254,7 @@ def _is_valid_start_command(start: Any) -> bool:
     return isinstance(start, str) and bool(start.strip())
 
 
-def convert_adapter_exception_to_user_error(error: BaseException, path: Path, doing: str = "") -> UserError:
+def to_adapter_error(error: BaseException, path: Path, doing: str = "") -> UserError:
     """Convert an exception raised by the adapter's code into a `UserError` with its source location."""
     return UserError(
         f"{find_user_line_in_traceback(error) or path}{f' in {doing}' if doing else ''}: {type(error).__name__}: {error}"

@@ -11,7 +11,7 @@ from typing import Any
 from ...api.capabilities import DefiniteFailure, Fenced, Indeterminate
 from ...api.errors import PROGRAMMING_ERRORS, UserError, find_user_line_in_traceback
 from ...api.node import Address
-from .adapter import Adapter, convert_adapter_exception_to_user_error
+from .adapter import Adapter, to_adapter_error
 from .node_info import Node
 from .node_observations import ClientObservations
 from .threads import DedicatedThread, call_in_background_thread
@@ -75,13 +75,13 @@ class AdapterClient:
                     raise DefiniteFailure(f"not connected: {at}{error}") from None
         try:
             result = await self._invoke_adapter_function(function, self._target, *arguments)
-            self._learned.record_whether_node_accepted_request(function, self.node, taken=True)
+            self._learned.record_response(function, self.node, taken=True)
             return result
         except asyncio.CancelledError:
             self._abandon_connection()
             raise
         except DefiniteFailure as error:
-            self._learned.record_whether_node_accepted_request(function, self.node, taken=False)
+            self._learned.record_response(function, self.node, taken=False)
             if not str(error):
                 raise DefiniteFailure(f"refused by {self.node}") from error
             raise
@@ -110,7 +110,7 @@ class AdapterClient:
             raise
         except PROGRAMMING_ERRORS as error:
             if name not in self._learned.worked:
-                raise convert_adapter_exception_to_user_error(error, self._adapter.path, name) from error
+                raise to_adapter_error(error, self._adapter.path, name) from error
             raise
         except Exception as error:
             read = (

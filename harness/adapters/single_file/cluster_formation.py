@@ -6,7 +6,7 @@ import msgspec
 
 from ...api.cluster import Cluster
 from ...api.errors import UserError
-from .adapter import Adapter, convert_adapter_exception_to_user_error
+from .adapter import Adapter, to_adapter_error
 from .client import get_node_address_for_client_host, list_client_facing_nodes
 from .node import build_start_function_argument
 from .node_info import StartingNode
@@ -30,7 +30,7 @@ async def form_cluster(adapter: Adapter, cluster: Cluster, host: str) -> None:
     except UserError:
         raise
     except Exception as error:
-        raise convert_adapter_exception_to_user_error(error, adapter.path, "form") from error
+        raise to_adapter_error(error, adapter.path, "form") from error
 
 
 async def build_node_info_for_client_host(

@@ -11,7 +11,7 @@ import msgspec
 from ...api.containers import Container, Image
 from ...api.errors import UserError, make_unknown_name_error
 from .compose_command import find_compose_command, parse_file_with_docker_compose
-from .compose_fallback import parse_compose_file_with_builtin_parser
+from .compose_fallback import parse_compose_file
 
 SUPPORTED_KEYS = frozenset(
     {
@@ -101,7 +101,7 @@ def _load_service_definitions(path: Path) -> Mapping[str, Any]:
         model = (
             parse_file_with_docker_compose(command, path)
             if command
-            else parse_compose_file_with_builtin_parser(path, SUPPORTED_KEYS)
+            else parse_compose_file(path, SUPPORTED_KEYS)
         )
     except RecursionError:
         raise UserError(
@@ -152,7 +152,7 @@ def _parse_service(path: Path, name: str, said: Any, *, needs_port: bool = True)
             image=_parse_service_image(path, where, name, said),
             command=_parse_service_command(said.get("command")),
             entrypoint=_parse_service_command(said.get("entrypoint")),
-            environment=_convert_variables_to_string_dict(said.get("environment") or {}),
+            environment=_stringify_variables(said.get("environment") or {}),
             files=tuple(_parse_bind_mounts(path, where, said.get("volumes") or ())),
             user=str(said.get("user") or ""),
             folder=str(said.get("working_dir") or ""),
@@ -179,7 +179,7 @@ def _parse_service_image(path: Path, where: str, service: str, said: Mapping[str
         name,
         str((path.parent / build.get("context", ".")).resolve()),
         str(build.get("dockerfile", "Dockerfile")),
-        _convert_variables_to_string_dict(build.get("args") or {}),
+        _stringify_variables(build.get("args") or {}),
         str(build.get("target", "")),
     )
 
@@ -253,7 +253,7 @@ def _parse_service_command(said: Any) -> tuple[str, ...] | None:
     return None if said is None else tuple(map(_format_yaml_scalar, said))
 
 
-def _convert_variables_to_string_dict(said: Mapping[str, Any]) -> dict[str, str]:
+def _stringify_variables(said: Mapping[str, Any]) -> dict[str, str]:
     """Convert a Compose mapping of variables to a dictionary of strings, omitting variables without a
     value.
     """

@@ -34,7 +34,7 @@ class _RewrittenScalar(str):
     """
 
 
-def parse_compose_file_with_builtin_parser(path: Path, used_keys: Collection[str]) -> Any:
+def parse_compose_file(path: Path, used_keys: Collection[str]) -> Any:
     """Parse a Compose file without Docker Compose, and substitute the variables in the `used_keys` of each
     service. Raises `UserError` for any construct that Docker Compose might interpret differently.
     """
@@ -54,9 +54,7 @@ def parse_compose_file_with_builtin_parser(path: Path, used_keys: Collection[str
     name = substitute_variables(str(path), str(model.get("name") or path.resolve().parent.name), known)
     known.setdefault("COMPOSE_PROJECT_NAME", re.sub(r"[^a-z0-9_-]", "", name.lower()).lstrip("_-"))
     services = {
-        name: _resolve_service_variables_and_env_files(
-            path, f"{path}: service '{name}'", service, used_keys, known
-        )
+        name: _resolve_variables(path, f"{path}: service '{name}'", service, used_keys, known)
         if isinstance(service, Mapping)
         else service
         for name, service in model["services"].items()
@@ -97,7 +95,7 @@ def _load_yaml(path: Path) -> Any:
         raise UserError(f"{path}{f':{mark.line + 1}' if mark else ''}: {what}") from None
 
 
-def _resolve_service_variables_and_env_files(
+def _resolve_variables(
     path: Path, where: str, given: Mapping[str, Any], used_keys: Collection[str], known: Mapping[str, str]
 ) -> dict[str, Any]:
     for key in COMPOSE_ONLY_KEYS:
@@ -106,7 +104,7 @@ def _resolve_service_variables_and_env_files(
                 f"{where}: '{key}' is not supported by the built-in Compose parser: remove it, or {INSTALL_COMPOSE}"
             )
     service = {
-        key: _substitute_variables_recursively(f"{where}: {key}", value, known) if key in used_keys else value
+        key: _substitute_recursively(f"{where}: {key}", value, known) if key in used_keys else value
         for key, value in given.items()
     }
     environment: dict[str, Any] = {}
@@ -118,30 +116,26 @@ def _resolve_service_variables_and_env_files(
         source = path.parent / Path(str(entry["path"])).expanduser()
         if entry.get("required") not in (False, "false") or source.exists():
             environment |= read_env_file(source, {**environment, **known})
-    service["environment"] = environment | _parse_variables_and_fill_missing_values(
-        where, service.get("environment"), known
-    )
+    service["environment"] = environment | _parse_variables(where, service.get("environment"), known)
     if isinstance(build := service.get("build"), dict):
-        build["args"] = _parse_variables_and_fill_missing_values(where, build.get("args"), known)
+        build["args"] = _parse_variables(where, build.get("args"), known)
     for key in ("command", "entrypoint"):
         if isinstance(service.get(key), str):
             service[key] = _split_command_into_arguments(f"{where}: {key}", service[key])
     return service
 
 
-def _substitute_variables_recursively(where: str, value: Any, known: Mapping[str, str]) -> Any:
+def _substitute_recursively(where: str, value: Any, known: Mapping[str, str]) -> Any:
     if isinstance(value, Mapping):
-        return {key: _substitute_variables_recursively(where, each, known) for key, each in value.items()}
+        return {key: _substitute_recursively(where, each, known) for key, each in value.items()}
     if isinstance(value, list):
-        return [_substitute_variables_recursively(where, each, known) for each in value]
+        return [_substitute_recursively(where, each, known) for each in value]
     if isinstance(value, _RewrittenScalar):
         raise UserError(f"{where}: Compose would rewrite the unquoted value {value}: put it in quotes")
     return substitute_variables(where, value, known) if isinstance(value, str) else value
 
 
-def _parse_variables_and_fill_missing_values(
-    where: str, given: Any, known: Mapping[str, str]
-) -> dict[str, Any]:
+def _parse_variables(where: str, given: Any, known: Mapping[str, str]) -> dict[str, Any]:
     """Convert Compose variables, given as a `KEY: value` mapping or as a list of `KEY=value` strings, to a
     dictionary. A key without a value is looked up in the `known` variables, and is None if not found.
     """

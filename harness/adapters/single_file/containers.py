@@ -107,7 +107,7 @@ def configure_container(adapter: Adapter, node: StartingNode) -> Container:
         command=tuple(expand_start_command(adapter, node)) if adapter.get("start") is not None else None,
         environment={
             str(name): fill_command_placeholders(
-                adapter, str(value), node.get_start_command_placeholder_values(), "environment"
+                adapter, str(value), node.placeholder_values(), "environment"
             )
             for name, value in environment.items()
         },

@@ -41,11 +41,7 @@ def iter_adapter_bug_hints(
     order.
     """
     cuts = _find_partition_periods(history)
-    past = [
-        op
-        for op in history.operations
-        if any(_did_operation_succeed_despite_partition(op, clients, cut) for cut in cuts)
-    ]
+    past = [op for op in history.operations if any(_succeeded_while_cut(op, clients, cut) for cut in cuts)]
     if past:
         yield (
             f"{len(past)} operations succeeded while their clients were cut off from the node that they were sent to, "
@@ -132,7 +128,7 @@ def _find_partition_periods(history: History) -> list[Cut]:
     return found + [Cut(start, history.end_ns, links) for start, links in active.values()]
 
 
-def _did_operation_succeed_despite_partition(op: Operation, clients: Sequence[str], cut: Cut) -> bool:
+def _succeeded_while_cut(op: Operation, clients: Sequence[str], cut: Cut) -> bool:
     if op.outcome != "ok" or op.completion is None or not isinstance(op.process, int):
         return False
     client, node = clients[op.process % len(clients)], op.completion.extra.get("node")

@@ -19,7 +19,7 @@ def mask_secrets_in_adapter_source(text: str) -> str:
     copy has no comments.
     """
     tree = ast.parse(text)
-    for name, value in _iter_name_value_pairs_in_syntax_tree(tree):
+    for name, value in _iter_assignments(tree):
         for literal in value.elts[-1:] if isinstance(value, ast.Tuple) else [value]:
             if _is_maskable_string_literal(literal) and (
                 masking.is_secret_name(name) or name.lower() == "auth"
@@ -30,7 +30,7 @@ def mask_secrets_in_adapter_source(text: str) -> str:
     for node in ast.walk(tree):
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
             masking.register_secrets_found_in_text(node.value)
-            node.value = masking.mask_secrets_recognized_by_pattern(node.value)
+            node.value = masking.mask_by_pattern(node.value)
     masked = ast.unparse(tree)
     return text if masked == ast.unparse(ast.parse(text)) else f"{masked}\n{MASKED_NOTE}"
 
@@ -40,7 +40,7 @@ def _is_maskable_string_literal(node: ast.AST | None) -> bool:
     return isinstance(node, ast.Constant) and isinstance(node.value, str) and node.value[:1] not in "{$"
 
 
-def _iter_name_value_pairs_in_syntax_tree(tree: ast.Module) -> Iterator[tuple[str, ast.expr]]:
+def _iter_assignments(tree: ast.Module) -> Iterator[tuple[str, ast.expr]]:
     """Yield a (name, value expression) pair for each assignment, keyword argument, default value,
     dictionary item and command-line option in a Python syntax tree.
     """

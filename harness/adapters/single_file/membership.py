@@ -8,7 +8,7 @@ from ...api.capabilities import DefiniteFailure
 from ...api.cluster import Cluster, Evidence
 from ...api.errors import PROGRAMMING_ERRORS, UserError
 from ...api.system import Change
-from .adapter import Adapter, convert_adapter_exception_to_user_error
+from .adapter import Adapter, to_adapter_error
 from .client import list_client_facing_nodes
 from .cluster_formation import build_node_info_for_client_host
 from .threads import call_sync_or_async_function
@@ -58,7 +58,7 @@ async def _call_until_answered(
         except UserError:
             raise
         except PROGRAMMING_ERRORS as error:
-            raise convert_adapter_exception_to_user_error(error, adapter.path, function) from error
+            raise to_adapter_error(error, adapter.path, function) from error
         except Exception:
             is_in_doubt, members = True, members[1:] + members[:1]
             await asyncio.sleep(RETRY_S)

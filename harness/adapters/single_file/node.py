@@ -17,7 +17,7 @@ from ...api.events import WITHOUT_EPOCH, Event, Holds, Meaning
 from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...nodes.external import run_external_node
-from .adapter import Adapter, convert_adapter_exception_to_user_error, fill_command_placeholders, load_adapter
+from .adapter import Adapter, fill_command_placeholders, load_adapter, to_adapter_error
 from .node_info import Node, StartingNode
 from .threads import DedicatedThread
 
@@ -59,9 +59,7 @@ class AdapterNode:
         try:
             return str(given(self.starting) if callable(given) else given)
         except Exception as error:
-            raise convert_adapter_exception_to_user_error(
-                error, self._adapter.path, "server_version"
-            ) from error
+            raise to_adapter_error(error, self._adapter.path, "server_version") from error
 
     def prepare(self) -> Sequence[str]:
         return build_start_command(self._adapter, self.starting)
@@ -133,16 +131,13 @@ def expand_start_command(adapter: Adapter, node: StartingNode) -> list[str]:
         except UserError:
             raise
         except Exception as error:
-            raise convert_adapter_exception_to_user_error(error, adapter.path, "start") from error
+            raise to_adapter_error(error, adapter.path, "start") from error
     elif isinstance(start, Sequence) and not isinstance(start, str):
-        return [
-            fill_command_placeholders(adapter, str(word), node.get_start_command_placeholder_values())
-            for word in start
-        ]
+        return [fill_command_placeholders(adapter, str(word), node.placeholder_values()) for word in start]
     if isinstance(start, str):
         try:
             return [
-                fill_command_placeholders(adapter, word, node.get_start_command_placeholder_values())
+                fill_command_placeholders(adapter, word, node.placeholder_values())
                 for word in shlex.split(start)
             ]
         except ValueError as error:

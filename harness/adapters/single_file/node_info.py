@@ -50,7 +50,7 @@ class StartingNode(Node, frozen=True, kw_only=True):
         """The addresses of all other nodes."""
         return [address for name, address in self.members.items() if name != self.name]
 
-    def get_start_command_placeholder_values(self) -> dict[str, Any]:
+    def placeholder_values(self) -> dict[str, Any]:
         """Return the value of each placeholder, such as `{address}` or `{peers}`, that the adapter's
         `start` command may contain.
         """

@@ -34,7 +34,7 @@ class ClientObservations:
         """Whether each node accepted its last write, ordered from least to most recent."""
         self._took: set[str] = set()
 
-    def record_whether_node_accepted_request(self, function: str, node: str, *, taken: bool) -> None:
+    def record_response(self, function: str, node: str, *, taken: bool) -> None:
         if function in WRITES:
             self._takes.pop(node, None)
             self._takes[node] = taken

@@ -261,26 +261,24 @@ class SingleFileSystem(ExternalSystem):
         }
         try:
             if asked is not None:
-                return all(
-                    [await self._is_node_ready_according_to_adapter(client) for client in clients.values()]
-                )
+                return all([await self._adapter_reports_ready(client) for client in clients.values()])
             if kind == "locks":
                 # If all locks share one counter, the health probe would otherwise use up the token 0.
                 await self._probe_zero_token(cluster)
             if kind != "key-value":
                 return await self._do_all_nodes_respond(clients, *PROBE_CALLS[kind])
-            return await self._is_test_write_readable_on_all_nodes(clients)
+            return await self._is_write_visible(clients)
         finally:
             for client in clients.values():
                 await client.close()
 
-    async def _is_node_ready_according_to_adapter(self, client: AdapterClient) -> bool:
+    async def _adapter_reports_ready(self, client: AdapterClient) -> bool:
         said = await self._send_health_check_request(client, "ready")
         if not said:
             self.lacking, self._at = f"ready({client.node}) returned {said!r}", client.node
         return said not in (SILENT, REFUSED) and bool(said)
 
-    async def _is_test_write_readable_on_all_nodes(self, clients: Mapping[str, AdapterClient]) -> bool:
+    async def _is_write_visible(self, clients: Mapping[str, AdapterClient]) -> bool:
         if self._written is None or time.monotonic() > self._written[1] + REWRITE_PROBE_AFTER_S:
             value = next(self._probes)
             self._written, self._doubt = None, None

@@ -25,7 +25,7 @@ from .integers import stable_argsort
 from .limits import MAX_LINE_BYTES, check_line_length
 from .ops import NEMESIS, Op, OpType, Process
 from .pairs import make_hashable as make_hashable
-from .strict_lines import make_strict_json_line_decoder, reject_successful_events_with_error_field
+from .strict_lines import make_strict_json_line_decoder, reject_ok_with_error
 
 OPEN: Final = 2**40
 """The `end` of an operation that may take effect at any later time. It is greater than every event
@@ -126,10 +126,10 @@ class ColumnarHistory(FileHistory):
 
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
-        return count_outcomes_per_operation_name(self._columns.f, self._columns.outcome, self._columns.fs)
+        return count_outcomes_by_name(self._columns.f, self._columns.outcome, self._columns.fs)
 
 
-def count_outcomes_per_operation_name(f: Ints, outcome: Ints, fs: Sequence[str]) -> Counter[tuple[str, str]]:
+def count_outcomes_by_name(f: Ints, outcome: Ints, fs: Sequence[str]) -> Counter[tuple[str, str]]:
     """Count the client operations for each pair of operation name and outcome (`ok`, `fail` or `info`)."""
     counts = np.bincount(f * 4 + outcome)
     found: Counter[tuple[str, str]] = Counter()
@@ -155,7 +155,7 @@ def read_history_file_as_columns(path: Path, skippable: Collection[str] | None =
                 check_line_length(path, count + 1, lines.find(b"\n") if complete else len(lines))
                 if complete or not is_truncated_line(lines):
                     decoded = decoder.decode_lines(lines)
-                    reject_successful_events_with_error_field(() if skippable is None else decoded)
+                    reject_ok_with_error(() if skippable is None else decoded)
                     events.add(decoded)
                     del decoded
                     count += lines.count(b"\n")
@@ -256,9 +256,7 @@ class _ColumnBuilder:
         clients, processes = events, [event.process for event in events]
         if NEMESIS in processes:
             self.faults += [
-                e if isinstance(e, Op) else _convert_decoded_line_to_history_event(e)
-                for e in events
-                if e.process == NEMESIS
+                e if isinstance(e, Op) else _line_to_event(e) for e in events if e.process == NEMESIS
             ]
             clients = [event for event in events if event.process != NEMESIS]
             processes = [event.process for event in clients]
@@ -284,7 +282,7 @@ class _ColumnBuilder:
 
     def build_columns(self) -> Columns:
         nothing = self._values.intern_value(None)
-        return build_operation_columns_from_event_arrays(
+        return columns_from_events(
             self._concatenate_chunks(),
             nothing,
             fs=tuple(self._fs.things),
@@ -298,9 +296,7 @@ class _ColumnBuilder:
         `same_keys`, also raise it if a completion's key differs from its invocation's key.
         """
         kind, _, key, process, _, index, time = self._concatenate_chunks()
-        if same_keys and does_any_completion_key_differ_from_invocation(
-            kind, process, key, self._keys.things
-        ):
+        if same_keys and has_key_mismatch(kind, process, key, self._keys.things):
             raise _InvalidEventOrder
         if (
             not is_event_order_valid_per_process(kind, process)
@@ -310,7 +306,7 @@ class _ColumnBuilder:
             raise _InvalidEventOrder
 
 
-def build_operation_columns_from_event_arrays(
+def columns_from_events(
     events: Sequence[Ints],
     nothing: int,
     *,
@@ -325,7 +321,7 @@ def build_operation_columns_from_event_arrays(
     `nothing` is the position of null in `values`.
     """
     kind, f, key, process, value, index, time = events
-    invokes, completion = pair_invocations_with_completions(kind, process)
+    invokes, completion = pair_event_indices(kind, process)
     has = completion >= 0
     outcome = np.where(has, kind[completion], INFO)
     return Columns(
@@ -348,7 +344,7 @@ def build_operation_columns_from_event_arrays(
     )
 
 
-def pair_invocations_with_completions(kind: Ints, process: Ints) -> tuple[Ints, Ints]:
+def pair_event_indices(kind: Ints, process: Ints) -> tuple[Ints, Ints]:
     """Return two arrays of event positions: each operation's invocation, and its completion (-1 if it
     never completed).
     """
@@ -361,13 +357,11 @@ def pair_invocations_with_completions(kind: Ints, process: Ints) -> tuple[Ints, 
     return invokes, np.where((follower >= 0) & (kind[follower] != _INVOKE), follower, -1)
 
 
-def does_any_completion_key_differ_from_invocation(
-    kind: Ints, process: Ints, key: Ints, keys: Sequence[Any]
-) -> bool:
+def has_key_mismatch(kind: Ints, process: Ints, key: Ints, keys: Sequence[Any]) -> bool:
     """Return True if a completion has a key that differs from that of its invocation."""
     if len(keys) < 2:
         return False
-    invoke, completion = pair_invocations_with_completions(kind, process)
+    invoke, completion = pair_event_indices(kind, process)
     changed = key[completion][(completion >= 0) & (key[completion] != key[invoke])]
     return any(keys[code] is not None for code in set(changed.tolist()))
 
@@ -383,7 +377,7 @@ def is_event_order_valid_per_process(kind: Ints, process: Ints) -> bool:
     return not (((kind == _INVOKE) == (before == _INVOKE)) | (before == INFO)).any()
 
 
-def _convert_decoded_line_to_history_event(event: Event) -> Op:
+def _line_to_event(event: Event) -> Op:
     return Op(
         index=event.index,
         time=event.time,

@@ -21,7 +21,7 @@ from ..errors import UserError
 from .limits import read_lines_with_length_limit
 from .ops import NEMESIS, Op, Operation, OpType, Process
 from .python_values import to_json_value
-from .successors import assign_new_process_ids_after_unknown_outcomes
+from .successors import renumber_after_info
 
 if TYPE_CHECKING:
     from .columns import Columns
@@ -344,7 +344,7 @@ def build_history(events: Iterable[Op | Mapping[str, Any]]) -> History:
                 raise UserError(f"line {number}: not an operation: {error}") from None
             event = _parse_event(told, number)
         ops.append(event)
-    ops, remarks = assign_new_process_ids_after_unknown_outcomes(ops, lambda position: f"line {position + 1}")
+    ops, remarks = renumber_after_info(ops, lambda position: f"line {position + 1}")
     before: Op | None = None
     open_ops: dict[Process, Op] = {}
     retired: set[Process] = set()

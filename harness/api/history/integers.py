@@ -47,7 +47,7 @@ def stable_argsort(values: Ints) -> Ints:
 def sort_and_deduplicate(values: Ints) -> Ints:
     """Return the distinct values in ascending order."""
     values = np.ravel(values)
-    if (span := _find_value_range_if_small_enough_for_lookup_table(values)) is not None:
+    if (span := _small_value_range(values)) is not None:
         present = np.zeros(len(span), dtype=np.bool_)
         present[values - span.start] = True
         return np.flatnonzero(present) + span.start
@@ -77,11 +77,11 @@ def find_insertion_points(ordered: Ints, wanted: Ints, side: Literal["left", "ri
     return found
 
 
-def assign_ids_in_order_of_first_appearance(values: Ints) -> tuple[Ints, Ints]:
+def ids_by_first_appearance(values: Ints) -> tuple[Ints, Ints]:
     """Number the distinct values in order of first appearance. Return the number of each element of
     `values`, and the distinct values in that order.
     """
-    if (span := _find_value_range_if_small_enough_for_lookup_table(values)) is not None:
+    if (span := _small_value_range(values)) is not None:
         rank, count = values - span.start, len(span)
     else:
         distinct = sort_and_deduplicate(values)
@@ -93,7 +93,7 @@ def assign_ids_in_order_of_first_appearance(values: Ints) -> tuple[Ints, Ints]:
     return first[rank], values[places]
 
 
-def _find_value_range_if_small_enough_for_lookup_table(values: Ints) -> range | None:
+def _small_value_range(values: Ints) -> range | None:
     """Return the range of the values in a large array of 64-bit integers, if that range is so narrow that
     a lookup table is faster than sorting.
     """

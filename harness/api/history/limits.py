@@ -88,9 +88,7 @@ def check_available_memory(size: int, factor: int, format: str) -> None:
         )
 
 
-def check_value_nesting_and_size_limits(
-    value: Any, room: int = MAX_NESTING_DEPTH, *, count_elements: bool = True
-) -> None:
+def check_value_limits(value: Any, room: int = MAX_NESTING_DEPTH, *, count_elements: bool = True) -> None:
     """Raise `UserError` if a list or map is nested too deeply, has too many elements, or holds too large an integer.
 
     If `count_elements` is false, `value` itself may have any length.
@@ -106,4 +104,4 @@ def check_value_nesting_and_size_limits(
                     f"an integer may have at most {MAX_INTEGER_DIGITS} digits: write it as a string"
                 )
         elif isinstance(part, _COLLECTIONS):
-            check_value_nesting_and_size_limits(part, room - 1)
+            check_value_limits(part, room - 1)

@@ -85,7 +85,7 @@ def convert_map_to_pair(value: Any) -> Any:
     return value
 
 
-def convert_map_to_compare_and_set_pair(value: Any) -> Any:
+def map_to_cas_pair(value: Any) -> Any:
     """Convert a map with the arguments of a compare-and-set to `[old, new]`, or to `[key, [old, new]]` if
     it has a key.
     """
@@ -94,7 +94,7 @@ def convert_map_to_compare_and_set_pair(value: Any) -> Any:
     said = dict(value)
     kind = tuple if isinstance(value, Fields) else list
     if said.keys() == {"key", "value"}:
-        return kind((said["key"], convert_map_to_compare_and_set_pair(said["value"])))
+        return kind((said["key"], map_to_cas_pair(said["value"])))
     found = find_compare_and_set_fields(said)
     if found is None:
         return convert_map_to_pair(value)
@@ -112,7 +112,7 @@ def find_compare_and_set_fields(said: Mapping[Any, Any]) -> tuple[Any, Any, Any,
     return (old[0], new[0], said[old[0]], said[new[0]]) if len(old) == len(new) == 1 else None
 
 
-def prefix_transaction_keys_with_outer_key(independent: Any, program: Sequence[Any]) -> Any:
+def prefix_transaction_keys(independent: Any, program: Sequence[Any]) -> Any:
     """Prefix each key of a transaction with the outer key `independent`, giving `[independent, key]`. In
     `jepsen.independent` histories, each outer key has its own key space.
     """

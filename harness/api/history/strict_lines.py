@@ -28,7 +28,7 @@ def make_strict_json_line_decoder(
     return msgspec.json.Decoder(strict)
 
 
-def reject_successful_events_with_error_field(events: Iterable[Any]) -> None:
+def reject_ok_with_error(events: Iterable[Any]) -> None:
     """Raise `msgspec.ValidationError` if an event is marked as successful (`ok`) but also has an `error`
     field.
     """

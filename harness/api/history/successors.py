@@ -25,9 +25,7 @@ def get_original_process_id(op: Op) -> Process:
     return went_on
 
 
-def assign_new_process_ids_after_unknown_outcomes(
-    ops: Sequence[Op], place: Callable[[int], str]
-) -> tuple[list[Op], list[str]]:
+def renumber_after_info(ops: Sequence[Op], place: Callable[[int], str]) -> tuple[list[Op], list[str]]:
     """Give a new process ID to each client that continues after an operation with an unknown outcome
     (`info`). Return the updated events and any warning for the user.
 
@@ -59,7 +57,7 @@ def assign_new_process_ids_after_unknown_outcomes(
     ]
 
 
-def move_abandoned_operations_to_new_process_ids(ops: Sequence[Op]) -> list[Op]:
+def renumber_abandoned(ops: Sequence[Op]) -> list[Op]:
     """If a process starts an operation while its previous one is still open, move the abandoned operation
     to a new process ID, so that no process has two open operations.
     """

@@ -19,10 +19,10 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from .columns import count_outcomes_per_operation_name
+from .columns import count_outcomes_by_name
 from .file_history import FileHistory
 from .history import History, parse_line, read_history
-from .integers import Flags, Ints, assign_ids_in_order_of_first_appearance
+from .integers import Flags, Ints, ids_by_first_appearance
 from .ops import Op, Operation
 
 NULL: Final = -(1 << 62)
@@ -42,7 +42,7 @@ class Groups:
     names: npt.NDArray[np.int32]
     """For each element of a map, the position of its name in `Table.tokens`."""
 
-    def locate_elements_of_encoded_collections(self, cells: Ints) -> tuple[Ints, Ints]:
+    def locate_elements(self, cells: Ints) -> tuple[Ints, Ints]:
         """Locate the elements of the lists and maps that `cells` refer to. Return two arrays: each
         element's index in `elements`, and the index in `cells` of the list or map that contains it.
         """
@@ -83,7 +83,7 @@ class Table:
     def __len__(self) -> int:
         return len(self.f)
 
-    def build_row_mask_for_operation_names(self, *names: str) -> Flags:
+    def mask_operations(self, *names: str) -> Flags:
         """Return a boolean mask of the operations whose name is one of `names`."""
         found: Flags = np.array([f in names for f in self.fs], dtype=np.bool_)[self.f]
         return found
@@ -92,9 +92,7 @@ class Table:
         """Return the keys used by the operations whose name is one of `names`, in order of first
         appearance.
         """
-        _, keys = assign_ids_in_order_of_first_appearance(
-            self.key[self.build_row_mask_for_operation_names(*names)]
-        )
+        _, keys = ids_by_first_appearance(self.key[self.mask_operations(*names)])
         return [self.keys[key] for key in keys.tolist()]
 
     def get_encoded_operation_values(self, rows: Ints) -> Ints:
@@ -112,7 +110,7 @@ def build_mask_of_inline_integers(cells: Ints) -> Flags:
     return (cells > NULL) & (cells < TOKEN)
 
 
-def build_mask_of_referenced_interned_values(arrays: Iterable[Ints], count: int) -> Flags:
+def mask_referenced(arrays: Iterable[Ints], count: int) -> Flags:
     """Return a boolean mask with one element for each of the table's `count` distinct stored values
     (tokens). An element is True if an encoded cell in `arrays` refers to that value.
     """
@@ -166,7 +164,7 @@ class TableHistory(FileHistory):
 
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
-        return count_outcomes_per_operation_name(self.table.f, self.table.outcome, self.table.fs)
+        return count_outcomes_by_name(self.table.f, self.table.outcome, self.table.fs)
 
     def get_contacted_nodes(self, events: Collection[int]) -> dict[int, str]:
         return {}  # A table has only the standard fields.

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from ..input_ids import ID_PREFIX
-from ..records import compute_amount_field_of_input_record
+from ..records import input_amount
 
 _ENCODER = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
 
@@ -28,7 +28,7 @@ class InputFields(msgspec.Struct, frozen=True):
     @classmethod
     def from_id(cls, id: str, key: str, topic: str) -> InputFields:
         number = int(id.removeprefix(ID_PREFIX))
-        return cls(id, number, key, compute_amount_field_of_input_record(number), topic)
+        return cls(id, number, key, input_amount(number), topic)
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from typing import Any
 from ...api.errors import UserError
 from ..endpoints import get_external_registry_url, get_input_names
 from ..input_ids import format_input_id
-from ..matching import build_extractor_of_distinct_input_ids, build_period_extractor
+from ..matching import build_period_extractor, distinct_id_extractor
 from .encoding import InputEncoder
 from .evaluation import build_input_filter, evaluate_contract
 from .file import ContractFile
@@ -22,7 +22,7 @@ def validate_contract(config: Mapping[str, Any]) -> None:
     """Raise `UserError` if the contract or its options are invalid, or fail on a sample of the inputs."""
     file = ContractFile(config)
     contract = file.contract.apply_options(config)
-    build_extractor_of_distinct_input_ids(contract.match)
+    distinct_id_extractor(contract.match)
     build_period_extractor(contract.per)
     selects, encoder = build_input_filter(contract.where), InputEncoder(config, file)
     if not file.is_used and not contract.where:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .changes import apply_settings_change_to_file_copies
+from .changes import apply_to_copies
 from .diffs import format_changed_files_as_diffs
 from .files import read_and_parse_config_files
 from .model import Change, ConfigFile, Configuration, Origin, Patch, ReadOptions, ScaledTimeout, Setting
@@ -37,18 +37,14 @@ def build_config_file_diffs(options: ReadOptions, change: Change) -> tuple[Patch
     """Return the diffs that apply a change of settings to the user's configuration files, one diff per
     file.
     """
-    return format_changed_files_as_diffs(
-        apply_settings_change_to_file_copies(read_and_parse_config_files(options, {}), change)
-    )
+    return format_changed_files_as_diffs(apply_to_copies(read_and_parse_config_files(options, {}), change))
 
 
-def read_configuration_with_changes_applied(options: ReadOptions, change: Change) -> Configuration:
+def read_with_changes(options: ReadOptions, change: Change) -> Configuration:
     """Return the configuration that would result from applying `change` to the user's files. No file is
     written.
 
     Run its `chaos_settings` to verify a change: a change can imply others (`acks=all` turns on the Java client's idempotence).
     Raises `UserError` if Kafka would reject the result.
     """
-    return build_configuration(
-        apply_settings_change_to_file_copies(read_and_parse_config_files(options, {}), change).after
-    )
+    return build_configuration(apply_to_copies(read_and_parse_config_files(options, {}), change).after)

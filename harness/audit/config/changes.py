@@ -16,9 +16,9 @@ from .defaults import (
     REPLICATION,
     UNSUPPORTED,
     Rule,
-    find_broker_topic_or_client_setting_definition,
+    find_any_definition,
 )
-from .document import Entry, Level, Slot, get_kafka_component_for_config_role
+from .document import Entry, Level, Slot, component_of_role
 from .files import Files, read_and_parse_config_files
 from .model import Change, ReadOptions
 from .precedence import Precedence
@@ -43,7 +43,7 @@ class ChangedFiles:
     notes: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
 
-def apply_settings_change_to_file_copies(files: Files, change: Change) -> ChangedFiles:
+def apply_to_copies(files: Files, change: Change) -> ChangedFiles:
     """Apply new setting values to in-memory copies of the files. For each broker, edit the assignment that
     currently takes precedence, or add an assignment if the setting is not set.
     """
@@ -53,7 +53,7 @@ def apply_settings_change_to_file_copies(files: Files, change: Change) -> Change
         files, read_and_parse_config_files(replace(files.options, topic=topic), files.sources)
     )
     for name, value in change.items():
-        rule = find_broker_topic_or_client_setting_definition(name)
+        rule = find_any_definition(name)
         if rule is None:
             _change_command_line_override(result, name, value)
             continue
@@ -62,7 +62,7 @@ def apply_settings_change_to_file_copies(files: Files, change: Change) -> Change
             raise UserError(f"{name}={value}: {CLIENT_LABELS[client]} does not have this setting")
         if parse_kafka_setting_value(rule, rule.name, value, client) is None:
             raise UserError(f"{name}={value}: expected {describe_valid_values(rule)}")
-        for node in Precedence(result.after).list_node_names_for_kafka_component(rule.component):
+        for node in Precedence(result.after).component_nodes(rule.component):
             _change_setting_in_files(result, rule, value, topic, node)
     return result
 
@@ -84,7 +84,7 @@ def _change_setting_in_files(
     result: ChangedFiles, rule: Rule, value: str, topic: str | None, node: str | None
 ) -> None:
     files = result.after
-    entry = Precedence(files).find_highest_precedence_assignment(rule, topic, node)
+    entry = Precedence(files).winning_assignment(rule, topic, node)
     if entry is not None and entry.value.strip() == value:
         return
     if entry is not None and entry.level == Level.OPTION:
@@ -98,7 +98,7 @@ def _change_setting_in_files(
     elif isinstance(target, Slot):
         edit = target.add(name, value)
     else:
-        edit, options = _build_edit_creating_properties_file(files, rule, f"{name}={value}\n")
+        edit, options = _create_file_edit(files, rule, f"{name}={value}\n")
     source = files.sources.get(edit.path, Source(edit.path, ""))
     result.after = read_and_parse_config_files(options, {**files.sources, edit.path: source.apply(edit)})
     if rule.name == REPLICATION:
@@ -116,7 +116,7 @@ def _choose_where_to_add_setting(
     slots = []
     for document in files.documents:
         for slot in document.slots:
-            if get_kafka_component_for_config_role(slot.role) != rule.component or slot.layer < 0:
+            if component_of_role(slot.role) != rule.component or slot.layer < 0:
                 continue
             is_described = document.format == "describe"
             if slot.role == "topic":
@@ -129,7 +129,7 @@ def _choose_where_to_add_setting(
     return max(reversed(slots), key=lambda slot: (slot.role == "topic", slot.layer), default=None)
 
 
-def _build_edit_creating_properties_file(files: Files, rule: Rule, line: str) -> tuple[Edit, ReadOptions]:
+def _create_file_edit(files: Files, rule: Rule, line: str) -> tuple[Edit, ReadOptions]:
     paths = files.options.paths
     path = Path(paths[0] if paths else "").parent / f"{NEW_FILES[rule.component]}.properties"
     while path.exists() or str(path) in files.sources:

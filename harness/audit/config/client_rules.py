@@ -15,14 +15,14 @@ MAX_IDEMPOTENT_IN_FLIGHT = 5
 IDEMPOTENCE = "enable.idempotence"
 
 
-def apply_client_defaults_implied_by_other_settings(resolution: Resolution) -> None:
+def apply_implied_defaults(resolution: Resolution) -> None:
     """Update the client defaults in `resolution` that depend on other settings. Raises `UserError` for a
     combination of settings that the producer rejects.
     """
     _resolve_producer_idempotence(resolution)
     if resolution.files.clients["producer"] == "aiokafka":
         timeout = resolution.values["request.timeout.ms"].text
-        _set_default_implied_by_other_settings(
+        _set_implied_default(
             resolution, "delivery.timeout.ms", timeout, "aiokafka retries until request.timeout.ms"
         )
     is_spring = any(
@@ -31,7 +31,7 @@ def apply_client_defaults_implied_by_other_settings(resolution: Resolution) -> N
         if entry.role == "consumer"
     )
     if is_spring and resolution.values["enable.auto.commit"].entry is None:
-        _set_default_implied_by_other_settings(
+        _set_implied_default(
             resolution,
             "enable.auto.commit",
             "false",
@@ -47,15 +47,13 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
     if is_transactional:
         # aiokafka turns idempotence on without checking the setting.
         if values[IDEMPOTENCE].entry and values[IDEMPOTENCE].text == "false" and client != "aiokafka":
-            raise _build_conflicting_settings_error(resolution, IDEMPOTENCE, "transactional.id", "true")
+            raise _conflict_error(resolution, IDEMPOTENCE, "transactional.id", "true")
         values[IDEMPOTENCE] = replace(values[IDEMPOTENCE], text="true", note="required by transactional.id")
     if values[IDEMPOTENCE].text == "false":
         return
-    _set_default_implied_by_other_settings(resolution, "acks", "all", "required by idempotence")
+    _set_implied_default(resolution, "acks", "all", "required by idempotence")
     if int(values[IN_FLIGHT]) > MAX_IDEMPOTENT_IN_FLIGHT:
-        _set_default_implied_by_other_settings(
-            resolution, IN_FLIGHT, str(MAX_IDEMPOTENT_IN_FLIGHT), "required by idempotence"
-        )
+        _set_implied_default(resolution, IN_FLIGHT, str(MAX_IDEMPOTENT_IN_FLIGHT), "required by idempotence")
     # The number of requests comes first: the Java client rejects it even if another setting turns idempotence off.
     limit = MAX_IDEMPOTENT_IN_FLIGHT
     requirements = (
@@ -68,22 +66,20 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
             continue
         if is_transactional or values[IDEMPOTENCE].entry or (name == IN_FLIGHT and client == "java"):
             cause = "transactional.id" if is_transactional else IDEMPOTENCE
-            raise _build_conflicting_settings_error(resolution, name, cause, required)
-        _set_default_implied_by_other_settings(
+            raise _conflict_error(resolution, name, cause, required)
+        _set_implied_default(
             resolution, IDEMPOTENCE, "false", f"turned off by {resolution.describe_setting_with_origin(name)}"
         )
         return
 
 
-def _set_default_implied_by_other_settings(resolution: Resolution, name: str, text: str, note: str) -> None:
+def _set_implied_default(resolution: Resolution, name: str, text: str, note: str) -> None:
     value = resolution.values[name]
     if value.entry is None and value.text != text:
         resolution.values[name] = replace(value, text=text, note=note)
 
 
-def _build_conflicting_settings_error(
-    resolution: Resolution, name: str, other: str, required: str
-) -> UserError:
+def _conflict_error(resolution: Resolution, name: str, other: str, required: str) -> UserError:
     value, client = resolution.values[name], CLIENT_LABELS[resolution.files.clients["producer"]]
     return UserError(
         f"{value.origin}: {client} rejects {name}={value.text} together with {resolution.describe_setting_with_origin(other)}: "

@@ -24,7 +24,7 @@ class Cluster:
     """Why the cluster has no eligible leader replicas (KIP-966), or None if it has them."""
 
 
-def infer_cluster_size_and_kafka_version(resolution: Resolution) -> Cluster:
+def infer_cluster(resolution: Resolution) -> Cluster:
     groups = _list_declared_kafka_node_groups(resolution)
     voters = [
         voter for voter in resolution.values["controller.quorum.voters"].text.split(",") if "@" in voter
@@ -40,7 +40,7 @@ def infer_cluster_size_and_kafka_version(resolution: Resolution) -> Cluster:
         evidence,
         controllers,
         combined,
-        _explain_why_eligible_leader_replicas_are_unavailable(resolution),
+        _explain_missing_elr(resolution),
     )
 
 
@@ -81,7 +81,7 @@ def _count_brokers(resolution: Resolution, groups: list[NodeGroup], combined_vot
     return max(lower_bounds, key=lambda bound: bound[0])
 
 
-def _explain_why_eligible_leader_replicas_are_unavailable(resolution: Resolution) -> str | None:
+def _explain_missing_elr(resolution: Resolution) -> str | None:
     for document in resolution.files.documents:
         if document.version is not None and document.version[0] < FIRST_VERSION_WITH_ELR:
             (major, minor), origin = document.version

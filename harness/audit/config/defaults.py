@@ -162,7 +162,7 @@ def find_setting_definition(role: Role, name: str, client: Client) -> Rule | Non
     return rule if rule is not None and rule.component == role else None
 
 
-def find_broker_topic_or_client_setting_definition(name: str, client: Client = "librdkafka") -> Rule | None:
+def find_any_definition(name: str, client: Client = "librdkafka") -> Rule | None:
     """Return the definition of a setting given only by name, as in `--set`. It may be a broker, topic,
     producer or consumer setting.
     """

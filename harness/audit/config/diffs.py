@@ -54,10 +54,7 @@ def _format_diff(changed: ChangedFiles, before: Source, after: Source) -> tuple[
         )
         if not any(line[1:].lstrip("\ufeff") in hidden for line in lines[2:] if not line.startswith("@@")):
             break
-    body = [
-        _mask_possible_secrets_in_diff_line(line) if line[1:].lstrip("\ufeff") in hidden else line
-        for line in lines[2:]
-    ]
+    body = [_mask_diff_line(line) if line[1:].lstrip("\ufeff") in hidden else line for line in lines[2:]]
     notes = []
     if body != lines[2:]:
         notes.append("Make this change by hand: the diff hides the parts of a line that could be secret.")
@@ -102,7 +99,7 @@ def _find_possibly_secret_lines(files: Files, source: Source) -> set[str]:
     return {line for number, line in enumerate(lines, 1) if must_hide_line(number, line)}
 
 
-def _mask_possible_secrets_in_diff_line(line: str) -> str:
+def _mask_diff_line(line: str) -> str:
     """Mask everything in a diff line except the assignments of settings that the audit uses."""
     shown = [
         found[0]

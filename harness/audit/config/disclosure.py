@@ -6,7 +6,7 @@ import re
 
 from ...api.masking import MASK, is_secret_name, mask_secrets_in_text
 from .document import Entry
-from .names import find_kafka_roles_that_accept_setting
+from .names import accepting_roles
 
 MAX_SHOWN_LENGTH = 120
 _SECRET_HINT = re.compile(
@@ -21,9 +21,7 @@ _PLAIN_NAME = re.compile(r"""[A-Za-z][A-Za-z0-9]{0,30}(?:[._\[-]+[A-Za-z0-9]{1,3
 def is_value_safe_to_show(entry: Entry) -> bool:
     if is_secret_name(entry.name) or _SECRET_HINT.search(entry.name) or _SECRET_HINT.search(entry.value):
         return False
-    return bool(
-        find_kafka_roles_that_accept_setting(entry.name) or _PLAIN_VALUE.fullmatch(entry.value.strip())
-    )
+    return bool(accepting_roles(entry.name) or _PLAIN_VALUE.fullmatch(entry.value.strip()))
 
 
 def format_value_or_mask_if_secret(entry: Entry) -> str:
@@ -37,8 +35,7 @@ def is_name_safe_to_show(entry: Entry) -> bool:
     private key whose continuation backslash is missing.
     """
     return bool(
-        find_kafka_roles_that_accept_setting(entry.name)
-        or (entry.value.strip(" =") and _PLAIN_NAME.fullmatch(entry.spelling))
+        accepting_roles(entry.name) or (entry.value.strip(" =") and _PLAIN_NAME.fullmatch(entry.spelling))
     )
 
 

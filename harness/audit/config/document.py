@@ -16,7 +16,7 @@ from .source import Edit
 Component = Literal["broker", "producer", "consumer"]
 
 
-def get_kafka_component_for_config_role(role: Role) -> Component:
+def component_of_role(role: Role) -> Component:
     """Return the Kafka component (broker, producer or consumer) that applies settings of the given role.
     Brokers apply topic settings.
     """

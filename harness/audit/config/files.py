@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ...api.errors import UserError, make_unknown_name_error
-from .defaults import CLIENT_LABELS, find_broker_topic_or_client_setting_definition
-from .document import Component, Document, Entry, Level, Slot, get_kafka_component_for_config_role
-from .formats.detection import read_config_file_in_detected_format
+from .defaults import CLIENT_LABELS, find_any_definition
+from .document import Component, Document, Entry, Level, Slot, component_of_role
+from .formats.detection import read_detected_format
 from .model import Client, Origin, ReadOptions
-from .names import find_kafka_roles_that_accept_setting, load_known_setting_names
+from .names import accepting_roles, load_known_setting_names
 from .source import Source, read_config_file_text
 
 _CLIENT_OPTIONS: Mapping[str, Client] = {name: name for name in CLIENT_LABELS} | {
@@ -38,7 +38,7 @@ class Files:
     def list_setting_assignments(self) -> list[Entry]:
         return [entry for document in self.documents for entry in document.entries] + self.option_entries
 
-    def list_insertion_points_for_new_settings(self) -> list[Slot]:
+    def insertion_points(self) -> list[Slot]:
         return [slot for document in self.documents for slot in document.slots]
 
 
@@ -54,27 +54,27 @@ def read_and_parse_config_files(options: ReadOptions, sources: Mapping[str, Sour
                 )
     files = Files(options, dict(sources))
     files.documents = [
-        read_config_file_in_detected_format(path, options, files.load_config_file_text)
+        read_detected_format(path, options, files.load_config_file_text)
         for path in dict.fromkeys(options.paths)
     ]
-    _apply_single_broker_file_to_all_brokers(files.documents)
+    _apply_to_all_brokers(files.documents)
     _choose_client_libraries(files)
     for name, value in options.overrides.items():
-        rule = find_broker_topic_or_client_setting_definition(name)
+        rule = find_any_definition(name)
         if rule is not None:
             role = "topic" if name == rule.topic_name != rule.name else rule.component
             own_name = name if rule.component == "broker" else rule.name
             files.option_entries.append(
                 Entry(role, own_name, name, value, Origin(source="--set"), level=Level.OPTION)
             )
-        elif roles := find_kafka_roles_that_accept_setting(name):
+        elif roles := accepting_roles(name):
             files.option_entries.append(
                 Entry(roles[0], name, name, value, Origin(source="--set"), level=Level.OPTION)
             )
     return files
 
 
-def _apply_single_broker_file_to_all_brokers(documents: Sequence[Document]) -> None:
+def _apply_to_all_brokers(documents: Sequence[Document]) -> None:
     """If the configuration files describe only one specific broker, apply that broker's settings to all
     brokers.
     """
@@ -112,11 +112,7 @@ def _detect_client_library(documents: Sequence[Document], component: Component) 
         load_known_setting_names()[f"librdkafka {component}"],
     )
     for document in documents:
-        entries = [
-            entry
-            for entry in document.entries
-            if get_kafka_component_for_config_role(entry.role) == component
-        ]
+        entries = [entry for entry in document.entries if component_of_role(entry.role) == component]
         if entries and document.client is not None:
             return document.client, f"the names in {document.path}"
         only_java = [entry for entry in entries if entry.name in java and entry.name not in librdkafka]

@@ -15,14 +15,14 @@ from .defaults import (
     RULES,
     UNSUPPORTED,
     Rule,
-    find_broker_topic_or_client_setting_definition,
+    find_any_definition,
 )
 from .disclosure import format_value_or_mask_if_secret, is_name_safe_to_show
-from .document import Entry, Level, get_kafka_component_for_config_role
+from .document import Entry, Level, component_of_role
 from .model import Setting, Status
 from .names import (
-    explain_why_setting_cannot_affect_data_safety,
-    find_kafka_roles_that_accept_setting,
+    accepting_roles,
+    explain_irrelevance,
     list_setting_names_for_role,
 )
 from .precedence import Precedence, Resolution
@@ -45,7 +45,7 @@ def list_settings_for_audit_report(
     topics, and then the defaults that the test runs use.
     """
     listed: dict[object, Setting] = {}
-    for entry in _list_setting_assignments_for_audited_topic(resolution):
+    for entry in _topic_assignments(resolution):
         setting = _build_report_row_for_setting(entry, precedence, resolution, translation)
         # Brokers can share a line, and so can the producer and the consumer.
         key = (entry.origin, entry.spelling)
@@ -71,7 +71,7 @@ def list_settings_for_audit_report(
     return list(listed.values())
 
 
-def _list_setting_assignments_for_audited_topic(resolution: Resolution) -> list[Entry]:
+def _topic_assignments(resolution: Resolution) -> list[Entry]:
     return [
         entry
         for entry in resolution.files.list_setting_assignments()
@@ -90,9 +90,9 @@ def _join_notes(*notes: str | None) -> str:
 def _build_report_row_for_setting(
     entry: Entry, precedence: Precedence, resolution: Resolution, translation: Translation
 ) -> Setting:
-    rule = None if entry.ignored else precedence.find_setting_definition_for_assignment(entry)
+    rule = None if entry.ignored else precedence.assigned_definition(entry)
     if rule is None:
-        status, note = _get_report_status_of_unused_setting(entry, translation)
+        status, note = _unused_status(entry, translation)
         name, spelling = (entry.name, entry.spelling) if is_name_safe_to_show(entry) else (MASK, MASK)
         return Setting(
             name,
@@ -107,8 +107,8 @@ def _build_report_row_for_setting(
     value = resolution.values[rule.name]
     name = entry.name if rule.name == REPLICATION else rule.name
     deciding = [
-        precedence.find_highest_precedence_assignment(rule, resolution.topic, node)
-        for node in precedence.list_node_names_for_kafka_component(rule.component)
+        precedence.winning_assignment(rule, resolution.topic, node)
+        for node in precedence.component_nodes(rule.component)
     ]
     if entry not in deciding:
         note = f"overridden by {deciding[0].origin}" if deciding[0] else "excluded with --service"
@@ -144,14 +144,12 @@ def _build_report_row_for_setting(
     )
 
 
-def _get_report_status_of_unused_setting(entry: Entry, translation: Translation) -> tuple[Status, str]:
+def _unused_status(entry: Entry, translation: Translation) -> tuple[Status, str]:
     if entry.level == Level.OPTION and entry.name in translation.settings:
         return "tested", ""
     is_known = entry.name in list_setting_names_for_role(entry.role)
     subject = (
-        None
-        if entry.ignored and entry.name.startswith("listener.")
-        else explain_why_setting_cannot_affect_data_safety(entry.name)
+        None if entry.ignored and entry.name.startswith("listener.") else explain_irrelevance(entry.name)
     )
     if subject is not None:
         return "irrelevant", subject
@@ -165,13 +163,13 @@ def find_configuration_mistakes(precedence: Precedence, resolution: Resolution) 
     assigned twice.
     """
     previous: dict[tuple[object, ...], Entry] = {}
-    for entry in _list_setting_assignments_for_audited_topic(resolution):
-        rule = None if entry.ignored else precedence.find_setting_definition_for_assignment(entry)
+    for entry in _topic_assignments(resolution):
+        rule = None if entry.ignored else precedence.assigned_definition(entry)
         if rule is None:
             if (
                 (not entry.ignored or entry.is_mistake)
                 and is_name_safe_to_show(entry)
-                and (mistake := _explain_why_setting_has_no_effect(entry, resolution))
+                and (mistake := _explain_no_effect(entry, resolution))
             ):
                 yield f"{entry.origin}: {entry.spelling} {mistake}"
         elif rule.use == "safety":
@@ -181,19 +179,19 @@ def find_configuration_mistakes(precedence: Precedence, resolution: Resolution) 
                 yield f"{entry.origin}: {entry.spelling} is also set in {earlier.origin}, with another value; the later assignment applies"
 
 
-def _explain_why_setting_has_no_effect(entry: Entry, resolution: Resolution) -> str | None:
-    client = resolution.files.clients[get_kafka_component_for_config_role(entry.role)]
-    exact = find_broker_topic_or_client_setting_definition(entry.name)
+def _explain_no_effect(entry: Entry, resolution: Resolution) -> str | None:
+    client = resolution.files.clients[component_of_role(entry.role)]
+    exact = find_any_definition(entry.name)
     if entry.ignored and (exact or entry.name.startswith("spring.")):
         return f"is not used: {entry.ignored}"
     if exact is not None and exact.use == "safety":
-        if exact.component != get_kafka_component_for_config_role(entry.role):
+        if exact.component != component_of_role(entry.role):
             return f"has no effect in a {entry.role} file: it is a {exact.component} setting (move the setting, or pass --role if the file's role was detected wrongly)"
         if entry.name in UNSUPPORTED[client]:
             return f"has no effect: {CLIENT_LABELS[client]} does not have this setting (if you use another client library, pass --client)"
         hint = " (or pass --client)" if entry.name in CLIENT_ALIASES["librdkafka"] else ""
         return f"has no effect here: did you mean {_get_setting_name_for_role(exact, entry)}?{hint}"
-    if find_kafka_roles_that_accept_setting(entry.name) and entry.name != "auto.commit.enable":
+    if accepting_roles(entry.name) and entry.name != "auto.commit.enable":
         return None
     candidates = {
         _normalize_setting_name(name): rule

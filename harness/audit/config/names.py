@@ -60,13 +60,13 @@ def list_setting_names_for_role(role: Role) -> frozenset[str]:
     )
 
 
-def find_kafka_roles_that_accept_setting(name: str) -> list[Role]:
+def accepting_roles(name: str) -> list[Role]:
     """Return the roles (broker, topic, producer or consumer) that have a setting of this name."""
     roles: tuple[Role, ...] = ("broker", "topic", "producer", "consumer")
     return [role for role in roles if name in list_setting_names_for_role(role)]
 
 
-def explain_why_setting_cannot_affect_data_safety(name: str) -> str | None:
+def explain_irrelevance(name: str) -> str | None:
     """If a setting cannot cause lost, duplicated or reordered records, return a short description of what
     it controls. Otherwise return None.
     """

@@ -19,13 +19,13 @@ from .defaults import (
     get_setting_default,
 )
 from .disclosure import quote_first_word_of_value
-from .document import Component, Entry, Level, get_kafka_component_for_config_role
+from .document import Component, Entry, Level, component_of_role
 from .files import Files
 from .formats.roles import CLIENT_ROLES
-from .formats.spring_names import convert_spring_value_to_kafka_format
+from .formats.spring_names import convert_spring_value
 from .model import Origin
 from .placeholders import expand_placeholders, find_first_referenced_variable, has_placeholder
-from .values import describe_valid_values, is_value_valid_in_kafka_but_untestable, parse_kafka_setting_value
+from .values import describe_valid_values, is_untestable, parse_kafka_setting_value
 
 
 @dataclass(frozen=True)
@@ -75,23 +75,18 @@ class Precedence:
         configured: set[tuple[Component, str | None]] = set()
         for position, entry in enumerate(files.list_setting_assignments()):
             self._position[entry] = position
-            if (rule := self.find_setting_definition_for_assignment(entry)) and not entry.ignored:
+            if (rule := self.assigned_definition(entry)) and not entry.ignored:
                 self._entries[rule, entry.topic].append(entry)
                 configured.add((rule.component, entry.node))
-        for slot in files.list_insertion_points_for_new_settings():
-            if (
-                slot.node is not None
-                and slot.node not in self._nodes[get_kafka_component_for_config_role(slot.role)]
-            ):
-                self._nodes[get_kafka_component_for_config_role(slot.role)].append(slot.node)
+        for slot in files.insertion_points():
+            if slot.node is not None and slot.node not in self._nodes[component_of_role(slot.role)]:
+                self._nodes[component_of_role(slot.role)].append(slot.node)
         if (service := files.options.service) is not None:
             self._keep_only_settings_of_service(service)
         # A service without producer settings is probably a consumer, and the other way around.
         for role in CLIENT_ROLES:
-            nodes = self._nodes[get_kafka_component_for_config_role(role)]
-            nodes[:] = [
-                node for node in nodes if (get_kafka_component_for_config_role(role), node) in configured
-            ] or nodes
+            nodes = self._nodes[component_of_role(role)]
+            nodes[:] = [node for node in nodes if (component_of_role(role), node) in configured] or nodes
 
     def _keep_only_settings_of_service(self, service: str) -> None:
         known = {node for nodes in self._nodes.values() for node in nodes}
@@ -101,17 +96,15 @@ class Precedence:
             if service in nodes:
                 nodes[:] = [service]
 
-    def find_setting_definition_for_assignment(self, entry: Entry) -> Rule | None:
+    def assigned_definition(self, entry: Entry) -> Rule | None:
         return find_setting_definition(
-            entry.role, entry.name, self.files.clients[get_kafka_component_for_config_role(entry.role)]
+            entry.role, entry.name, self.files.clients[component_of_role(entry.role)]
         )
 
-    def list_node_names_for_kafka_component(self, component: Component) -> list[str | None]:
+    def component_nodes(self, component: Component) -> list[str | None]:
         return [*self._nodes[component]] or [None]
 
-    def find_highest_precedence_assignment(
-        self, rule: Rule, topic: str | None, node: str | None
-    ) -> Entry | None:
+    def winning_assignment(self, rule: Rule, topic: str | None, node: str | None) -> Entry | None:
         entries = self._entries.get((rule, None), []) + (
             self._entries.get((rule, topic), []) if topic else []
         )
@@ -134,11 +127,7 @@ class Precedence:
         )
 
     def list_topics(self) -> list[str]:
-        topics = list(
-            dict.fromkeys(
-                slot.topic for slot in self.files.list_insertion_points_for_new_settings() if slot.topic
-            )
-        )
+        topics = list(dict.fromkeys(slot.topic for slot in self.files.insertion_points() if slot.topic))
         return [topic for topic in topics if not topic.startswith("__")] or topics
 
     def choose_topic_to_audit(self) -> str | None:
@@ -152,9 +141,7 @@ class Precedence:
                 if topics[1:]
                 else next(iter(topics), None)
             )
-        if topics and given not in {
-            slot.topic for slot in self.files.list_insertion_points_for_new_settings()
-        }:
+        if topics and given not in {slot.topic for slot in self.files.insertion_points()}:
             raise make_unknown_name_error("topic", given, topics)
         return given
 
@@ -178,10 +165,10 @@ class Precedence:
         return resolution
 
     def _resolve_effective_value(self, rule: Rule, resolution: Resolution) -> Value:
-        nodes = self.list_node_names_for_kafka_component(rule.component)
+        nodes = self.component_nodes(rule.component)
         values = [
             self._parse_value_or_use_default(
-                rule, self.find_highest_precedence_assignment(rule, resolution.topic, node), resolution
+                rule, self.winning_assignment(rule, resolution.topic, node), resolution
             )
             for node in nodes
         ]
@@ -207,7 +194,7 @@ class Precedence:
             entry.value, variables, spring=entry.spelling.startswith("spring.")
         )
         if entry.is_spring_boot_property:
-            text = convert_spring_value_to_kafka_format(replace(entry, value=text))
+            text = convert_spring_value(replace(entry, value=text))
         value = parse_kafka_setting_value(rule, entry.name, text, client)
         if value is not None:
             if defaulted and rule.minimum is not None:
@@ -225,7 +212,7 @@ class Precedence:
             problem, fix = f"{entry.spelling} has an unresolved placeholder", f"pass {option}"
             if rule.use == "safety":
                 raise UserError(f"{entry.origin}: {problem}: {fix}")
-        elif is_value_valid_in_kafka_but_untestable(rule, text):
+        elif is_untestable(rule, text):
             problem, fix = f"chaos does not model this value of {entry.spelling}", "choose another with --set"
         else:
             hint = " (a comment must be on its own line)" if re.search(r"\s[#!]", text) else ""

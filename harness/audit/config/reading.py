@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...api.masking import mask_secrets_in_text
-from .client_rules import apply_client_defaults_implied_by_other_settings
-from .cluster import Cluster, infer_cluster_size_and_kafka_version
+from .client_rules import apply_implied_defaults
+from .cluster import Cluster, infer_cluster
 from .contradictions import check_for_contradictory_settings
 from .defaults import ELR, KAFKA_VERSION, REPLICATION
 from .files import Files
 from .listing import find_configuration_mistakes, list_settings_for_audit_report
 from .model import ConfigFile, Configuration
 from .precedence import Precedence, Resolution
-from .translation import Translation, translate_kafka_settings_to_chaos_settings
+from .translation import Translation, translate_settings
 
 MAX_LISTED_TOPICS = 5
 
@@ -21,10 +21,10 @@ MAX_LISTED_TOPICS = 5
 def build_configuration(files: Files) -> Configuration:
     precedence = Precedence(files)
     resolution = precedence.resolve(precedence.choose_topic_to_audit())
-    apply_client_defaults_implied_by_other_settings(resolution)
-    cluster = infer_cluster_size_and_kafka_version(resolution)
+    apply_implied_defaults(resolution)
+    cluster = infer_cluster(resolution)
     check_for_contradictory_settings(resolution, cluster)
-    translation = translate_kafka_settings_to_chaos_settings(resolution, cluster)
+    translation = translate_settings(resolution, cluster)
     values, consumer = resolution.values, files.clients["consumer"]
     auto_commit = values["enable.auto.commit"].text == "true"
     # The Java client and kafka-python commit inside poll, after the application has processed the previous records.

@@ -61,7 +61,7 @@ class Source:
     def build_edit_replacing_span(self, start: int, end: int, text: str) -> Edit:
         return Edit(self.path, start, end, text)
 
-    def build_edit_inserting_lines_after_offset(self, offset: int, *lines: str) -> Edit:
+    def insert_after_offset(self, offset: int, *lines: str) -> Edit:
         """Return the edit that adds `lines` after the line that contains `offset`."""
         added = self.line_ending_characters.join(lines)
         if not self.text:
@@ -70,13 +70,13 @@ class Source:
         end = self._line_start_offsets[index] + len(self.lines[index].rstrip("\r\n"))
         return Edit(self.path, end, end, self.line_ending_characters + added)
 
-    def build_edit_inserting_lines_before_or_after_line(self, offset: int, *lines: str) -> Edit:
+    def insert_beside_line(self, offset: int, *lines: str) -> Edit:
         """Return the edit that inserts `lines` after the line that contains `offset`. If that line has no
         line ending, insert them before it instead, so that the diff leaves that line unchanged.
         """
         index = self.find_line_number_at_offset(offset) - 1
         if self.lines[index].endswith(("\r", "\n")):
-            return self.build_edit_inserting_lines_after_offset(offset, *lines)
+            return self.insert_after_offset(offset, *lines)
         start = self._line_start_offsets[index]
         return Edit(self.path, start, start, "".join(line + self.line_ending_characters for line in lines))
 

@@ -17,10 +17,10 @@ from .defaults import (
     MIN_ISR,
     REPLICATION,
     RULES,
-    find_broker_topic_or_client_setting_definition,
+    find_any_definition,
 )
 from .model import ScaledTimeout
-from .names import find_kafka_roles_that_accept_setting
+from .names import accepting_roles
 from .precedence import Resolution
 
 MAX_DELAY_MS = 1000
@@ -35,7 +35,7 @@ class Translation:
     """By Kafka's name, how the tested value differs from the configured one."""
 
 
-def translate_kafka_settings_to_chaos_settings(resolution: Resolution, cluster: Cluster) -> Translation:
+def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
     """Convert the effective Kafka settings to chaos settings. Each timeout is capped at its chaos default,
     so that a fault of a few seconds exceeds it.
     """
@@ -75,10 +75,10 @@ def translate_kafka_settings_to_chaos_settings(resolution: Resolution, cluster: 
         )
     result.settings[ELR] = "0" if cluster.without_elr else "1"
     for name, text in resolution.files.options.overrides.items():
-        if find_broker_topic_or_client_setting_definition(name) is not None:
+        if find_any_definition(name) is not None:
             continue
         if name in declared:
             result.settings[name] = format_setting_value(declared[name].parse(text))
-        elif not find_kafka_roles_that_accept_setting(name):
+        elif not accepting_roles(name):
             raise make_unknown_name_error("--set key", name, {*declared, *RULES})
     return result

@@ -51,7 +51,7 @@ def describe_valid_values(rule: Rule) -> str:
     return f"an integer of at least {rule.minimum}" if rule.minimum and rule.minimum > 0 else "an integer"
 
 
-def is_value_valid_in_kafka_but_untestable(rule: Rule, text: str) -> bool:
+def is_untestable(rule: Rule, text: str) -> bool:
     """Return True for a value that Kafka accepts and chaos cannot test, such as a custom assignor."""
     is_duration = rule.name == "auto.offset.reset" and text.strip().startswith("by_duration:")
     return is_duration or rule.name == "partition.assignment.strategy"

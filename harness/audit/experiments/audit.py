@@ -20,7 +20,7 @@ from .kafka_subject import APACHE, BUNDLED, KafkaSubject
 from .quorum_subject import QUORUM, QuorumSubject
 from .runner import AuditProgress, Runner
 from .subject import Subject
-from .table import Row, run_failure_scenarios_and_tabulate_results
+from .table import Row, run_scenarios
 
 SYSTEMS = (BUNDLED, APACHE, QUORUM)
 BACKENDS = ("sim", "local")
@@ -101,7 +101,7 @@ class Audit:
         seeds = request.seeds or (SIMULATED_SEEDS if self.backend == "sim" else REAL_SEEDS)
         runner = Runner(executor, folder / RUNS, request.seed, observe)
         runner.step = "testing the configuration"
-        rows = run_failure_scenarios_and_tabulate_results(runner, self._failures, seeds)
+        rows = run_scenarios(runner, self._failures, seeds)
         fixes = (
             FixSearch(self.subject, runner, rows, seeds).find_fixes(self._tolerated) if request.fixes else []
         )

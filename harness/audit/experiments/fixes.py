@@ -16,7 +16,7 @@ from ..config import Patch
 from .failures import Failure
 from .runner import Runner, Trial
 from .subject import Subject
-from .table import Row, run_failure_scenarios_and_tabulate_results
+from .table import Row, run_scenarios
 
 Change = dict[str, str]
 
@@ -73,40 +73,29 @@ class FixSearch:
         guarded = [name for name in self._rows if name in tolerated]
         fixes: list[Fix] = []
         if urgent := [name for name in lossy if name in tolerated]:
-            fix = self._find_smallest_change_preventing_data_loss(urgent, guarded, {}, required=True)
-            if fix is None and self._list_failures_to_simulate_for_change(self._edits):
+            fix = self._smallest_fix(urgent, guarded, {}, required=True)
+            if fix is None and self._failures_for_change(self._edits):
                 # Some loss is beyond all settings, as that of the only disk is. The others still get their fix.
-                hopeless = [
-                    name
-                    for name in urgent
-                    if not self._select_changes_without_data_loss([self._edits], [name])
-                ]
+                hopeless = [name for name in urgent if not self._safe_changes([self._edits], [name])]
                 urgent, guarded, lossy = (
                     [name for name in names if name not in hopeless] for names in (urgent, guarded, lossy)
                 )
-                fix = (
-                    self._find_smallest_change_preventing_data_loss(urgent, guarded, {}, required=True)
-                    if hopeless and urgent
-                    else None
-                )
+                fix = self._smallest_fix(urgent, guarded, {}, required=True) if hopeless and urgent else None
             if fix is None:
                 return []
             fixes.append(fix)
         base = fixes[0].change if fixes else {}
         for name in lossy:
             if not any(name in fix.prevents for fix in fixes) and (
-                fix := self._find_smallest_change_preventing_data_loss([name], guarded, base, required=False)
+                fix := self._smallest_fix([name], guarded, base, required=False)
             ):
                 fixes.append(fix)
         if fixes and fixes[0].required and len(fixes[0].change) > 1:
-            parts = {
-                name: self._find_setting_edits_needed_to_survive_failure(fixes[0].change, name)
-                for name in fixes[0].prevents
-            }
+            parts = {name: self._edits_for_failure(fixes[0].change, name) for name in fixes[0].prevents}
             fixes[0] = msgspec.structs.replace(fixes[0], parts=parts)
         return fixes
 
-    def _find_smallest_change_preventing_data_loss(
+    def _smallest_fix(
         self, targets: Sequence[str], guarded: Sequence[str], base: Change, *, required: bool
     ) -> Fix | None:
         """Return the smallest change of settings that includes `base` and prevents data loss under the
@@ -115,9 +104,7 @@ class FixSearch:
         # The harshest failures come last in the table, and eliminate most candidates.
         names = list(dict.fromkeys([*reversed(targets), *reversed(guarded)]))
         self._runner.step = f"searching for a fix for {', '.join(targets)}"
-        base = base | self._find_setting_edits_required_by_every_fix(
-            base, names[:2] if len(targets) > 1 else targets
-        )
+        base = base | self._common_edits(base, names[:2] if len(targets) > 1 else targets)
         for change in self._iter_candidate_fixes(base, self._edits, names):
             self._runner.step = f"verifying {format_settings_change(change)}"
             failures = [
@@ -125,17 +112,12 @@ class FixSearch:
             ]
             # Failures that need not be prevented are measured too, for the cost. So are those that an earlier fix has verified.
             thorough = [failure for failure in failures if failure.name in (names if required else targets)]
-            rows = {
-                row.failure: row
-                for row in run_failure_scenarios_and_tabulate_results(self._runner, thorough, self._seeds)
-            }
+            rows = {row.failure: row for row in run_scenarios(self._runner, thorough, self._seeds)}
             if not all(row.conclusively_shows_no_data_loss for row in rows.values()):
                 continue
             rows |= {
                 row.failure: row
-                for row in run_failure_scenarios_and_tabulate_results(
-                    self._runner, [f for f in failures if f.name not in rows], 1
-                )
+                for row in run_scenarios(self._runner, [f for f in failures if f.name not in rows], 1)
             }
             if all(rows[name].conclusively_shows_no_data_loss for name in names):
                 return self._build_fix_from_settings_change(
@@ -160,15 +142,12 @@ class FixSearch:
             patches=self._subject.build_patches(change),
             requirements=self._subject.list_requirements(change),
             rows=tuple(
-                _remove_run_directory_links_from_result_row(
-                    row, keep="lost" if row.failure in prevents else ""
-                )
-                for row in rows
+                _without_run_links(row, keep="lost" if row.failure in prevents else "") for row in rows
             ),
             cost=compute_availability_lost_by_fix(list(self._rows.values()), rows),
         )
 
-    def _find_setting_edits_required_by_every_fix(self, base: Change, names: Sequence[str]) -> Change:
+    def _common_edits(self, base: Change, names: Sequence[str]) -> Change:
         """Return the setting edits that every fix must contain: leaving out any one of them loses data
         even if all other edits are made.
         """
@@ -176,27 +155,21 @@ class FixSearch:
         if len(free) <= 3:
             return {}
         without = {key: {k: v for k, v in self._edits.items() if k != key} for key in free}
-        valid = [change for change in without.values() if self._list_failures_to_simulate_for_change(change)]
-        survivors = self._select_changes_without_data_loss(valid, names, first_only=True)
+        valid = [change for change in without.values() if self._failures_for_change(change)]
+        survivors = self._safe_changes(valid, names, first_only=True)
         return {
             key: self._edits[key]
             for key, change in without.items()
             if change in valid and change not in survivors
         }
 
-    def _find_setting_edits_needed_to_survive_failure(self, change: Change, name: str) -> Change:
+    def _edits_for_failure(self, change: Change, name: str) -> Change:
         self._runner.step = f"finding the settings that matter for {name}"
         for part in self._iter_candidate_fixes({}, change, [name]):
-            failures = [
-                failure
-                for failure in self._list_failures_to_simulate_for_change(part)
-                if failure.name == name
-            ]
+            failures = [failure for failure in self._failures_for_change(part) if failure.name == name]
             if (
                 part == change
-                or run_failure_scenarios_and_tabulate_results(self._runner, failures, self._seeds)[
-                    0
-                ].conclusively_shows_no_data_loss
+                or run_scenarios(self._runner, failures, self._seeds)[0].conclusively_shows_no_data_loss
             ):
                 return part
         return change
@@ -211,13 +184,11 @@ class FixSearch:
                 {k: v for k, v in edits.items() if k in base or k in keys}
                 for keys in combinations(free, size)
             ]
-            valid = [
-                change for change in changes if change and self._list_failures_to_simulate_for_change(change)
-            ]
-            for change in self._select_changes_without_data_loss(valid, names[:1], first_only=True):
-                yield from self._select_changes_without_data_loss([change], names)
+            valid = [change for change in changes if change and self._failures_for_change(change)]
+            for change in self._safe_changes(valid, names[:1], first_only=True):
+                yield from self._safe_changes([change], names)
 
-    def _select_changes_without_data_loss(
+    def _safe_changes(
         self, changes: Sequence[Change], names: Sequence[str], *, first_only: bool = False
     ) -> list[Change]:
         """Return the candidate changes of settings that lose no data under the named failures. With
@@ -228,7 +199,7 @@ class FixSearch:
             trials = [
                 (change, Trial(failure, scenario))
                 for change in survivors
-                for failure in self._list_failures_to_simulate_for_change(change)
+                for failure in self._failures_for_change(change)
                 if failure.name == name
                 for scenario in (failure.scenarios[-1:] if first_only else failure.scenarios)
             ]
@@ -241,7 +212,7 @@ class FixSearch:
             survivors = [change for change in survivors if change not in lossy]
         return survivors
 
-    def _list_failures_to_simulate_for_change(self, change: Change) -> tuple[Failure, ...]:
+    def _failures_for_change(self, change: Change) -> tuple[Failure, ...]:
         """Return the failures to simulate once `change` is applied to the settings, or an empty tuple if
         the system rejects the changed settings.
         """
@@ -251,7 +222,7 @@ class FixSearch:
             return ()
 
 
-def _remove_run_directory_links_from_result_row(row: Row, keep: str) -> Row:
+def _without_run_links(row: Row, keep: str) -> Row:
     """Return a row of the audit's result table without its links to run directories, except in the column
     `keep`. Runs that have no link are deleted later.
     """

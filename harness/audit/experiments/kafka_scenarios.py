@@ -103,7 +103,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
                 "two-brokers-down",
                 "Two brokers are down",
                 False,
-                self._build_two_broker_crash_scenarios(),
+                self._two_broker_scenarios(),
                 "" if self.brokers > 1 else "there is only one broker",
             ),
             Failure(
@@ -167,16 +167,14 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         unanswered = self._make_dropped_responses_fault()
         if self._replication_factor == 1:
             faults = (unanswered, make_leader_fault(end, self._leader_election_duration_ms))
-            scenario = self._build_scenario_with_producer_workload(
-                f"the only replica {verb}", *faults, victims=1, outage=1
-            )
+            scenario = self._producer_scenario(f"the only replica {verb}", *faults, victims=1, outage=1)
             if kind == "wipe":
                 settings = {**scenario.settings, **OFFLINE_TIMEOUTS}
                 scenario = msgspec.structs.replace(scenario, erases_only_copy=True, settings=settings)
             return (scenario,)
         alone = start + self._isr_shrink_duration_ms
         return (
-            self._build_scenario_with_producer_workload(
+            self._producer_scenario(
                 f"the leader {verb} while its latest writes are not replicated or not yet acknowledged",
                 unanswered,
                 _make_leader_partition_fault(end - unreplicated_ms, end, {"shape": "peers"}),
@@ -184,7 +182,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
                 victims=1,
                 outage=2,
             ),
-            self._build_scenario_with_producer_workload(
+            self._producer_scenario(
                 f"the leader loses contact with its followers until it is the only in-sync replica, and then {verb}",
                 _make_leader_partition_fault(start, alone, {"shape": "peers"}),
                 make_leader_fault(alone, self._leader_election_duration_ms - 1_000),
@@ -218,11 +216,9 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         description = (
             f"{who} shut down cleanly and restarted, while replication lags by a fraction of a second"
         )
-        return self._build_scenario_with_producer_workload(
-            description, *faults, victims=restarted, outage=len(faults) - 1
-        )
+        return self._producer_scenario(description, *faults, victims=restarted, outage=len(faults) - 1)
 
-    def _build_two_broker_crash_scenarios(self) -> tuple[Scenario, ...]:
+    def _two_broker_scenarios(self) -> tuple[Scenario, ...]:
         if self.brokers < 2:
             return ()
         start, outage = (
@@ -241,7 +237,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         first = Fault(at_ms=end - 1, kind="kill", selector=other, duration_ms=outage + 1)
         both = Fault(at_ms=end, kind="kill", selector=LEADER, duration_ms=outage)
         scenarios = [
-            self._build_scenario_with_producer_workload(
+            self._producer_scenario(
                 "the leader and another broker crash together",
                 unanswered,
                 *lagging,
@@ -271,7 +267,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             left = min(2, self._replication_factor - 1)
             description = f"the ISR shrinks to {left} of {self._replication_factor} replicas, and then the replicas that are in sync crash"
             scenarios.append(
-                self._build_scenario_with_producer_workload(
+                self._producer_scenario(
                     description, stall, crash, victims=self._replication_factor, in_sync=(1, left)
                 )
             )
@@ -281,7 +277,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         end = self._fault_start_ms + UNANSWERED_MS
         unanswered = self._make_dropped_responses_fault()
         power = Fault(at_ms=end, kind="power", selector="all", duration_ms=self._leader_election_duration_ms)
-        return self._build_scenario_with_producer_workload(
+        return self._producer_scenario(
             "all brokers and controllers lose power at the same moment", unanswered, power, outage=1
         )
 
@@ -304,9 +300,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         end = self._fault_start_ms + UNANSWERED_MS + int(self.config["request.timeout.ms"])
         return _make_leader_partition_fault(self._fault_start_ms, end, {"to": "client-0", "direction": "out"})
 
-    def _build_scenario_with_producer_workload(
-        self, description: str, *faults: Fault, **expected: Any
-    ) -> Scenario:
+    def _producer_scenario(self, description: str, *faults: Fault, **expected: Any) -> Scenario:
         kinds = {fault.kind for fault in faults}
         forgets = "wipe" in kinds or (
             "power" in kinds and int(self.config["log.flush.interval.messages"]) != 1

@@ -21,7 +21,7 @@ from ..config import (
     ReadOptions,
     build_config_file_diffs,
     read_configuration,
-    read_configuration_with_changes_applied,
+    read_with_changes,
 )
 from .failures import MAX_REPLICAS, Failure, Harm
 from .kafka_scenarios import GROUP_SETTINGS, MAX_SHRINKABLE_REPLICAS, PRODUCE_SETTINGS, KafkaScenarios
@@ -45,7 +45,7 @@ class KafkaSubject:
 
     def __init__(self, options: ReadOptions, system: str, backend: str, extra: Mapping[str, str]) -> None:
         self._options, self._system, self._backend, self._extra = options, system, backend, extra
-        self.configuration = _annotate_settings_overridden_in_test_runs(read_configuration(options))
+        self.configuration = _annotate_overrides(read_configuration(options))
         if (replicas := self.configuration.replication_factor) > MAX_REPLICAS:
             raise UserError(
                 f"an audit tests at most {MAX_REPLICAS} replicas, not {replicas}: pass --set replication.factor={MAX_REPLICAS}"
@@ -89,15 +89,11 @@ class KafkaSubject:
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[Failure, ...]:
         key = msgspec.json.encode(change, order="sorted"), simulated
         if key not in self._failures:
-            configuration = (
-                read_configuration_with_changes_applied(self._options, change)
-                if change
-                else self.configuration
-            )
+            configuration = read_with_changes(self._options, change) if change else self.configuration
             failures = _build_failures_to_test(configuration, BUNDLED, "sim", {})
             if not simulated and self._backend != "sim":
                 real = _build_failures_to_test(configuration, self._system, self._backend, self._extra)
-                failures = tuple(map(_use_simulation_if_real_kafka_lacks_fault, real, failures))
+                failures = tuple(map(_fall_back_to_simulation, real, failures))
             self._failures[key] = failures
         return self._failures[key]
 
@@ -108,7 +104,7 @@ class KafkaSubject:
         return tuple(text for key, text in REQUIREMENTS.items() if key in change)
 
 
-def _annotate_settings_overridden_in_test_runs(configuration: Configuration) -> Configuration:
+def _annotate_overrides(configuration: Configuration) -> Configuration:
     """Return the configuration with a note on each setting that the audit's test runs override with a
     value of their own.
     """
@@ -173,7 +169,7 @@ def _build_failures_to_test(
     )
 
 
-def _use_simulation_if_real_kafka_lacks_fault(real: Failure, simulated: Failure) -> Failure:
+def _fall_back_to_simulation(real: Failure, simulated: Failure) -> Failure:
     """Return the version of a failure that runs on the real cluster. Return the simulated version instead
     if Apache Kafka does not support its faults, such as power loss.
     """

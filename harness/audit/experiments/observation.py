@@ -15,7 +15,7 @@ from ...api.history.ops import Operation
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...run import store
-from ...run.fault_windows import FaultWindow, find_time_spans_of_effective_faults
+from ...run.fault_windows import FaultWindow, effective_spans
 from ...run.plan import resolve_plan
 from ...run.verdict import RunResult
 from .failures import Harm, Scenario
@@ -52,7 +52,7 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
     """
     result = store.read_result(folder, RunResult)
     history = store.read_run_history(folder / store.HISTORY)
-    windows = find_time_spans_of_effective_faults(history)
+    windows = effective_spans(history)
     # Added latency is the background of a scenario. It does not make a node fail.
     victims = {
         node for window in windows if scenario.faults[window.fault].kind != "slow" for node in window.targets
@@ -74,30 +74,28 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         for write in writes
         if write.end is not None and write.end < first_fault_ns
     ]
-    if scenario.erases_only_copy and outages and calm and _list_keys_with_unfinished_final_read(history):
+    if scenario.erases_only_copy and outages and calm and _unread_keys(history):
         harms.setdefault(
             "lost", "the partition could not be read again after the disk of its only replica was erased"
         )
     doubt = (
-        _explain_why_scenario_was_not_exercised(scenario, result, history, windows, len(victims))
+        _explain_unexercised(scenario, result, history, windows, len(victims))
         or ("" if calm else "no write was acknowledged before the first fault")
         or _explain_unexpected_isr_size(folder, spec, scenario, windows)
-        or _explain_why_data_loss_could_go_unnoticed(scenario, result, history, lost="lost" in harms)
+        or _explain_blind_spot(scenario, result, history, lost="lost" in harms)
     )
     return Observation(
         seed=spec.seed,
         dir=str(folder),
         harms=harms,
         doubt=doubt,
-        unavailable=any(_were_writes_unavailable_at_end_of_outage(outage, writes) for outage in outages)
-        if outages and calm
-        else None,
+        unavailable=any(_writes_stopped(outage, writes) for outage in outages) if outages and calm else None,
         pause_ms=max((_measure_longest_write_gap_ms(outage, writes) for outage in outages), default=None),
         latency_ms=median(calm) if calm else None,
     )
 
 
-def _explain_why_scenario_was_not_exercised(
+def _explain_unexercised(
     scenario: Scenario, result: RunResult, history: History, windows: list[FaultWindow], victims: int
 ) -> str:
     if result.problems:
@@ -109,13 +107,13 @@ def _explain_why_scenario_was_not_exercised(
     if scenario.victims is not None and victims < scenario.victims:
         return f"the faults hit {victims} of {scenario.victims} nodes"
     if scenario.client_crashes and not any(
-        _did_consumer_crash_holding_records(operation) for operation in history.operations
+        _crashed_with_records(operation) for operation in history.operations
     ):
         return "no consumer crashed while it held records"
     return ""
 
 
-def _did_consumer_crash_holding_records(operation: Operation) -> bool:
+def _crashed_with_records(operation: Operation) -> bool:
     return (
         operation.invoke.extra.get("plan") == "crash"
         and operation.outcome == "info"
@@ -139,9 +137,7 @@ def _explain_unexpected_isr_size(
     return "" if found == wanted else f"the ISR had {found} replicas instead of {wanted} when the fault began"
 
 
-def _explain_why_data_loss_could_go_unnoticed(
-    scenario: Scenario, result: RunResult, history: History, *, lost: bool
-) -> str:
+def _explain_blind_spot(scenario: Scenario, result: RunResult, history: History, *, lost: bool) -> str:
     """Return the reason why a data loss could have gone unnoticed in this run. The verdict alone does not
     show this, because any anomaly makes it `invalid` instead of `unknown`.
     """
@@ -152,7 +148,7 @@ def _explain_why_data_loss_could_go_unnoticed(
             return checked.reason or f"the checker {checked.checker} reached no verdict"
         if any(anomaly.name == "unseen" for anomaly in checked.anomalies):
             return "some acknowledged records were never read: they may be lost or only delayed"
-    if unread := _list_keys_with_unfinished_final_read(history):
+    if unread := _unread_keys(history):
         return f"the final read of {min(unread)} did not finish"
     if result.verdict is Verdict.UNKNOWN:
         return result.reason or "the run reached no verdict"
@@ -161,7 +157,7 @@ def _explain_why_data_loss_could_go_unnoticed(
     )
 
 
-def _list_keys_with_unfinished_final_read(history: History) -> set[str]:
+def _unread_keys(history: History) -> set[str]:
     """Return the keys or partitions whose final read was attempted but never finished."""
     finals = [operation for operation in history.operations if operation.f == "final-read"]
     finished = (
@@ -172,7 +168,7 @@ def _list_keys_with_unfinished_final_read(history: History) -> set[str]:
     return {str(read.invoke.key) for read in finals} - {str(read.invoke.key) for read in finished}
 
 
-def _were_writes_unavailable_at_end_of_outage(outage: FaultWindow, writes: list[Operation]) -> bool:
+def _writes_stopped(outage: FaultWindow, writes: list[Operation]) -> bool:
     probed_ns = outage.end_ns - (outage.end_ns - outage.start_ns) * PROBED_FRACTION
     return not any(write.end is not None and probed_ns <= write.end <= outage.end_ns for write in writes)
 

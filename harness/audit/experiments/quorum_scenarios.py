@@ -20,7 +20,7 @@ TIMEOUTS = {"coordinator.timeout.ms": 300, "client.timeout.ms": 600}
 """Short timeouts let clients move on from a failed node within the outage."""
 
 
-def list_failure_types_for_quorum_store(nodes: int) -> tuple[Failure, ...]:
+def quorum_failures(nodes: int) -> tuple[Failure, ...]:
     """Return the failures that an audit tests on a quorum store with `nodes` replicas."""
     restart = Fault(
         at_ms=START_MS,
@@ -54,7 +54,7 @@ def list_failure_types_for_quorum_store(nodes: int) -> tuple[Failure, ...]:
             "Rolling restart",
             True,
             (
-                _build_scenario_with_write_once_workload(
+                _write_once_scenario(
                     "each node in turn is shut down cleanly and restarted", restart, victims=nodes, outage=0
                 ),
             ),
@@ -76,11 +76,7 @@ def list_failure_types_for_quorum_store(nodes: int) -> tuple[Failure, ...]:
             "power-loss-everywhere",
             "All nodes lose power",
             False,
-            (
-                _build_scenario_with_write_once_workload(
-                    "all nodes lose power at the same moment", blackout, outage=0
-                ),
-            ),
+            (_write_once_scenario("all nodes lose power at the same moment", blackout, outage=0),),
         ),
         Failure("clock-skew", "One node's clock is ahead", True, (_build_clock_skew_scenario(),)),
     )
@@ -92,7 +88,7 @@ def _build_node_failure_scenarios(
     strike = Fault(at_ms=START_MS + ALONE_MS, kind=kind, selector=selector, duration_ms=OUTAGE_MS)
     victims = selector.count("+") + 1
     if victims == nodes:
-        return (_build_scenario_with_write_once_workload(description, strike, victims=victims, outage=0),)
+        return (_write_once_scenario(description, strike, victims=victims, outage=0),)
     cut = Fault(
         at_ms=START_MS,
         kind="partition",
@@ -101,7 +97,7 @@ def _build_node_failure_scenarios(
         params={"shape": "halves"},
     )
     return (
-        _build_scenario_with_write_once_workload(
+        _write_once_scenario(
             f"{description} after one second without contact to the other nodes",
             cut,
             strike,
@@ -125,7 +121,7 @@ def _build_node_isolation_scenarios() -> tuple[Scenario, ...]:
             {"register.keys": 2, "register.cas.share": 0},
             victims=1,
         ),
-        _build_scenario_with_write_once_workload(description, cut, victims=1, outage=0),
+        _write_once_scenario(description, cut, victims=1, outage=0),
     )
 
 
@@ -141,7 +137,7 @@ def _build_clock_skew_scenario() -> Scenario:
     return _build_scenario(description, "kv-delete", WRITE_HARMS, (jump,), {}, victims=1, outage=0)
 
 
-def _build_scenario_with_write_once_workload(description: str, *faults: Fault, **expected: Any) -> Scenario:
+def _write_once_scenario(description: str, *faults: Fault, **expected: Any) -> Scenario:
     return _build_scenario(
         description, "write-once", WRITE_HARMS, faults, {"write.once.read.share": 0}, **expected
     )

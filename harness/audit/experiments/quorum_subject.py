@@ -13,7 +13,7 @@ from ...api.spec import Spec
 from ...run.plan import resolve_plan
 from ..config import Change, Patch
 from .failures import MAX_REPLICAS, Failure
-from .quorum_scenarios import TIMEOUTS, list_failure_types_for_quorum_store
+from .quorum_scenarios import TIMEOUTS, quorum_failures
 
 QUORUM = "quorum"
 SHORT_NAMES = {"N": "replication.factor", "R": "read.quorum", "W": "write.quorum"}
@@ -65,8 +65,7 @@ class QuorumSubject:
             system=QUORUM, backend=resolved.backend, nodes=resolved.nodes, settings=resolved.settings
         )
         return tuple(
-            msgspec.structs.replace(failure, cluster=cluster)
-            for failure in list_failure_types_for_quorum_store(resolved.nodes)
+            msgspec.structs.replace(failure, cluster=cluster) for failure in quorum_failures(resolved.nodes)
         )
 
     def build_patches(self, change: Change) -> tuple[Patch, ...]:

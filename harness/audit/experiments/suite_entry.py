@@ -51,8 +51,8 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
                 brokers=self.brokers,
                 service=self.service,
                 profiles=_convert_names_to_tuple(self.profiles),
-                variables=dict(_flatten_toml_table_to_dotted_keys(self.variables)),
-                overrides=dict(_flatten_toml_table_to_dotted_keys(self.settings)),
+                variables=dict(_flatten_table(self.variables)),
+                overrides=dict(_flatten_table(self.settings)),
             ),
             system=self.system,
             backend=self.on,
@@ -68,13 +68,11 @@ def _convert_names_to_tuple(names: Names) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) else names
 
 
-def _flatten_toml_table_to_dotted_keys(
-    table: Mapping[str, Any], prefix: str = ""
-) -> Iterator[tuple[str, str]]:
+def _flatten_table(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
     """Yield dotted keys with their values as text. TOML parses an unquoted `min.insync.replicas = 2` as nested tables."""
     for key, value in table.items():
         if isinstance(value, Mapping):
-            yield from _flatten_toml_table_to_dotted_keys(value, f"{prefix}{key}.")
+            yield from _flatten_table(value, f"{prefix}{key}.")
         elif isinstance(value, (str, int, float)):
             yield f"{prefix}{key}", format_setting_value(value)
         else:

@@ -60,20 +60,18 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
         return self.cells["lost"].state in ("not-found", "not-tested")
 
 
-def run_failure_scenarios_and_tabulate_results(
-    runner: Runner, failures: Sequence[Failure], seeds: int
-) -> list[Row]:
+def run_scenarios(runner: Runner, failures: Sequence[Failure], seeds: int) -> list[Row]:
     """Run the scenarios of the failures with `seeds` seeds each, and return one row per failure.
 
     Real runs are slow, so a real failure whose first scenario loses data is not tested further.
     """
     runs: dict[str, list[tuple[Scenario, list[Observation]]]] = {failure.name: [] for failure in failures}
 
-    def run_scenarios_and_collect_findings(trials: list[Trial]) -> None:
+    def collect_findings(trials: list[Trial]) -> None:
         for trial, observed in zip(trials, runner.run_trials(trials, seeds), strict=True):
             runs[trial.failure.name].append((trial.scenario, observed))
 
-    run_scenarios_and_collect_findings(
+    collect_findings(
         [
             Trial(f, scenario)
             for f in failures
@@ -85,18 +83,16 @@ def run_failure_scenarios_and_tabulate_results(
         for f in failures
         if not any("lost" in run.harms for _, observed in runs[f.name] for run in observed)
     ]
-    run_scenarios_and_collect_findings(
-        [Trial(f, scenario) for f in undecided for scenario in f.scenarios[len(runs[f.name]) :]]
-    )
+    collect_findings([Trial(f, scenario) for f in undecided for scenario in f.scenarios[len(runs[f.name]) :]])
     return [build_result_row_for_failure(failure, runs[failure.name]) for failure in failures]
 
 
 def build_result_row_for_failure(failure: Failure, runs: Runs) -> Row:
     harms: tuple[Harm, ...] = ("lost", "duplicated", "reordered")
     cells: dict[str, Cell] = {
-        harm: _summarize_runs_showing_data_anomaly(harm, runs, failure.doubts.get(harm, "")) for harm in harms
+        harm: _summarize_anomalies(harm, runs, failure.doubts.get(harm, "")) for harm in harms
     }
-    cells["unavailable"] = _summarize_write_availability_of_runs(runs)
+    cells["unavailable"] = _summarize_availability(runs)
     every = [run for _, observed in runs for run in observed]
     latencies = [run.latency_ms for run in every if run.latency_ms is not None]
     return Row(
@@ -112,7 +108,7 @@ def build_result_row_for_failure(failure: Failure, runs: Runs) -> Row:
     )
 
 
-def _summarize_runs_showing_data_anomaly(harm: Harm, runs: Runs, doubt: str) -> Cell:
+def _summarize_anomalies(harm: Harm, runs: Runs, doubt: str) -> Cell:
     runs = [(scenario, observed) for scenario, observed in runs if harm in scenario.harms.values()]
     if not runs:
         return Cell("not-tested")
@@ -139,7 +135,7 @@ def _summarize_runs_showing_data_anomaly(harm: Harm, runs: Runs, doubt: str) -> 
     return Cell("not-found", 0, len(counted), run.dir, scenario.description)
 
 
-def _summarize_write_availability_of_runs(runs: Runs) -> Cell:
+def _summarize_availability(runs: Runs) -> Cell:
     planned = [
         (scenario, run) for scenario, observed in runs if scenario.outage is not None for run in observed
     ]

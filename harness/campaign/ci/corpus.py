@@ -60,7 +60,7 @@ def read_regression_corpus(folder: Path) -> list[tuple[str, Entry]]:
     return found
 
 
-def build_spec_to_replay_recorded_failure(entry: Entry, today: Spec | None) -> Spec:
+def replay_spec(entry: Entry, today: Spec | None) -> Spec:
     """Return the run specification for replaying a recorded failure. Changes made since then to the test
     that found the failure are applied to it.
 
@@ -83,7 +83,7 @@ def build_spec_to_replay_recorded_failure(entry: Entry, today: Spec | None) -> S
     return msgspec.structs.replace(spec, settings=settings, bugs=bugs, **changed)
 
 
-def write_failure_to_regression_corpus(folder: Path, entry: Entry) -> Path:
+def write_corpus_entry(folder: Path, entry: Entry) -> Path:
     """Write a recorded failure to the regression corpus directory. The file name is descriptive and
     deterministic, so a repeated failure is stored once.
     """

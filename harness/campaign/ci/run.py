@@ -18,17 +18,17 @@ from ...api.formatting import format_count
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...run import store
-from ...run.build_id import describe_chaos_build_if_different
+from ...run.build_id import describe_other_build
 from ...run.node_data import remove_node_data
 from ...run.repro import format_repro_command
-from ..coverage import describe_unreached_system_states, get_system_states_that_runs_must_reach
+from ..coverage import describe_unreached_system_states, required_situations
 from ..engine import Engine
 from ..expect import parse_expected_anomalies
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
 from ..runs import RunLine
 from ..tally import Tally
-from .corpus import Entry, build_spec_to_replay_recorded_failure
+from .corpus import Entry, replay_spec
 from .suite import Suite, Test
 
 PASSED, FAILED, UNKNOWN = "passed", "failed", "unknown"
@@ -68,10 +68,8 @@ class _Replay:
 
     def __init__(self, name: str, entry: Entry, test: Test | None) -> None:
         self.name, self.entry = name, entry
-        self.spec = build_spec_to_replay_recorded_failure(
-            entry, None if test is None else test.to_run_spec(0)
-        )
-        self.origin = describe_chaos_build_if_different(entry.spec.chaos_version, entry.build)
+        self.spec = replay_spec(entry, None if test is None else test.to_run_spec(0))
+        self.origin = describe_other_build(entry.spec.chaos_version, entry.build)
         self._expected = parse_expected_anomalies(() if test is None else test.expect)
         self.run: RunLine | None = None
         self.search: NearbySearch | None = None
@@ -81,8 +79,8 @@ class _Replay:
         chaos recorded did not recur, prepare to search for it with other seeds and fault times.
         """
         self.run = run
-        if self.origin and self.spec.backend == "sim" and not self._shows_recorded_or_unexpected_anomaly(run):
-            self.search = NearbySearch(self.spec, self._shows_recorded_or_unexpected_anomaly)
+        if self.origin and self.spec.backend == "sim" and not self._shows_failure(run):
+            self.search = NearbySearch(self.spec, self._shows_failure)
 
     def does_run_count_as_failure(self, run: RunLine) -> bool:
         found = {finding.name for finding in run.anomalies}
@@ -90,7 +88,7 @@ class _Replay:
             run.verdict is Verdict.INVALID and not found
         )
 
-    def _shows_recorded_or_unexpected_anomaly(self, run: RunLine) -> bool:
+    def _shows_failure(self, run: RunLine) -> bool:
         return self.does_run_count_as_failure(run) or any(
             finding.name == self.entry.anomaly for finding in run.anomalies
         )
@@ -139,7 +137,7 @@ class SuiteRunner:
             self._build_result_of_corpus_replay(replay) for replay in replays if replay not in self._paused
         ]
 
-    def resume_searches_for_recorded_failures(self) -> list[SuiteTestResult]:
+    def resume_searches(self) -> list[SuiteTestResult]:
         """Use the remaining time budget to continue searching for recorded failures that did not recur on
         replay. Return one result per search.
         """
@@ -152,7 +150,7 @@ class SuiteRunner:
         name, entry, search = f"corpus: {replay.name}", replay.entry, replay.search
         if replay.run is None:
             return SuiteTestResult(
-                name=name, outcome=UNKNOWN, reason=f"{NOT_RUN}: {self._describe_why_suite_stopped_early()}", asked=1, runs=0,
+                name=name, outcome=UNKNOWN, reason=f"{NOT_RUN}: {self._describe_early_stop()}", asked=1, runs=0,
                 found={}, failures=(), seconds=0.0,
             )  # fmt: skip
         runs = [replay.run, *(search.runs if search else ())]
@@ -164,7 +162,7 @@ class SuiteRunner:
             outcome = UNKNOWN
             reason = (
                 f"{entry.anomaly} did not recur with the recorded timing, but only {len(search.runs)} of {search.size} nearby "
-                f"seeds and timings were tried: {self._describe_why_suite_stopped_early()}"
+                f"seeds and timings were tried: {self._describe_early_stop()}"
             )
         elif run.anomalies:
             outcome, reason = PASSED, f"found as '{entry.test}' expects{where}: {_format_anomaly_names(run)}"
@@ -213,7 +211,7 @@ class SuiteRunner:
         notes: tuple[str, ...] = (
             ()
             if len(runs) == test.seeds
-            else (f"{len(runs)} of {test.seeds} seeds: {self._describe_why_suite_stopped_early()}",)
+            else (f"{len(runs)} of {test.seeds} seeds: {self._describe_early_stop()}",)
         )
         if outcome == UNKNOWN:
             idle = [run for run in runs if run.verdict is Verdict.UNKNOWN][:1]
@@ -245,7 +243,7 @@ class SuiteRunner:
         if not more:
             again = "not run again: repeat = 0"
         elif not seen:
-            again = f"not run again: {self._describe_why_suite_stopped_early()}"
+            again = f"not run again: {self._describe_early_stop()}"
         elif test.backend == "sim":
             same = seen[0].history_digest == run.history_digest
             again = "the same history when run again" if same else "a DIFFERENT history when run again"
@@ -258,7 +256,7 @@ class SuiteRunner:
             deterministic=same,
         )
 
-    def _describe_why_suite_stopped_early(self) -> str:
+    def _describe_early_stop(self) -> str:
         return "interrupted" if self._engine.interrupted else "the budget is spent"
 
 
@@ -293,8 +291,8 @@ def _decide_test_outcome(
         allowed = f" ({test.allow_unknown} allowed)" if test.allow_unknown else ""
         return UNKNOWN, f"{len(unknown)} of {len(runs)} runs were inconclusive{allowed}: {unknown[0].reason}"
     system = registry.load("systems", test.system)
-    never = tally.find_required_states_no_run_reached(
-        get_system_states_that_runs_must_reach(system, test.nemesis, len(runs), test.situations)
+    never = tally.unreached_requirements(
+        required_situations(system, test.nemesis, len(runs), test.situations)
     )
     if never:
         unreached = describe_unreached_system_states(system, never, test.workload, test.nemesis)

@@ -7,7 +7,7 @@ from pathlib import Path
 from ...api.spec import Spec
 from ...run import store
 from ...run.config_parsing import parse_duration_ms
-from ...run.random_settings import mark_unset_settings_for_random_choice
+from ...run.random_settings import mark_random_settings
 from ...run.repro import format_repro_command
 from ..engine import Budget
 from ..expect import parse_expected_anomalies
@@ -38,7 +38,7 @@ def run_search_of_test(
             failed.append((spec, run))
 
     exploration = run_branching_search(
-        mark_unset_settings_for_random_choice(test.to_run_spec()),
+        mark_random_settings(test.to_run_spec()),
         Budget(seconds),
         root=root,
         after=after,

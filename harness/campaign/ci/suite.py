@@ -41,7 +41,7 @@ from ...run.plan import resolve_plan
 from .. import definition as campaign
 from ..expect import parse_expected_anomalies
 from ..explore.branching.start import find_reason_against_branching
-from ..resolution import Resolution, build_application_test_from_user_options, build_test_from_user_options
+from ..resolution import Resolution, build_app_test, build_test_from_user_options
 
 OWN_FILE = "chaos.toml"
 PROJECT = "pyproject.toml"
@@ -119,7 +119,7 @@ def load_suite(path: Path, report: Callable[[Resolution[Test]], object] = lambda
 
 def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[Test]:
     start = _make_test_with_default_options(given, at, folder)
-    given = _default_to_any_nemesis_if_exploring(given)
+    given = _default_nemesis(given)
     return _prefix_messages_with_test_name(
         build_test_from_user_options(given, start, at=at, folder=folder), given
     )
@@ -129,16 +129,16 @@ def _parse_application_test_entry(given: Mapping[str, Any], at: str, folder: Pat
     """Parse an `[[apps]]` entry, which tests a user's application as `chaos app` does."""
     if "program" not in given:
         raise UserError(f"{at}: 'program' is missing: set it to the application's command line")
-    given = _default_to_any_nemesis_if_exploring(given)
+    given = _default_nemesis(given)
     options = {name: value for name, value in given.items() if name != "program"}
     start = _make_test_with_default_options(given, at, folder)
     return _prefix_messages_with_test_name(
-        build_application_test_from_user_options(str(given["program"]), options, start, at=at, folder=folder),
+        build_app_test(str(given["program"]), options, start, at=at, folder=folder),
         given,
     )
 
 
-def _default_to_any_nemesis_if_exploring(given: Mapping[str, Any]) -> Mapping[str, Any]:
+def _default_nemesis(given: Mapping[str, Any]) -> Mapping[str, Any]:
     return {"nemesis": ANY, **given} if "explore" in given else given
 
 

@@ -14,11 +14,11 @@ from ..runs import RunLine
 Point = tuple[str, int]
 
 
-def get_coverage_points_reached_by_run(run: RunLine) -> frozenset[Point]:
+def reached_points(run: RunLine) -> frozenset[Point]:
     found = {(f"anomaly:{finding.name}", 1) for finding in run.anomalies}
     return frozenset(found).union(
-        _bucket_occurrence_counts_into_coverage_points(run.situations),
-        _bucket_occurrence_counts_into_coverage_points(run.steps),
+        _bucket_counts(run.situations),
+        _bucket_counts(run.steps),
         ((name, 1) for name in run.reached),
     )
 
@@ -27,7 +27,7 @@ def get_coverage_point_names(reached: Iterable[Point]) -> frozenset[str]:
     return frozenset(name for name, _ in reached)
 
 
-def _bucket_occurrence_counts_into_coverage_points(counts: Mapping[str, int]) -> Iterable[Point]:
+def _bucket_counts(counts: Mapping[str, int]) -> Iterable[Point]:
     """Convert occurrence counts to (name, threshold) pairs, one for each power of 4 up to the count. A run
     in which something happens much more often thus counts as new coverage.
     """

@@ -14,13 +14,13 @@ from ...api.schedule import Schedule
 from ...api.settings import ANY
 from ...api.spec import Spec
 from ...run.plan import resolve_plan
-from ..coverage import get_system_states_that_runs_must_reach
+from ..coverage import required_situations
 from ..engine import Engine, delete_run_directory
 from ..journal import hash_run_spec_and_chaos_version
 from ..runs import Finding, RunLine
 from ..tally import Tally
 from .mutations import mutate_schedule
-from .points import Point, get_coverage_point_names, get_coverage_points_reached_by_run
+from .points import Point, get_coverage_point_names, reached_points
 
 FRESH_SEED_FRACTION = 0.3
 """The fraction of runs that use a new seed. Mutations alone would stay close to their starting points."""
@@ -108,10 +108,10 @@ class Search:
 
         journal = self._engine.journal
         for spec, run in journal or ():
-            if self._was_run_spec_generated_by_this_search(spec):
+            if self._is_own_spec(spec):
                 record_run_and_report_progress(spec, run)
         self._engine.budget.runs = tally.runs
-        asked = map(self._choose_new_seed_or_mutated_schedule, count(tally.runs))
+        asked = map(self._choose_candidate, count(tally.runs))
         self._engine.run(
             (
                 (s, s)
@@ -123,13 +123,13 @@ class Search:
         exploration.interrupted = self._engine.interrupted
         exploration.unknown = sum(tally.unknown.values())
         exploration.reached = dict(tally.reached)
-        exploration.missed = tally.find_required_states_no_run_reached(
-            get_system_states_that_runs_must_reach(system, self._spec.nemesis, tally.runs)
+        exploration.missed = tally.unreached_requirements(
+            required_situations(system, self._spec.nemesis, tally.runs)
         )
-        exploration.never = tally.find_required_states_no_run_reached(system.situations)
+        exploration.never = tally.unreached_requirements(system.situations)
         return exploration
 
-    def _choose_new_seed_or_mutated_schedule(self, number: int) -> Spec:
+    def _choose_candidate(self, number: int) -> Spec:
         if not self._pool or self._random.random() < FRESH_SEED_FRACTION:
             fresh = msgspec.structs.replace(self._spec, seed=self._spec.seed + number)
             plan = resolve_plan(fresh)
@@ -145,7 +145,7 @@ class Search:
         seed = chosen.seed if self._random.random() < 0.5 else self._random.randrange(2**31)
         return msgspec.structs.replace(chosen, schedule=schedule, seed=seed)
 
-    def _was_run_spec_generated_by_this_search(self, spec: Spec) -> bool:
+    def _is_own_spec(self, spec: Spec) -> bool:
         """Return True if a run specification read from the journal of finished runs was produced by this
         search before it was interrupted.
         """
@@ -160,7 +160,7 @@ class Search:
         exploration.found += fresh
         if not fresh:
             delete_run_directory(run)
-        news = get_coverage_points_reached_by_run(run) - self._seen
+        news = reached_points(run) - self._seen
         if news:
             self._seen |= news
             self._pool.append(spec)

@@ -49,7 +49,7 @@ class Steering:
         self._in: defaultdict[str, list[str]] = defaultdict(list)
         """The fault episodes during which each event sequence occurred."""
 
-    def generate_coverage_guided_run_specs(self) -> Iterator[tuple[int, Spec] | None]:
+    def generate_guided_specs(self) -> Iterator[tuple[int, Spec] | None]:
         """Yield (run number, run specification) pairs. Yield None whenever the next specification depends
         on a run that has not finished yet.
         """

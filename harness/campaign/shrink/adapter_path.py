@@ -13,7 +13,7 @@ from ...api.registry import is_adapter_file_path
 PROJECT_MARKERS = (".git", "pyproject.toml")
 
 
-def make_adapter_path_relative_to_project(system: str) -> str:
+def relative_adapter_path(system: str) -> str:
     """Return the path of the user's adapter file relative to its project root, or else to the working
     directory. The path refers to the original file, not to its copy in a run directory. The name of a
     registered system is returned unchanged.
@@ -30,7 +30,7 @@ def make_adapter_path_relative_to_project(system: str) -> str:
     return f"./{Path(os.path.relpath(original, root)).as_posix()}"
 
 
-def find_adapter_file_for_exported_test(system: str, test_file: Path | None) -> str:
+def find_exported_adapter(system: str, test_file: Path | None) -> str:
     """Return the adapter file that an exported test names: look in the test's directory, then its parents,
     then the working directory. Return `system` unchanged if it is a name or cannot be found.
     """

@@ -71,10 +71,8 @@ class Case(msgspec.Struct, frozen=True):
         times = [spec.time_limit_ms, *(f.at_ms for f in faults), *(f.duration_ms or 0 for f in faults)]
         return Size(
             faults=len(faults),
-            subjects=sum(len(names) for names in get_targetable_partitions_and_keys(spec).values()),
-            chances=sum(
-                0 < probability < 1 for probability in get_workload_probability_settings(spec).values()
-            ),
+            subjects=sum(len(names) for names in targetable_locations(spec).values()),
+            chances=sum(0 < probability < 1 for probability in probability_settings(spec).values()),
             operations=self.operations,
             clients=spec.concurrency,
             nodes=spec.nodes,
@@ -94,7 +92,7 @@ class Case(msgspec.Struct, frozen=True):
         return self.size < other.size and (not other.blame or not self.blame.isdisjoint(other.blame))
 
 
-def build_case_to_shrink_from_failed_run(spec: Spec, run: RunLine, anomaly: str) -> Case | None:
+def case_from_run(spec: Spec, run: RunLine, anomaly: str) -> Case | None:
     """Return a `Case` for the run, or None if the run does not show the anomaly."""
     found = next((found for found in run.anomalies if found.name == anomaly), None)
     if found is None:
@@ -118,7 +116,7 @@ def count_operations(run: RunLine) -> int:
     return sum(run.ops.values())
 
 
-def get_targetable_partitions_and_keys(spec: Spec) -> Mapping[str, tuple[str, ...]]:
+def targetable_locations(spec: Spec) -> Mapping[str, tuple[str, ...]]:
     """Return the names of the partitions, keys or similar items that the workload uses, grouped by the
     fault selector function that can target them.
     """
@@ -128,7 +126,7 @@ def get_targetable_partitions_and_keys(spec: Spec) -> Mapping[str, tuple[str, ..
     return named
 
 
-def get_workload_probability_settings(spec: Spec) -> dict[str, float]:
+def probability_settings(spec: Spec) -> dict[str, float]:
     """Return the values of the workload's probability settings, by name."""
     settings = registry.load("workloads", spec.workload).settings
     names = {s.name: s.default for s in settings if s.name.endswith(PROBABILITY_SUFFIX)}

@@ -46,13 +46,13 @@ class FailureRate(msgspec.Struct, frozen=True):
         return max(1, ceil(log(ERROR_RATE) / log(1 - self.estimated_rate)))
 
     @property
-    def passing_runs_needed_to_discard_candidate(self) -> int:
+    def passes_to_discard(self) -> int:
         """The number of passing runs after which a smaller candidate case is discarded as not failing. A
         candidate that really fails at this rate is wrongly discarded at most 25% of the time.
         """
         return max(1, ceil(log(MISSED) / log(1 - min(self.estimated_rate, MAX_REQUIRED_RATE))))
 
-    def count_runs_needed_to_confirm_or_rule_out_rate(self, wanted: float) -> int:
+    def count_deciding_runs(self, wanted: float) -> int:
         """Return how many more runs are needed to decide whether the failure rate reaches the target rate
         `wanted`, assuming that those runs all pass or all fail.
         """

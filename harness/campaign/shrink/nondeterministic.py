@@ -22,16 +22,16 @@ from ...api.errors import UserError
 from ...api.spec import Spec
 from ..engine import delete_run_directory
 from ..runs import RunLine
-from .case import Case, build_case_to_shrink_from_failed_run
+from .case import Case, case_from_run
 from .failure_rate import FailureRate
 from .passes import (
     PASSES,
     Pass,
+    propose_fewer_operations,
     propose_runs_with_fault_subsets,
-    propose_runs_with_fewer_operations,
     propose_runs_with_simpler_faults,
-    propose_short_runs_with_few_faults,
-    reduce_faults_clients_and_operations,
+    propose_tiny_runs,
+    reduce_case,
 )
 from .search import Search, ShrinkResult
 
@@ -51,7 +51,7 @@ SHRINK_BUDGET_FRACTION = 0.6
 """The fraction of the budget for finding smaller cases. The rest is for measuring their failure rates."""
 REAL_BACKEND_PASSES = tuple(each for each in PASSES if each.shorten is not propose_runs_with_simpler_faults)
 PART = Pass("a part of the faults", propose_runs_with_fault_subsets, seeds=1)
-AT_ONCE = Pass("small in everything", reduce_faults_clients_and_operations, seeds=1)
+AT_ONCE = Pass("small in everything", reduce_case, seeds=1)
 MAX_STEPS_PER_PASS = 2
 """The maximum number of reductions per pass in one round. The first reductions are the largest."""
 
@@ -109,8 +109,8 @@ class RepeatedSearch(Search):
 
     def _shrink_until_no_progress(self) -> None:
         for passes in ((PART, PART, AT_ONCE, *REAL_BACKEND_PASSES), REAL_BACKEND_PASSES):
-            way = self._collect_successively_smaller_failing_cases(passes)
-            self._case = self._find_smallest_reliably_failing_case(way)
+            way = self._shrink_stepwise(passes)
+            self._case = self._smallest_reliable_case(way)
             if len(way) == 1 and not self.first.runs:
                 self._case = self._measure_original_failure_rate(self._case) or self._case
                 # The failure rate now determines how many runs each candidate needs, so retry them all.
@@ -118,17 +118,17 @@ class RepeatedSearch(Search):
             elif self._case is way[-1]:
                 return
 
-    def _collect_successively_smaller_failing_cases(self, passes: Sequence[Pass]) -> list[Case]:
+    def _shrink_stepwise(self, passes: Sequence[Pass]) -> list[Case]:
         """Return the current case followed by successively smaller cases that each failed at least once."""
         way = [self._case]
         for each in passes:
             for _ in range(MAX_STEPS_PER_PASS):
                 if (
-                    each.shorten is propose_runs_with_fewer_operations
+                    each.shorten is propose_fewer_operations
                     and self._case.operations <= SMALL_OPERATION_COUNT
                 ):
                     break
-                if each.shorten is propose_short_runs_with_few_faults and self._case.size.faults > FEW_FAULTS:
+                if each.shorten is propose_tiny_runs and self._case.size.faults > FEW_FAULTS:
                     break
                 smaller = self._apply_shrinking_pass(each, self._case, seeds=1)
                 if smaller is None:
@@ -138,7 +138,7 @@ class RepeatedSearch(Search):
                 self._tell(each.name, smaller, self._budget.runs)
         return way
 
-    def _find_smallest_reliably_failing_case(self, way: Sequence[Case]) -> Case:
+    def _smallest_reliable_case(self, way: Sequence[Case]) -> Case:
         """Binary-search a list of successively smaller failing cases for the smallest one that fails often
         enough. The first case in the list is assumed to qualify.
         """
@@ -160,7 +160,7 @@ class RepeatedSearch(Search):
                 # Decide from the runs so far. If there are none, accept the single earlier failure.
                 return 2 * often.failed >= often.runs
             for seen in self._run_smaller_candidate_specs(
-                [case.spec] * often.count_runs_needed_to_confirm_or_rule_out_rate(wanted), None
+                [case.spec] * often.count_deciding_runs(wanted), None
             ):
                 often = often.count_passed_or_failed_run(seen is not None)
         return enough
@@ -175,7 +175,7 @@ class RepeatedSearch(Search):
                 None if each.ladder else MAX_CANDIDATES_PER_PASS,
             )
         )
-        times = self.first.passing_runs_needed_to_discard_candidate
+        times = self.first.passes_to_discard
         most = max(1, self._cores.cores // times)
         while left and self._budget.fraction_spent < SHRINK_BUDGET_FRACTION and not self._budget.is_exhausted:
             # If the candidates are ordered by size, sample the remaining ones evenly.
@@ -206,7 +206,7 @@ class RepeatedSearch(Search):
                     yield None
                     continue
                 self._budget.record_run_duration(run.wall_seconds)
-                found = build_case_to_shrink_from_failed_run(spec, run, self._anomaly)
+                found = case_from_run(spec, run, self._anomaly)
                 if found is None or (than is not None and not found.is_smaller_than(than)):
                     delete_run_directory(run)
                     yield None

@@ -19,9 +19,9 @@ from .case import (
     OPS_LIMIT,
     Case,
     count_significant_digits,
-    get_targetable_partitions_and_keys,
-    get_workload_probability_settings,
+    probability_settings,
     replace_spec_fields,
+    targetable_locations,
 )
 
 SHORTEST_MS = 500
@@ -51,7 +51,7 @@ class Pass(msgspec.Struct, frozen=True):
     ladder: bool = False
 
 
-def propose_short_runs_with_few_faults(case: Case) -> Iterator[Spec]:
+def propose_tiny_runs(case: Case) -> Iterator[Spec]:
     """Yield short runs with only the faults involved in the anomaly, or with one to three consecutive
     faults. Most failures need no more, and such runs are cheap.
     """
@@ -63,10 +63,10 @@ def propose_short_runs_with_few_faults(case: Case) -> Iterator[Spec]:
     for count in range(1, MOST_IN_A_ROW + 1):
         chosen += [list(faults[first : first + count]) for first in range(len(faults) - count + 1)]
     for few in chosen:
-        yield from _propose_short_run_with_only_given_faults(case, few)
+        yield from _propose_only_faults(case, few)
 
 
-def _propose_short_run_with_only_given_faults(case: Case, few: Sequence[Fault]) -> Iterator[Spec]:
+def _propose_only_faults(case: Case, few: Sequence[Fault]) -> Iterator[Spec]:
     """Yield a run that has only the given faults, starts them early and ends soon after them, if that run
     is shorter.
     """
@@ -89,22 +89,22 @@ def propose_runs_with_fault_subsets(case: Case) -> Iterator[Spec]:
         return
     named = [faults[position] for position in case.named or ()]
     if named:
-        yield from _propose_short_run_with_only_given_faults(case, named)
+        yield from _propose_only_faults(case, named)
     begun = [f for f in faults if case.detected_ms is None or f.at_ms < case.detected_ms]
     for part in (4, 2):
         if last := begun[-(len(begun) // part) :]:
-            yield from _propose_short_run_with_only_given_faults(case, last)
+            yield from _propose_only_faults(case, last)
     for seed in range(1, FRESH_SEEDS + 1):
-        for spec in _propose_short_run_with_only_given_faults(case, named) if named else ():
+        for spec in _propose_only_faults(case, named) if named else ():
             yield msgspec.structs.replace(spec, seed=spec.seed + seed)
 
 
-def reduce_faults_clients_and_operations(case: Case) -> Iterator[Spec]:
+def reduce_case(case: Case) -> Iterator[Spec]:
     """Yield smaller variants of a failing run with a few faults, one partition or key, two clients and few
     operations. These variants are tried first if runs are slow to start.
     """
-    for few in islice(propose_short_runs_with_few_faults(case), FEWS_AT_ONCE):
-        one = next(propose_runs_with_fewer_partitions_or_keys(Case(few, case.operations)), few)
+    for few in islice(propose_tiny_runs(case), FEWS_AT_ONCE):
+        one = next(propose_fewer_keys(Case(few, case.operations)), few)
         for limit in MINIMAL_OPERATION_LIMITS:
             if limit < case.operations:
                 clients = min(2, one.concurrency)
@@ -128,7 +128,7 @@ def propose_runs_with_fewer_faults(case: Case) -> Iterator[Spec]:
         chunk //= 2
 
 
-def propose_runs_with_shorter_time_limit(case: Case) -> Iterator[Spec]:
+def propose_shorter_runs(case: Case) -> Iterator[Spec]:
     """Yield variants of a failing run with a shorter time limit, including one that ends when the anomaly
     was detected. Faults after the new limit are dropped.
     """
@@ -141,7 +141,7 @@ def propose_runs_with_shorter_time_limit(case: Case) -> Iterator[Spec]:
         yield replace_spec_fields(case.spec, time_limit_ms=end, schedule=Schedule(kept))
 
 
-def propose_runs_with_fewer_partitions_or_keys(case: Case) -> Iterator[Spec]:
+def propose_fewer_keys(case: Case) -> Iterator[Spec]:
     """Yield variants of a failing run that use only one or two partitions, keys or pipelines, so that each
     receives more operations.
     """
@@ -154,21 +154,21 @@ def propose_runs_with_fewer_partitions_or_keys(case: Case) -> Iterator[Spec]:
             fewer = replace_spec_fields(case.spec, settings=case.spec.settings | {setting.name: count})
             left = _get_partition_and_key_names(fewer)
             if len(left) < len(before):
-                yield _retarget_faults_to_remaining_keys(fewer, before, left)
+                yield _retarget_faults(fewer, before, left)
 
 
-def propose_runs_with_probabilities_zero_or_one(case: Case) -> Iterator[Spec]:
+def propose_extreme_chances(case: Case) -> Iterator[Spec]:
     """Yield variants of a failing run in which all of the workload's probability settings are 0, or one of
     them is 1. A failure that is certain to occur needs fewer operations.
     """
-    before = get_workload_probability_settings(case.spec)
+    before = probability_settings(case.spec)
     never = dict.fromkeys(before, 0.0)
     if before:
         for certain in ({}, *({name: 1.0} for name, probability in before.items() if probability)):
             yield replace_spec_fields(case.spec, settings=case.spec.settings | never | certain)
 
 
-def propose_runs_with_fewer_operations(case: Case) -> Iterator[Spec]:
+def propose_fewer_operations(case: Case) -> Iterator[Spec]:
     """Yield variants of a failing run with fewer client operations, which are either spread over the time
     limit or all sent at the start.
     """
@@ -241,13 +241,13 @@ def _list_shorter_rounded_durations(ms: int) -> list[int]:
 
 
 PASSES = (
-    Pass("a few faults alone", propose_short_runs_with_few_faults, seeds=2),
-    Pass("less time", propose_runs_with_shorter_time_limit, seeds=2, ladder=True),
-    Pass("no luck needed", propose_runs_with_probabilities_zero_or_one, seeds=4),
+    Pass("a few faults alone", propose_tiny_runs, seeds=2),
+    Pass("less time", propose_shorter_runs, seeds=2, ladder=True),
+    Pass("no luck needed", propose_extreme_chances, seeds=4),
     Pass("fewer faults", propose_runs_with_fewer_faults, seeds=8),
-    Pass("fewer partitions or keys", propose_runs_with_fewer_partitions_or_keys, seeds=4),
+    Pass("fewer partitions or keys", propose_fewer_keys, seeds=4),
     Pass("fewer clients", propose_runs_with_fewer_clients, seeds=4, ladder=True),
-    Pass("fewer operations", propose_runs_with_fewer_operations, seeds=8, ladder=True),
+    Pass("fewer operations", propose_fewer_operations, seeds=8, ladder=True),
     Pass("fewer nodes", propose_runs_with_fewer_nodes, seeds=2, ladder=True),
     Pass("fewer settings", propose_runs_with_fewer_settings, seeds=2),
     Pass("simpler faults", propose_runs_with_simpler_faults, seeds=2),
@@ -267,13 +267,11 @@ def _build_spec_with_faults(case: Case, faults: tuple[Fault, ...]) -> Spec:
 
 def _get_partition_and_key_names(spec: Spec) -> dict[tuple[str, str], None]:
     return {
-        (function, name): None
-        for function, names in get_targetable_partitions_and_keys(spec).items()
-        for name in names
+        (function, name): None for function, names in targetable_locations(spec).items() for name in names
     }
 
 
-def _retarget_faults_to_remaining_keys(
+def _retarget_faults(
     spec: Spec, before: dict[tuple[str, str], None], left: dict[tuple[str, str], None]
 ) -> Spec:
     """Redirect faults that target a removed partition or key to the first remaining one."""

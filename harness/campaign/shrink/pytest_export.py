@@ -14,9 +14,9 @@ from ...api.registry import is_adapter_file_path
 from ...api.results import TimelineEntry
 from ...api.schedule import Fault
 from ...api.spec import Spec
-from ...run.build_id import hash_chaos_source_and_python_version
+from ...run.build_id import hash_build
 from ...run.run_secrets import mask_secrets_in_spec
-from .adapter_path import make_adapter_path_relative_to_project
+from .adapter_path import relative_adapter_path
 from .failure_rate import FailureRate
 
 WIDTH = 108
@@ -56,9 +56,7 @@ def render_test_file(
     """Return the source of a pytest file that reproduces a minimized failure. `spec` must include its
     fault schedule. `often` is the measured failure rate if the backend is nondeterministic.
     """
-    spec = msgspec.structs.replace(
-        mask_secrets_in_spec(spec), system=make_adapter_path_relative_to_project(spec.system)
-    )
+    spec = msgspec.structs.replace(mask_secrets_in_spec(spec), system=relative_adapter_path(spec.system))
     times = 1 if often is None else often.runs_needed_to_reproduce_failure
     again = (
         ""
@@ -72,9 +70,7 @@ def render_test_file(
         workload=spec.workload,
         summary="\n".join(textwrap.wrap(_escape_for_docstring(summary), WIDTH)),
         story="".join(f"{line}\n" for line in _format_timeline(story)),
-        spec=msgspec.json.format(
-            msgspec.json.encode(_convert_spec_to_dict_without_defaults(spec)), indent=2
-        ).decode(),
+        spec=msgspec.json.format(msgspec.json.encode(_spec_without_defaults(spec)), indent=2).decode(),
         name=_make_test_name(anomaly, spec),
         again=again,
         times="" if times == 1 else f", times={times}",
@@ -97,24 +93,17 @@ def _escape_for_docstring(text: str) -> str:
     return text.replace("\\", "/").replace('"""', "'")
 
 
-def _convert_spec_to_dict_without_defaults(spec: Spec) -> dict[str, Any]:
+def _spec_without_defaults(spec: Spec) -> dict[str, Any]:
     """Return the specification as a dictionary, without most fields that have default values."""
-    written = _get_fields_that_differ_from_defaults(
-        msgspec.structs.replace(spec, config={}), Spec(), ALWAYS_WRITTEN_FIELDS
-    )
+    written = _changed_fields(msgspec.structs.replace(spec, config={}), Spec(), ALWAYS_WRITTEN_FIELDS)
     if spec.schedule is not None:
         none = Fault(at_ms=0, kind="", selector="")
-        faults = [
-            _get_fields_that_differ_from_defaults(fault, none, frozenset({"at_ms"}))
-            for fault in spec.schedule.faults
-        ]
+        faults = [_changed_fields(fault, none, frozenset({"at_ms"})) for fault in spec.schedule.faults]
         written["schedule"] = {"faults": msgspec.to_builtins(faults)}
-    return written | {"build": hash_chaos_source_and_python_version()}
+    return written | {"build": hash_build()}
 
 
-def _get_fields_that_differ_from_defaults(
-    value: msgspec.Struct, default: msgspec.Struct, always: frozenset[str]
-) -> dict[str, Any]:
+def _changed_fields(value: msgspec.Struct, default: msgspec.Struct, always: frozenset[str]) -> dict[str, Any]:
     given = msgspec.structs.asdict(value)
     return {k: v for k, v in given.items() if k in always or v != getattr(default, k)}
 

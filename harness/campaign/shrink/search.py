@@ -17,7 +17,7 @@ from ...api.spec import Spec
 from ...run.plan import resolve_plan
 from ..engine import Budget
 from ..process_pool import ProcessPool
-from .case import Case, Size, build_case_to_shrink_from_failed_run
+from .case import Case, Size, case_from_run
 from .passes import PASSES, Pass
 
 SEEDS = 4
@@ -93,7 +93,7 @@ class Search:
     def _reproduce_original_failure(self, case: Case) -> Case | None:
         """Rerun the original case and return it, or None if the budget ran out before it failed."""
         again = self._find_first_failing_candidate(
-            _copy_each_run_spec_for_several_seeds(iter([case.spec]), case.spec.seed, SEEDS), than=None
+            _with_several_seeds(iter([case.spec]), case.spec.seed, SEEDS), than=None
         )
         if again is None and not self._budget.is_exhausted:
             raise UserError(
@@ -121,7 +121,7 @@ class Search:
 
     def _apply_shrinking_pass(self, each: Pass, case: Case, seeds: int) -> Case | None:
         return self._find_first_failing_candidate(
-            _copy_each_run_spec_for_several_seeds(each.shorten(case), case.spec.seed, seeds), than=case
+            _with_several_seeds(each.shorten(case), case.spec.seed, seeds), than=case
         )
 
     def _find_first_failing_candidate(self, asked: Iterator[Spec], than: Case | None) -> Case | None:
@@ -132,9 +132,7 @@ class Search:
                 # Mark a candidate only when its result is read. Other runs in progress may be discarded, and
                 # more cores must not mean fewer candidates.
                 self._mark_candidate_as_tried(spec)
-                found = (
-                    None if run is None else build_case_to_shrink_from_failed_run(spec, run, self._anomaly)
-                )
+                found = None if run is None else case_from_run(spec, run, self._anomaly)
                 if found is not None and (than is None or found.is_smaller_than(than)):
                     return found
         return None
@@ -143,7 +141,7 @@ class Search:
         """Yield the valid specifications that have not been tried, until the budget is spent."""
         begun: set[bytes] = set()
         while not self._budget.is_exhausted and (spec := next(asked, None)):
-            key = _encode_spec_as_deterministic_json(spec)
+            key = _canonical_json(spec)
             if key in self._tried or key in begun:
                 continue
             begun.add(key)
@@ -161,14 +159,14 @@ class Search:
 
     def _mark_candidate_as_tried(self, spec: Spec) -> None:
         """Mark a specification so that it is not tried again."""
-        self._tried.add(_encode_spec_as_deterministic_json(spec))
+        self._tried.add(_canonical_json(spec))
 
 
-def _encode_spec_as_deterministic_json(spec: Spec) -> bytes:
+def _canonical_json(spec: Spec) -> bytes:
     return msgspec.json.encode(spec, order="deterministic")
 
 
-def _copy_each_run_spec_for_several_seeds(specs: Iterator[Spec], first: int, seeds: int) -> Iterator[Spec]:
+def _with_several_seeds(specs: Iterator[Spec], first: int, seeds: int) -> Iterator[Spec]:
     for spec in specs:
         for seed in dict.fromkeys((first, *range(seeds - 1))):
             yield msgspec.structs.replace(spec, seed=seed)

@@ -13,10 +13,10 @@ import msgspec
 from ...api import anomalies, registry
 from ...api.formatting import format_count
 from ...api.results import Verdict
-from ..coverage import describe_unreached_system_states, get_system_states_that_runs_must_reach
-from ..expect import describe_missing_and_unexpected_anomalies, parse_expected_anomalies
+from ..coverage import describe_unreached_system_states, required_situations
+from ..expect import describe_mismatch, parse_expected_anomalies
 from ..tally import Tally
-from .matrix import Matrix, Row, get_expected_anomalies_for_configuration_and_nemesis
+from .matrix import Matrix, Row, cell_expectation
 
 NO_FAULTS = "none"
 CONFIDENCE = 0.95
@@ -74,9 +74,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.found) or bool(self.verdicts.get(Verdict.VALID.value) and not self.missed)
 
 
-def summarize_runs_by_configuration_and_nemesis(
-    matrix: Matrix, lines: Iterable[Mapping[str, Any]]
-) -> list[Cell]:
+def summarize_cells(matrix: Matrix, lines: Iterable[Mapping[str, Any]]) -> list[Cell]:
     """Group a sweep's runs by configuration and nemesis, and return one summary (cell) per combination,
     including combinations without runs.
     """
@@ -84,58 +82,45 @@ def summarize_runs_by_configuration_and_nemesis(
     for line in lines:
         by_cell.setdefault((line["row"], line["nemesis"]), []).append(line)
     return [
-        _summarize_runs_of_configuration_and_nemesis(
-            matrix, row, nemesis, by_cell.get((row.name, nemesis), [])
-        )
+        _summarize_cell(matrix, row, nemesis, by_cell.get((row.name, nemesis), []))
         for row in matrix.rows
         for nemesis in matrix.nemeses
     ]
 
 
-def _summarize_runs_of_configuration_and_nemesis(
-    matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]
-) -> Cell:
-    prediction = get_expected_anomalies_for_configuration_and_nemesis(matrix, row, nemesis)
+def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]) -> Cell:
+    prediction = cell_expectation(matrix, row, nemesis)
     tally = Tally()
     for run in runs:
         verdict, reason = Verdict(run["verdict"]), run["reason"]
-        tally.add_verdict_and_findings_to_totals(
-            verdict, reason, run["anomalies"], dict(_get_duckdb_map_items(run["situations"]))
-        )
+        tally.add_to_totals(verdict, reason, run["anomalies"], dict(_get_duckdb_map_items(run["situations"])))
     found = tally.found
     wrong: list[str] = []
     if prediction and runs:
-        wrong = describe_missing_and_unexpected_anomalies(
-            parse_expected_anomalies(prediction), found, len(runs), matrix.corollaries
-        )
+        wrong = describe_mismatch(parse_expected_anomalies(prediction), found, len(runs), matrix.corollaries)
     return Cell(
         row=row.name,
         nemesis=nemesis,
         runs=len(runs),
         verdicts=dict(sorted((verdict.value, times) for verdict, times in tally.verdicts.items())),
         found=dict(sorted(found.items(), key=lambda item: (-item[1], item[0]))),
-        shares={
-            name: estimate_proportion_with_confidence_interval(count, len(runs))
-            for name, count in sorted(found.items())
-        },
+        shares={name: estimate_proportion(count, len(runs)) for name, count in sorted(found.items())},
         lost=_estimate_write_loss_rate(runs),
         available=_compute_median_ignoring_none(run["available"] for run in runs),
         p50_ms=_compute_median_ignoring_none(run["p50_ms"] for run in runs),
         p99_ms=_compute_median_ignoring_none(run["p99_ms"] for run in runs),
         examples=tuple(_find_smallest_run_with_anomaly(name, runs) for name in found),
         unknown=tuple(tally.unknown)[:3],
-        missed=None if found or not runs else _describe_unreached_states_for_nemesis(matrix, nemesis, tally),
+        missed=None if found or not runs else _describe_unreached(matrix, nemesis, tally),
         prediction=prediction,
         disagreements=tuple(wrong),
     )
 
 
-def _describe_unreached_states_for_nemesis(matrix: Matrix, nemesis: str, tally: Tally) -> str | None:
+def _describe_unreached(matrix: Matrix, nemesis: str, tally: Tally) -> str | None:
     system = registry.load("systems", matrix.system)
     asked = () if nemesis == NO_FAULTS else matrix.situations
-    never = tally.find_required_states_no_run_reached(
-        get_system_states_that_runs_must_reach(system, nemesis, tally.runs, asked)
-    )
+    never = tally.unreached_requirements(required_situations(system, nemesis, tally.runs, asked))
     return (
         f"{format_count(tally.runs, 'run')} {describe_unreached_system_states(system, never)}"
         if never
@@ -149,7 +134,7 @@ def _find_smallest_run_with_anomaly(anomaly: str, runs: list[Mapping[str, Any]])
     return Example(anomaly, best["seed"], best["operations"], best["dir"])
 
 
-def estimate_proportion_with_confidence_interval(count: int, runs: int) -> Share:
+def estimate_proportion(count: int, runs: int) -> Share:
     """Return `count / runs` with its Wilson score interval (Wilson 1927), which is valid for small samples
     too.
     """

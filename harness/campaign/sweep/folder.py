@@ -18,7 +18,7 @@ from ...run import store
 from ..engine import Engine
 from ..executors import Executor
 from ..runs import RunLine
-from .cells import Cell, summarize_runs_by_configuration_and_nemesis
+from .cells import Cell, summarize_cells
 from .matrix import (
     Matrix,
     RunCoordinates,
@@ -103,12 +103,12 @@ def run_sweep(folder: Path, executor: Executor, observe: Callable[[Progress, Run
 
     try:
         engine.run(left, store_run_and_report_progress)
-        keeper.delete_directories_of_unfinished_runs(folder / RUNS)
+        keeper.delete_unfinished_runs(folder / RUNS)
         table.flush()
         return summarize_sweep(folder)
     except UserError as error:
         # Free space first, because the error may be a full disk.
-        keeper.delete_directories_of_unfinished_runs(folder / RUNS)
+        keeper.delete_unfinished_runs(folder / RUNS)
         with contextlib.suppress(UserError):
             table.flush()
         raise UserError(
@@ -135,9 +135,7 @@ def summarize_sweep(folder: Path) -> list[Cell]:
     """Summarize the sweep's finished runs per combination of configuration and nemesis. Write the
     summaries to `summary.json` and return them.
     """
-    told = summarize_runs_by_configuration_and_nemesis(
-        read_stored_sweep_definition(folder), Table(folder).read_rows()
-    )
+    told = summarize_cells(read_stored_sweep_definition(folder), Table(folder).read_rows())
     try:
         write_atomically(folder / SUMMARY, store.encode_pretty_json(told))
     except OSError as error:
@@ -157,9 +155,7 @@ class RunDirectoryPruner:
             if line["dir"] is not None and line["verdict"] == Verdict.UNKNOWN.value:
                 self._needed[line["dir"]] = 1
             for name in line["anomalies"]:
-                self._keep_run_if_smallest_with_anomaly(
-                    (line["row"], line["nemesis"], name), line["operations"], line["dir"]
-                )
+                self._keep_if_smallest((line["row"], line["nemesis"], name), line["operations"], line["dir"])
 
     def keep_or_delete_run_directory(self, place: RunCoordinates, run: RunLine) -> None:
         if run.dir is None:
@@ -167,12 +163,10 @@ class RunDirectoryPruner:
         if run.verdict is Verdict.UNKNOWN:
             self._needed[run.dir] = 1
         for found in run.anomalies:
-            self._keep_run_if_smallest_with_anomaly(
-                (place.row, place.nemesis, found.name), sum(run.ops.values()), run.dir
-            )
-        self._delete_run_directory_if_unneeded(run.dir)
+            self._keep_if_smallest((place.row, place.nemesis, found.name), sum(run.ops.values()), run.dir)
+        self._delete_if_unneeded(run.dir)
 
-    def delete_directories_of_unfinished_runs(self, root: Path) -> None:
+    def delete_unfinished_runs(self, root: Path) -> None:
         """Delete the directories of interrupted or unfinished runs. Directories are matched by name,
         because a sweep may have been moved.
         """
@@ -181,9 +175,7 @@ class RunDirectoryPruner:
             if spec.parent.name not in needed and not spec.parent.is_symlink():
                 shutil.rmtree(spec.parent, ignore_errors=True)
 
-    def _keep_run_if_smallest_with_anomaly(
-        self, place: tuple[str, str, str], operations: int, folder: str | None
-    ) -> None:
+    def _keep_if_smallest(self, place: tuple[str, str, str], operations: int, folder: str | None) -> None:
         best = self._best.get(place)
         if folder is None or (best is not None and best[0] <= operations):
             return
@@ -191,8 +183,8 @@ class RunDirectoryPruner:
         self._needed[folder] = self._needed.get(folder, 0) + 1
         if best is not None:
             self._needed[best[1]] -= 1
-            self._delete_run_directory_if_unneeded(best[1])
+            self._delete_if_unneeded(best[1])
 
-    def _delete_run_directory_if_unneeded(self, folder: str) -> None:
+    def _delete_if_unneeded(self, folder: str) -> None:
         if not self._needed.get(folder) and (Path(folder) / store.SPEC).exists():
             shutil.rmtree(folder, ignore_errors=True)

@@ -19,7 +19,7 @@ from ...api.spec import DERIVED_FIELDS, Spec
 from ...files.text import read_toml
 from ...run.config_parsing import convert_config_data_to_type
 from ...run.plan import resolve_plan
-from ..coverage import get_system_states_that_runs_must_reach
+from ..coverage import required_situations
 from ..definition import AtLeastOne, Test, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies
 
@@ -71,7 +71,7 @@ class RunCoordinates(msgspec.Struct, frozen=True, order=True):
     seed: int
 
 
-def build_run_spec_for_configuration_and_nemesis(matrix: Matrix, row: Row, nemesis: str, seed: int) -> Spec:
+def cell_spec(matrix: Matrix, row: Row, nemesis: str, seed: int) -> Spec:
     test = msgspec.structs.replace(
         matrix,
         nemesis=nemesis if matrix.schedule is None else Spec().nemesis,
@@ -82,9 +82,7 @@ def build_run_spec_for_configuration_and_nemesis(matrix: Matrix, row: Row, nemes
     return test.to_run_spec(seed)
 
 
-def get_expected_anomalies_for_configuration_and_nemesis(
-    matrix: Matrix, row: Row, nemesis: str
-) -> str | None:
+def cell_expectation(matrix: Matrix, row: Row, nemesis: str) -> str | None:
     """Return the anomalies expected for one configuration under one nemesis, in the syntax of `--expect`,
     or None if the sweep definition states none.
     """
@@ -100,7 +98,7 @@ def iter_run_specs_of_sweep(matrix: Matrix) -> Iterator[tuple[RunCoordinates, Sp
             for nemesis in matrix.nemeses:
                 yield (
                     RunCoordinates(row.name, nemesis, seed),
-                    build_run_spec_for_configuration_and_nemesis(matrix, row, nemesis, seed),
+                    cell_spec(matrix, row, nemesis, seed),
                 )
 
 
@@ -118,7 +116,7 @@ def validate_matrix(matrix: Matrix) -> None:
     for name in {**matrix.corollaries, **dict.fromkeys(itertools.chain(*matrix.corollaries.values()))}:
         if name not in known:
             raise make_unknown_name_error("anomaly", name, known)
-    get_system_states_that_runs_must_reach(registry.load("systems", matrix.system), "", 0, matrix.situations)
+    required_situations(registry.load("systems", matrix.system), "", 0, matrix.situations)
     if matrix.seeds < 1:
         raise UserError(f"matrix '{matrix.name}': seeds: expected at least 1, got {matrix.seeds}")
     for row in matrix.rows:
@@ -128,11 +126,9 @@ def validate_matrix(matrix: Matrix) -> None:
                     f"nemesis in the prediction of row '{row.name}'", nemesis, matrix.nemeses
                 )
         for nemesis in matrix.nemeses:
-            parse_expected_anomalies(
-                get_expected_anomalies_for_configuration_and_nemesis(matrix, row, nemesis) or "", known
-            )
+            parse_expected_anomalies(cell_expectation(matrix, row, nemesis) or "", known)
             try:
-                resolve_plan(build_run_spec_for_configuration_and_nemesis(matrix, row, nemesis, matrix.seed))
+                resolve_plan(cell_spec(matrix, row, nemesis, matrix.seed))
             except UserError as error:
                 raise UserError(
                     f"matrix '{matrix.name}', row '{row.name}', nemesis '{nemesis}': {error}"
@@ -151,7 +147,7 @@ def load_matrix(name: str) -> Matrix:
     """
     path = Path(name)
     if path.suffix == ".toml" or path.exists():
-        return _build_matrix_with_location_in_errors(read_toml(path), str(path), path.parent)
+        return _build_with_location(read_toml(path), str(path), path.parent)
     if name not in list_bundled_sweep_definitions():
         raise make_unknown_name_error("matrix", name, list_bundled_sweep_definitions())
     return parse_matrix_toml((resources.files(SHIPPED) / f"{name}.toml").read_text(), name)
@@ -159,14 +155,12 @@ def load_matrix(name: str) -> Matrix:
 
 def parse_matrix_toml(text: str, where: str) -> Matrix:
     try:
-        return _build_matrix_with_location_in_errors(tomllib.loads(text), where)
+        return _build_with_location(tomllib.loads(text), where)
     except tomllib.TOMLDecodeError as error:
         raise UserError(f"{where}: not a matrix: {error}") from None
 
 
-def _build_matrix_with_location_in_errors(
-    given: Mapping[str, Any], where: str, folder: Path = Path()
-) -> Matrix:
+def _build_with_location(given: Mapping[str, Any], where: str, folder: Path = Path()) -> Matrix:
     try:
         return build_sweep_matrix_from_dict(given, folder)
     except UserError as error:
@@ -232,7 +226,7 @@ def _parse_configuration_row(given: Any, at: str) -> Row:
     return msgspec.structs.replace(convert_config_data_to_type(own, Row, at), **of_row, changes=changes)
 
 
-def build_rows_for_setting_combinations(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
+def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
     """Return one row per combination of the given setting values, or a single default row if there are
     none.
     """

@@ -39,7 +39,7 @@ def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]]) -> str:
     }
     silent = [row for row, cells in by_row.items() if not any(c.found for c in cells)]
     proven = [row for row in silent if all(cell.is_conclusive for cell in by_row[row])]
-    parts = [f"data is lost {'; '.join(_describe_configurations_that_lose_data(losing))}"] if losing else []
+    parts = [f"data is lost {'; '.join(_describe_lossy_configs(losing))}"] if losing else []
     parts += [
         f"{_join_with_and(names)} {'was' if len(names) == 1 else 'were'} found with "
         + _join_quoted_configuration_names([row for row, its in wrong.items() if its == names])
@@ -53,7 +53,7 @@ def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]]) -> str:
     return f"In short: {'; '.join(parts)}."
 
 
-def _describe_configurations_that_lose_data(losing: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
+def _describe_lossy_configs(losing: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
     """Describe the configurations that lose data, grouped by the nemeses that cause the loss."""
     for under in dict.fromkeys(losing.values()):
         yield f"under {_join_with_and(under)} with {_join_quoted_configuration_names([row for row, its in losing.items() if its == under])}"
@@ -67,7 +67,7 @@ def _join_with_and(words: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
-def compute_upper_bound_on_anomaly_rate(runs: int) -> float:
+def anomaly_rate_bound(runs: int) -> float:
     """Return the 95% upper confidence bound on an anomaly's rate if none of `runs` runs showed it (Clopper
     and Pearson 1934; about 3 / runs).
     """
@@ -97,17 +97,17 @@ def _describe_configuration_results(cells: Sequence[Cell]) -> str:
         parts.append(
             f"shows no anomaly under {', '.join(cell.nemesis for cell in proven)} ({runs} valid run{'s' * (runs != 1)} "
             f"or more each: at {CONFIDENCE:.0%} confidence, fewer than "
-            f"{compute_upper_bound_on_anomaly_rate(runs):.0%} of such runs would show one)"
+            f"{anomaly_rate_bound(runs):.0%} of such runs would show one)"
         )
     parts += [
-        f"is inconclusive under {cell.nemesis} ({_explain_why_runs_are_inconclusive(cell)})"
+        f"is inconclusive under {cell.nemesis} ({_explain_inconclusive(cell)})"
         for cell in cells
         if not cell.is_conclusive
     ]
     return "; ".join(parts)
 
 
-def _explain_why_runs_are_inconclusive(cell: Cell) -> str:
+def _explain_inconclusive(cell: Cell) -> str:
     if not cell.runs:
         return "not run"
     return cell.missed or f"all {cell.runs} runs are unknown: {'; '.join(cell.unknown)}"

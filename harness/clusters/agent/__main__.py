@@ -85,12 +85,12 @@ async def _serve_requests_from_stdin(
             line = await reader.readline()
         if not line:
             return
-        task = loop.create_task(_execute_harness_request_and_reply(known, msgspec.json.decode(line)))
+        task = loop.create_task(_execute_request(known, msgspec.json.decode(line)))
         at_work[task] = None
         task.add_done_callback(lambda done: at_work.pop(done, None))
 
 
-async def _execute_harness_request_and_reply(known: Verbs, request: dict[str, Any]) -> None:
+async def _execute_request(known: Verbs, request: dict[str, Any]) -> None:
     number, verb = request.pop("id"), request.pop("verb")
     answer: dict[str, Any] = {"id": number}
     try:

@@ -79,7 +79,7 @@ class AgentClient:
         finally:
             del self._answers[number]
 
-    async def initialize_agent_and_measure_clock_offset(self, address: str, ports: Iterable[int]) -> int:
+    async def initialize_agent(self, address: str, ports: Iterable[int]) -> int:
         """Initialize the agent, and return how many nanoseconds the agent's monotonic clock is ahead of
         the harness's. The result is 0 if both run on the same kernel.
 

@@ -114,7 +114,7 @@ class NodeProcess:
         # A paused node does not read its input, so frequent clock updates must not block on a full pipe.
         os.set_blocking(self._process.stdin.fileno(), False)
         self._end_is_news = True
-        self._resend_control_requests_still_in_force()
+        self._resend_requests()
 
     def _spawn_process(self, command: list[str], environment: dict[str, str]) -> subprocess.Popen[bytes]:
         with self._log.open("ab") as log:
@@ -135,7 +135,7 @@ class NodeProcess:
         survive a restart are also sent to every later process of the node.
         """
         told = control.decode(request.encode())
-        self._standing.remember_request_if_it_survives_restart(told)
+        self._standing.remember_if_persistent(told)
         self._send_control_request(told)
 
     def _send_control_request(self, request: control.Request) -> None:
@@ -145,7 +145,7 @@ class NodeProcess:
                 if self._process.stdin.write(control.encode(request)) is None:
                     self._missed = True
 
-    def _resend_control_requests_still_in_force(self) -> None:
+    def _resend_requests(self) -> None:
         for request in self._standing.requests_in_force:
             self._send_control_request(request)
 
@@ -155,7 +155,7 @@ class NodeProcess:
         """
         while self._missed and self.running:
             self._missed = False
-            self._resend_control_requests_still_in_force()
+            self._resend_requests()
             await asyncio.sleep(POLL_S)
 
     async def on_pause(self, paused: bool) -> str | None:

@@ -56,12 +56,12 @@ async def attach_to_container_streams(
     container's output. Call this function before the container starts.
     """
     reader, writer = await asyncio.open_connection(
-        sock=await asyncio.to_thread(_open_socket_to_container_streams, container)
+        sock=await asyncio.to_thread(_open_stream_socket, container)
     )
     return ContainerStreams(reader, writer, heard)
 
 
-def _open_socket_to_container_streams(container: Any) -> socket.socket:
+def _open_stream_socket(container: Any) -> socket.socket:
     """Open a socket to a container's standard streams and return a duplicate of it. The Docker library
     closes the original socket together with its HTTP response.
     """

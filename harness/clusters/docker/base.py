@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from ...api.errors import UserError
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 
 BASE_NAME = "chaos-base:latest"
 SUITE = "bookworm"
@@ -42,7 +42,7 @@ def build_base_image(client: Any) -> str:
         archive = Path(scratch) / "root.tar"
         _run_build_command("tar", "--numeric-owner", "-C", str(root), "-cf", str(archive), ".")
         repository, tag = BASE_NAME.split(":")
-        with convert_docker_errors_to_user_errors("import the base image"):
+        with convert_docker_errors("import the base image"):
             client.api.import_image_from_file(
                 str(archive), repository=repository, tag=tag, changes=['LABEL chaos.image="base"']
             )

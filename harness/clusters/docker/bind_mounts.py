@@ -17,7 +17,7 @@ from typing import Any
 from ...api.containers import Container
 from ...api.errors import UserError
 from ...nodes.operating_system import is_linux
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 from .settings import COPY_LIMIT
 
 SHARED_COPY = "/chaos/copy"
@@ -59,7 +59,7 @@ class BindMountCopies:
         )
         for number, source in enumerate(self._writable):
             if users[source] > 1 and Path(source).is_dir():
-                with convert_docker_errors_to_user_errors(f"copy the bind mount {source}"):
+                with convert_docker_errors(f"copy the bind mount {source}"):
                     name = client.volumes.create(f"{prefix}.shared{number}", labels=labels).name
                     filler = client.containers.create(
                         image, ["true"], volumes=[f"{name}:{SHARED_COPY}"], network_mode="none", labels=labels
@@ -72,7 +72,7 @@ class BindMountCopies:
         """Return the paths in a container whose contents are shared with other nodes."""
         return [target for source, target, _ in container.files if source in self._shared_volumes]
 
-    def build_docker_mounts_for_container(self, container: Container, labels: Mapping[str, str]) -> list[Any]:
+    def build_docker_mounts(self, container: Container, labels: Mapping[str, str]) -> list[Any]:
         """Return the Docker mounts of a container. A writable directory that only this node mounts becomes
         an anonymous volume, which `copy_into_container` fills later.
         """
@@ -89,14 +89,14 @@ class BindMountCopies:
                 mounts.append(Mount(target, None, no_copy=True, labels=dict(labels)))
         return mounts
 
-    def copy_unshared_mounts_into_container(self, created: Any, container: Container) -> None:
+    def copy_unshared_mounts(self, created: Any, container: Container) -> None:
         """Copy the writable bind mounts that are not shared with other nodes into a container that has not
         been started yet.
         """
         targets = [target for _, target, _ in container.files]
         for source, target, mode in container.files:
             if mode != "ro" and source not in self._shared_volumes:
-                with convert_docker_errors_to_user_errors(f"copy the bind mount {source}"):
+                with convert_docker_errors(f"copy the bind mount {source}"):
                     self._upload_host_path_to_container(created, Path(source), target, targets)
 
     def _upload_host_path_to_container(
@@ -116,7 +116,7 @@ class BindMountCopies:
                 with tarfile.open(fileobj=packed, mode="w") as archive:
                     for path in _walk_directory_tree(source, {self._folder, *covered}):
                         name = str(root / path.relative_to(source))
-                        archive.add(path, name, recursive=False, filter=_make_tar_entry_writable_unless_linux)
+                        archive.add(path, name, recursive=False, filter=_make_writable)
             except OSError as error:
                 raise _build_bind_mount_copy_error(source, str(error)) from None
             packed.seek(0)
@@ -132,7 +132,7 @@ def _walk_directory_tree(path: Path, excluded: Collection[Path]) -> Iterator[Pat
                 yield from _walk_directory_tree(child, excluded)
 
 
-def _make_tar_entry_writable_unless_linux(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+def _make_writable(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     """Make a tar archive entry writable by all users, unless this machine runs Linux. Docker Desktop gives
     bind mounts the same permissions.
     """

@@ -15,7 +15,7 @@ from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 from ...api.topology import NodeInfo, Topology
 from ...nodes.distributions.selection import locate_selected_installation
-from ...nodes.node_file import build_env_vars_for_secret_settings
+from ...nodes.node_file import secret_variables
 from ...nodes.undo_watchdog import UndoWatchdog
 from ..agent.client import await_all_then_raise_first_error
 from ..network import MultiHostNetwork
@@ -24,7 +24,7 @@ from ..run_id import LABEL, get_short_run_id
 from . import kill_paused
 from .bind_mounts import BindMountCopies
 from .custom_image import CustomImageNode
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 from .leftovers import remove_docker_resources_of_run
 from .node import AGENT_GROUP, DISK, JARS, PUBLISHED, DockerNode
 from .settings import COPY_LIMIT
@@ -100,15 +100,14 @@ class DockerCluster(RealCluster[DockerNode]):
         await asyncio.to_thread(
             self._copies.create_shared_volumes, self._client, self._image, prefix, {LABEL: self.run_id}
         )
-        with convert_docker_errors_to_user_errors("create the private network"):
+        with convert_docker_errors("create the private network"):
             network = await asyncio.to_thread(self._create_network, prefix)
         for info in self.topology.nodes:
             self._nodes[info.name] = self._create_node(info, prefix, network)
-            self._nodes[info.name].secrets_environment = build_env_vars_for_secret_settings(self._config)
+            self._nodes[info.name].secrets_environment = secret_variables(self._config)
         nodes = self._nodes.values()
         await await_all_then_raise_first_error(
-            node.start_network_and_disk_holder_container(int(self._config["docker.disk.mb"]))
-            for node in nodes
+            node.start_holder(int(self._config["docker.disk.mb"])) for node in nodes
         )
         # Mount the images only now, or the sandboxes would inherit the mounts.
         await self._create_disk_images(self._nodes, self._watchdog, any_user=True)
@@ -181,7 +180,7 @@ class DockerCluster(RealCluster[DockerNode]):
         there = self._nodes[node]
         is_full = await there.ask("fill", full=full)
         if not full:
-            await self._news.wait_for_node_exit_after_resource_fault(there, self.aftermath_s)
+            await self._news.wait_for_resource_exit(there, self.aftermath_s)
         return Evidence(
             is_full is full, f"the disk of {node} " + ("is full" if is_full else "has free space")
         )
@@ -193,5 +192,5 @@ class DockerCluster(RealCluster[DockerNode]):
         there = self._nodes[node]
         evidence = await there.limit_memory(more_mb)
         if more_mb is None:
-            await self._news.wait_for_node_exit_after_resource_fault(there, self.aftermath_s)
+            await self._news.wait_for_resource_exit(there, self.aftermath_s)
         return evidence

@@ -23,7 +23,7 @@ from ...nodes.external import STARTED, poll_node_and_emit_state_changes
 from ...nodes.process import NodeEventWriter
 from .attached import attach_to_container_streams
 from .bind_mounts import BindMountCopies
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 from .node import DockerNode
 
 DEPENDENCY_TIMEOUT_S = 30.0
@@ -56,7 +56,7 @@ class CustomImageNode(DockerNode):
 
     async def discard_data_outside_disk_volume(self) -> None:
         if self._container is not None:
-            with convert_docker_errors_to_user_errors(f"remove node {self.name}"):
+            with convert_docker_errors(f"remove node {self.name}"):
                 await asyncio.to_thread(self._container.remove, v=True, force=True)
             self._container = None
 
@@ -70,11 +70,11 @@ class CustomImageNode(DockerNode):
                         f"node {self.name} depends on {other}, which is not listening on its port: check the log of {other}"
                     )
         if self._container is None:
-            self._container = await asyncio.to_thread(self._create_container_from_custom_image, container)
+            self._container = await asyncio.to_thread(self._create_from_image, container)
         self._streams = await attach_to_container_streams(
             self._container, self._append_container_output_to_log
         )
-        with convert_docker_errors_to_user_errors(f"start node {self.name}"):
+        with convert_docker_errors(f"start node {self.name}"):
             await asyncio.to_thread(self._container.start)
         self.begun.set()
         events = NodeEventWriter(msgspec.structs.replace(file, events=str(self._place / "events.jsonl")))
@@ -83,9 +83,9 @@ class CustomImageNode(DockerNode):
         self._stop_monitoring_node_state()
         self._watching = asyncio.ensure_future(poll_node_and_emit_state_changes(attended, events))
 
-    def _create_container_from_custom_image(self, container: Container) -> Any:
-        mounts = self._copies.build_docker_mounts_for_container(container, self._labels)
-        with convert_docker_errors_to_user_errors(f"create node {self.name}"):
+    def _create_from_image(self, container: Container) -> Any:
+        mounts = self._copies.build_docker_mounts(container, self._labels)
+        with convert_docker_errors(f"create node {self.name}"):
             created = self._client.containers.create(
                 container.image.name,
                 list(container.command) if container.command is not None else None,
@@ -102,7 +102,7 @@ class CustomImageNode(DockerNode):
                 stdin_open=True,
                 log_config={"Type": "none"},
             )
-        self._copies.copy_unshared_mounts_into_container(created, container)
+        self._copies.copy_unshared_mounts(created, container)
         return created
 
     async def send_control(self, request: control.Request) -> None:

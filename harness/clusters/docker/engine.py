@@ -53,7 +53,7 @@ def _describe_connection_error(error: str) -> str:
 
 
 @contextlib.contextmanager
-def convert_docker_errors_to_user_errors(doing: str) -> Iterator[None]:
+def convert_docker_errors(doing: str) -> Iterator[None]:
     """Convert Docker errors raised in the block to a one-line `UserError`. `doing` names the attempted
     action.
     """

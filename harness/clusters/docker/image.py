@@ -23,7 +23,7 @@ from ..run_id import LABEL as RUN
 from ..run_id import new_run_id
 from . import packages
 from .base import BASE_NAME
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 from .settings import DEFAULT_BASE
 
 REPOSITORY = "chaos-node"
@@ -36,7 +36,7 @@ def build_node_image_if_missing(client: Any, system: System, config: Mapping[str
     """Return the tag of the node image, building it if necessary. Raises `UserError` if the build fails."""
     found = _find_or_pull_base_image(client, str(config["docker.base"]))
     python = _get_python_version_of_image(client, found)
-    tops, wanted = packages.get_python_packages_needed_by_node(system)
+    tops, wanted = packages.node_python_packages(system)
     machine = {"amd64": "x86_64", "arm64": "aarch64"}.get(
         found.attrs["Architecture"], found.attrs["Architecture"]
     )
@@ -94,7 +94,7 @@ def _build_image(
     import docker
 
     try:
-        with convert_docker_errors_to_user_errors(doing):
+        with convert_docker_errors(doing):
             client.images.build(path=context, tag=tag, buildargs=arguments, rm=True, forcerm=True, **given)
     except UserError as error:
         broken = error.__context__
@@ -162,7 +162,7 @@ def check_netem_support(client: Any) -> list[tuple[str, bool, str]]:
         return []
     # The image may have been built by 0.2, so the script uses the name that every version has.
     script = "from chaos_harness.harness.clusters import netem; print(netem.available())"
-    with convert_docker_errors_to_user_errors("check whether the kernel has netem"):
+    with convert_docker_errors("check whether the kernel has netem"):
         has_it = _run_script_in_image(client, images[0].id, script, cap_add=["NET_ADMIN"]) == "True"
     return [
         (
@@ -192,7 +192,7 @@ def _find_local_image(client: Any, name: str) -> Any | None:
     import docker
 
     try:
-        with convert_docker_errors_to_user_errors("look for an image"):
+        with convert_docker_errors("look for an image"):
             image: Any = client.images.get(name)
             return image
     except UserError as error:
@@ -206,9 +206,7 @@ def _get_python_version_of_image(client: Any, base: Any) -> str:
     known: Path = get_cache_directory() / "python-of" / base.id.replace(":", "-")
     if known.is_file():
         return known.read_text()
-    with convert_docker_errors_to_user_errors(
-        f"get the Python version of {base.id} (the base image must have python3)"
-    ):
+    with convert_docker_errors(f"get the Python version of {base.id} (the base image must have python3)"):
         version = _run_script_in_image(
             client, base.id, "import sys; print('%d.%d.%d' % sys.version_info[:3])"
         )

@@ -9,7 +9,7 @@ from typing import Any
 from ...api.errors import UserError
 from ..leftovers import Leftover
 from ..run_id import LABEL
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 
 MAX_PARALLEL_REMOVALS = 8
 NODE_IMAGE = "chaos.image=node"
@@ -27,7 +27,7 @@ def remove_docker_resources_of_run(client: Any, run: str) -> None:
             errors.append(error)
 
     with ThreadPoolExecutor(MAX_PARALLEL_REMOVALS) as pool:
-        for step in _group_resources_by_removal_order(client, f"{LABEL}={run}"):
+        for step in _removal_groups(client, f"{LABEL}={run}"):
             list(pool.map(remove_resource_and_record_error, step))
     if errors:
         raise errors[0]
@@ -37,14 +37,14 @@ def find_leftovers(client: Any, label: str = LABEL) -> list[Leftover]:
     """Return all Docker resources with the label, in a valid removal order. Raises `UserError` on engine
     errors.
     """
-    return [leftover for step in _group_resources_by_removal_order(client, label) for leftover in step]
+    return [leftover for step in _removal_groups(client, label) for leftover in step]
 
 
 def find_outdated_node_images(client: Any) -> list[Leftover]:
     """Return the unused node images except the newest. Every change to the source code creates a new
     image.
     """
-    with convert_docker_errors_to_user_errors("list the images of nodes"):
+    with convert_docker_errors("list the images of nodes"):
         images = client.images.list(filters={"label": NODE_IMAGE})
         used = {
             container.attrs["Image"] for container in client.containers.list(all=True, ignore_removed=True)
@@ -54,7 +54,7 @@ def find_outdated_node_images(client: Any) -> list[Leftover]:
         Leftover(
             f"image {', '.join(image.tags) or image.id}",
             "",
-            _make_idempotent_removal_callback(client.images.remove, image=image.id, force=True),
+            _idempotent_removal(client.images.remove, image=image.id, force=True),
             shared=True,
         )
         for image in newest_first[1:]
@@ -62,13 +62,13 @@ def find_outdated_node_images(client: Any) -> list[Leftover]:
     ]
 
 
-def _group_resources_by_removal_order(client: Any, label: str) -> list[list[Leftover]]:
+def _removal_groups(client: Any, label: str) -> list[list[Leftover]]:
     """Return the Docker resources that have the label, as batches to remove in order: node containers,
     sandbox containers, and then networks and volumes.
 
     Node containers come before sandboxes, because they use the sandbox's network namespace.
     """
-    with convert_docker_errors_to_user_errors("list the leftovers of earlier runs"):
+    with convert_docker_errors("list the leftovers of earlier runs"):
         filters = {"label": label}
         containers = client.containers.list(all=True, filters=filters, ignore_removed=True)
         networks = client.networks.list(filters=filters)
@@ -79,7 +79,7 @@ def _group_resources_by_removal_order(client: Any, label: str) -> list[list[Left
             Leftover(
                 f"container {c.name}",
                 c.labels[LABEL],
-                _make_idempotent_removal_callback(c.remove, v=True, force=True),
+                _idempotent_removal(c.remove, v=True, force=True),
             ),
         )
         for c in containers
@@ -89,16 +89,14 @@ def _group_resources_by_removal_order(client: Any, label: str) -> list[list[Left
         [leftover for is_sandbox, leftover in held if is_sandbox],
         [
             *(
-                Leftover(
-                    f"network {n.name}", n.attrs["Labels"][LABEL], _make_idempotent_removal_callback(n.remove)
-                )
+                Leftover(f"network {n.name}", n.attrs["Labels"][LABEL], _idempotent_removal(n.remove))
                 for n in networks
             ),
             *(
                 Leftover(
                     f"volume {v.name}",
                     v.attrs["Labels"][LABEL],
-                    _make_idempotent_removal_callback(v.remove, force=True),
+                    _idempotent_removal(v.remove, force=True),
                 )
                 for v in volumes
             ),
@@ -106,13 +104,13 @@ def _group_resources_by_removal_order(client: Any, label: str) -> list[list[Left
     ]
 
 
-def _make_idempotent_removal_callback(remove: Callable[..., None], **how: Any) -> Callable[[], None]:
+def _idempotent_removal(remove: Callable[..., None], **how: Any) -> Callable[[], None]:
     """Return a function that removes a resource and succeeds if it is already removed or being removed."""
 
     def remove_resource() -> None:
         import docker
 
-        with convert_docker_errors_to_user_errors("remove the leftovers of a run"):
+        with convert_docker_errors("remove the leftovers of a run"):
             try:
                 remove(**how)
             except docker.errors.NotFound:

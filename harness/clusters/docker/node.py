@@ -27,7 +27,7 @@ from ..event_files import EventFile
 from ..handle import POLL_S, NodeHandle
 from ..run_id import LABEL, RUN_ID_VARIABLE
 from .attached import ContainerStreams, attach_to_container_streams
-from .engine import convert_docker_errors_to_user_errors
+from .engine import convert_docker_errors
 
 MOUNT = "/chaos/node"
 """The mount point of the node's part of the run directory, which holds its environment and event files."""
@@ -105,20 +105,18 @@ class DockerNode(NodeHandle):
     def get_reachable_address(self, use: str) -> Address:
         return Address(PUBLISHED, self._published[use])
 
-    async def start_network_and_disk_holder_container(self, disk_mb: int) -> None:
+    async def start_holder(self, disk_mb: int) -> None:
         """Create and start the node's sandbox: a container that holds its network, disk and agent for the
         whole run. Raises `UserError` on failure.
         """
         self._place.mkdir(parents=True, exist_ok=True)
         if self._user == NOBODY_UID:
             self._place.chmod(0o777)
-        self._sandbox = await asyncio.to_thread(self._create_network_and_disk_holder_container, disk_mb)
+        self._sandbox = await asyncio.to_thread(self._create_holder, disk_mb)
         self._agent.streams = await attach_to_container_streams(
             self._sandbox, self._agent.process_agent_output
         )
-        with convert_docker_errors_to_user_errors(
-            f"start the sandbox (network and disk container) of node {self.name}"
-        ):
+        with convert_docker_errors(f"start the sandbox (network and disk container) of node {self.name}"):
             await asyncio.to_thread(self._sandbox.start)
             await asyncio.to_thread(self._sandbox.reload)
         settings = self._sandbox.attrs["NetworkSettings"]
@@ -127,18 +125,14 @@ class DockerNode(NodeHandle):
             use: int(settings["Ports"][f"{port}/tcp"][0]["HostPort"]) for use, port in self.ports.items()
         }
         try:
-            self.clock_ahead_ns = await self._agent.initialize_agent_and_measure_clock_offset(
-                self.address, self.ports.values()
-            )
+            self.clock_ahead_ns = await self._agent.initialize_agent(self.address, self.ports.values())
         except AgentError as error:
             raise UserError(
                 f"the container that holds the network and disk of node {self.name} does not work: {error}"
             ) from None
 
-    def _create_network_and_disk_holder_container(self, disk_mb: int) -> Any:
-        with convert_docker_errors_to_user_errors(
-            f"create the sandbox (network and disk container) of node {self.name}"
-        ):
+    def _create_holder(self, disk_mb: int) -> Any:
+        with convert_docker_errors(f"create the sandbox (network and disk container) of node {self.name}"):
             volume = self._client.volumes.create(
                 self._name,
                 driver="local",
@@ -177,7 +171,7 @@ class DockerNode(NodeHandle):
         """Discard data that the node wrote outside its disk volume. Called before the disk is wiped."""
 
     def _create_container(self) -> Any:
-        with convert_docker_errors_to_user_errors(f"create node {self.name}"):
+        with convert_docker_errors(f"create node {self.name}"):
             return self._client.containers.create(
                 self._image,
                 ["python3", *self.command, "--environment", f"{MOUNT}/environment.json"],
@@ -204,7 +198,7 @@ class DockerNode(NodeHandle):
         self._streams = await attach_to_container_streams(
             self._container, self._append_container_output_to_log
         )
-        with convert_docker_errors_to_user_errors(f"start node {self.name}"):
+        with convert_docker_errors(f"start node {self.name}"):
             await asyncio.to_thread(self._container.start)
         self.begun.set()
         for request in self.standing.requests_in_force:

@@ -30,7 +30,7 @@ HARNESS_ONLY_PACKAGES = ("checkers", "workloads", "nemeses", "reports")
 MANYLINUX = ("manylinux_2_28", "manylinux_2_17", "manylinux2014")
 
 
-def get_python_packages_needed_by_node(system: System) -> tuple[list[str], tuple[str, ...]]:
+def node_python_packages(system: System) -> tuple[list[str], tuple[str, ...]]:
     """Return the local top-level packages that a node of this system imports, and its third-party
     requirements.
     """
@@ -74,7 +74,7 @@ def install_requirements(wanted: tuple[str, ...], *, python: str, machine: str) 
 
     The result is cached. Raises `UserError` if the packages cannot be downloaded.
     """
-    pinned = tuple(_pin_requirement_to_installed_version(line) for line in wanted)
+    pinned = tuple(_pin_requirement(line) for line in wanted)
     digest = hashlib.blake2b(repr((pinned, python, machine)).encode(), digest_size=8).hexdigest()
     place = get_cache_directory() / "site" / digest
     if place.is_dir():
@@ -127,7 +127,7 @@ def find_missing_dependencies(site: Path, python: str) -> tuple[str, ...]:
     )
 
 
-def _pin_requirement_to_installed_version(line: str) -> str:
+def _pin_requirement(line: str) -> str:
     """Pin a requirement to the locally installed version, so that simulation and containers run the same
     code.
     """
@@ -199,7 +199,7 @@ def copy_package_sources_and_hash(packages: Iterable[str], target: Path) -> str:
             ignore=shutil.ignore_patterns("__pycache__", "*.pyc", "vendor", *left_out),
         )
         if name == PACKAGE:
-            _replace_symlink_stubs_with_directories(origin.parent, target / name)
+            _replace_symlink_stubs(origin.parent, target / name)
             shutil.copy(origin.parent.with_suffix(".pth"), target / "sitecustomize.py")
     for file in sorted(target.rglob("*")):
         if file.is_file():
@@ -207,7 +207,7 @@ def copy_package_sources_and_hash(packages: Iterable[str], target: Path) -> str:
     return digest.hexdigest()
 
 
-def _replace_symlink_stubs_with_directories(package: Path, copy: Path) -> None:
+def _replace_symlink_stubs(package: Path, copy: Path) -> None:
     """Replace symbolic link stubs in the copied package with the directories that they refer to. Git
     checks out symbolic links as plain files on some systems.
     """

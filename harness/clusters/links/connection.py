@@ -59,9 +59,9 @@ class Connection:
             reset(transport)
             return
         self._unanswered = "drop" in (self.out.link.cut, self.back.link.cut)
-        self.connect_to_target_unless_link_is_cut()
+        self.connect_unless_cut()
 
-    def connect_to_target_unless_link_is_cut(self) -> None:
+    def connect_unless_cut(self) -> None:
         """Connect to the target once both directions of the link are open.
 
         If the source gave up while packets were dropped, reset the connection instead: a real handshake would
@@ -154,7 +154,7 @@ class Endpoint(asyncio.Protocol):
         self._connection.handle_endpoint_closed()
 
     def pause_writing(self) -> None:
-        self._hears.pause_or_resume_reading_from_sender(full=True)
+        self._hears.apply_backpressure(full=True)
 
     def resume_writing(self) -> None:
-        self._hears.pause_or_resume_reading_from_sender(full=False)
+        self._hears.apply_backpressure(full=False)

@@ -46,7 +46,7 @@ class DatagramRelay:
         self._networks = networks
         self._faces: dict[MirroredPort, PortMirror] = {}
 
-    def expose_udp_port_in_other_namespace(self, owner: str, port: int, seen_by: str) -> socket.socket | None:
+    def expose_udp_port(self, owner: str, port: int, seen_by: str) -> socket.socket | None:
         """Make a UDP port of the host `owner` reachable in the network namespace of the host `seen_by`.
         Return the relay socket, or None if the port is already in use there.
         """
@@ -70,7 +70,7 @@ class DatagramRelay:
     def list_relay_socket_ports(self) -> list[MirroredPort]:
         return list(self._faces)
 
-    def close_relay_sockets_of_unbound_ports(self, ports: Mapping[str, Set[int]], looked_at: float) -> None:
+    def close_unused_relays(self, ports: Mapping[str, Set[int]], looked_at: float) -> None:
         """Close the relay sockets of UDP ports that were no longer bound when the ports were scanned at
         time `looked_at`.
         """
@@ -90,7 +90,7 @@ class DatagramRelay:
         link.record_send_attempt(now)
         if link.cut is not None or link.should_drop_datagram():
             return
-        as_source = self.expose_udp_port_in_other_namespace(source, source_port, target)
+        as_source = self.expose_udp_port(source, source_port, target)
         if as_source is None:
             return
 

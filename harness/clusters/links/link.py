@@ -54,7 +54,7 @@ class Link:
     @cut.setter
     def cut(self, how: CutMode | None) -> None:
         self._cut = how
-        self._recompute_whether_link_is_healthy()
+        self._update_health()
 
     @property
     def quality(self) -> LinkQuality:
@@ -63,14 +63,14 @@ class Link:
     @quality.setter
     def quality(self, quality: LinkQuality) -> None:
         self._quality = quality
-        self._recompute_whether_link_is_healthy()
+        self._update_health()
 
-    def _recompute_whether_link_is_healthy(self) -> None:
+    def _update_health(self) -> None:
         self.sound = self._cut is None and self._quality == UNIMPAIRED and self._request_delay is None
 
     def set_request_delay(self, delay: RequestDelay | None) -> None:
         self._request_delay = delay
-        self._recompute_whether_link_is_healthy()
+        self._update_health()
 
     def take_request_delay_seconds(self, data: bytes) -> float:
         """Return the additional delay for a chunk of data. Only the first matching request has one."""
@@ -149,7 +149,7 @@ class Pipe:
         self._waiting.append((self._due, data))
         self._waiting_bytes += len(data)
         if self._waiting_bytes > WINDOW_BYTES:
-            self.pause_or_resume_reading_from_sender(full=True)
+            self.apply_backpressure(full=True)
         self.deliver_data_whose_delay_elapsed()
 
     def queue_end_of_stream(self, *, abandoned: bool) -> None:
@@ -182,7 +182,7 @@ class Pipe:
             self._write_to_receiver(data)
             self._waiting_bytes -= len(data)
         if held_back and self._waiting_bytes <= WINDOW_BYTES:
-            self.pause_or_resume_reading_from_sender(full=False)
+            self.apply_backpressure(full=False)
         if self._waiting:
             self._timer = self._loop.call_at(self._waiting[0][0], self.deliver_data_whose_delay_elapsed)
 
@@ -221,7 +221,7 @@ class Pipe:
             if transport is not None:
                 reset(transport)
 
-    def pause_or_resume_reading_from_sender(self, full: bool) -> None:
+    def apply_backpressure(self, full: bool) -> None:
         """Pause or resume reading from the sender, like TCP flow control."""
         if self._sender is None or self._sender.is_closing():
             return

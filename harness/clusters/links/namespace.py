@@ -67,7 +67,7 @@ class Namespace:
                 for verb, told in ((SET_ADDRESS, address), (SET_MASK, ONE_HOST)):
                     fcntl.ioctl(any_socket, verb, ADDRESS.pack(b"lo:%d" % number, socket.AF_INET, 0, told))
 
-    def move_current_thread_into_namespace(self) -> None:
+    def move_thread_into(self) -> None:
         """Move the calling thread into the namespace. A child process calls this before exec."""
         call_libc("setns", self._inside, NEW_NETWORK)
 
@@ -76,7 +76,7 @@ class Namespace:
         """Run the body of a `with` statement inside this network namespace. Sockets created in the body
         stay in the namespace afterwards.
         """
-        self.move_current_thread_into_namespace()
+        self.move_thread_into()
         try:
             yield
         finally:

@@ -175,7 +175,7 @@ class Links:
             self._listen_in_source_namespace("", ANYWHERE, lambda: SharedProxyProtocol(create_connection))
         )
 
-    def expose_udp_ports_in_other_namespaces(
+    def expose_udp_ports(
         self, datagrams: Mapping[str, Mapping[int, bool]], members: Iterable[str], looked_at: float
     ) -> None:
         """Make the unconnected UDP ports of each host reachable from the network namespaces of all other
@@ -192,8 +192,8 @@ class Links:
                 ]
                 for port in [port for port, hears in ports.items() if hears]:
                     for member in seen_by:
-                        self._datagrams.expose_udp_port_in_other_namespace(owner, port, member)
-            self._datagrams.close_relay_sockets_of_unbound_ports(
+                        self._datagrams.expose_udp_port(owner, port, member)
+            self._datagrams.close_unused_relays(
                 {owner: ports.keys() for owner, ports in datagrams.items()}, looked_at
             )
 
@@ -270,7 +270,7 @@ class Links:
                 pipe.resume_delivery_after_partition(was)
             for connection in list(self._connections.values()):
                 if link in (connection.out.link, connection.back.link):
-                    connection.connect_to_target_unless_link_is_cut()
+                    connection.connect_unless_cut()
             return link.stopped
 
         return self._call_in_proxy_thread(heal_link_in_proxy_thread)
@@ -291,7 +291,7 @@ class Links:
 
     # ── traffic statistics ───────────────────────────────────────────────────────────────────────────
 
-    def get_seconds_since_last_send_on_link(self, source: str, target: str) -> float:
+    def link_idle_seconds(self, source: str, target: str) -> float:
         """Return the seconds since the last attempt to send over the link."""
 
         def compute_link_idle_seconds() -> float:

@@ -36,7 +36,7 @@ def redirect_outbound_traffic(
     Traffic to the `own` and loopback addresses is not redirected, except for addresses in `foreign`. The
     first `own` address is used as the source address. Raises `OSError` on failure.
     """
-    steering = _attach_bpf_socket_lookup_program(streams, datagrams, own, foreign)
+    steering = _attach_lookup_program(streams, datagrams, own, foreign)
     try:
         for network, bits in UNICAST:
             route_address_range_to_loopback(network, bits, own[0])
@@ -46,7 +46,7 @@ def redirect_outbound_traffic(
     return steering
 
 
-def _attach_bpf_socket_lookup_program(
+def _attach_lookup_program(
     streams: socket.socket, datagrams: socket.socket, own: Sequence[str], foreign: Sequence[str]
 ) -> int:
     sockets = _invoke_bpf_system_call(CREATE_MAP, "IIII", MAP_OF_SOCKETS, 4, 8, 2)

@@ -120,12 +120,12 @@ class LocalCluster(RealCluster[NodeHandle]):
             self._own[name].disk = str(disk.image.mount_point)
         await self._between.set_up_links(self._own)
 
-    def _get_listen_advertised_and_peer_addresses(self, node: NodeHandle, use: str) -> Port:
+    def _node_addresses(self, node: NodeHandle, use: str) -> Port:
         """Return the listening, advertised and peer addresses of one port of a node. Third-party servers
         advertise their proxy's address, so that traffic from their peers is also subject to network
         faults.
         """
-        port = super()._get_listen_advertised_and_peer_addresses(node, use)
+        port = super()._node_addresses(node, use)
         return msgspec.structs.replace(port, advertised=port.peers[node.name]) if self._one_address else port
 
     async def _release_resources(self) -> None:
@@ -137,7 +137,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         """
         for node in self._own.values():
             node.program.kill_and_release_resources()
-        stray_processes.kill_processes_with_environment_value(RUN_ID_VARIABLE, self.run_id)
+        stray_processes.kill_marked_processes(RUN_ID_VARIABLE, self.run_id)
         self._remove_disk_images(self._undoing)
         self._undoing.set_undo_command(self.run_id)
         self._undoing.close()
@@ -147,7 +147,7 @@ class LocalCluster(RealCluster[NodeHandle]):
     async def leave(self, node: str, *, patience_ms: float) -> Evidence:
         if node not in self._own:
             return await self.kill(node)
-        self._news.set_whether_node_should_be_running(node, up=False)
+        self._news.set_expected_running(node, up=False)
         began = time.monotonic()
         await self._own[node].stop_gracefully(patience_ms / 1000)
         return Evidence(not self.running(node), f"{node} ended after {time.monotonic() - began:.1f} s")

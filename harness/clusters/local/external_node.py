@@ -100,11 +100,11 @@ class ExternalNode(NodeHandle):
             what = f"{self} has no command `cut`"
             return Evidence(None, what, felt=False) if other._server.cut else Evidence(False, what)
         self._undoing.set_undo_command(
-            self._format_link_name(other), self._insert_peer_address_into_command(self._server.heal, other)
+            self._format_link_name(other), self._insert_peer_address(self._server.heal, other)
         )
         missed = await self._sees_peer_as_down(other)
         self._deaf[other.name] = other, asyncio.create_task(self._wait_until_peer_seen_down(other, missed))
-        await self._run_command(self._insert_peer_address_into_command(self._server.cut, other))
+        await self._run_command(self._insert_peer_address(self._server.cut, other))
         return Evidence(None, f"ran the command that cuts {self} off from {other.name}")
 
     async def heal(self, other: ExternalNode) -> Evidence:
@@ -113,14 +113,14 @@ class ExternalNode(NodeHandle):
         _, missing = self._deaf.pop(other.name)
         felt = missing.done() and not missing.cancelled() and missing.result()
         missing.cancel()
-        await self._run_command(self._insert_peer_address_into_command(self._server.heal, other))
+        await self._run_command(self._insert_peer_address(self._server.heal, other))
         self._undoing.set_undo_command(self._format_link_name(other))
         return Evidence(True, f"ran the command that reconnects {self} to {other.name}", felt=felt)
 
     def _format_link_name(self, other: ExternalNode) -> str:
         return f"{other.name} to {self.name}"
 
-    def _insert_peer_address_into_command(self, command: str, other: ExternalNode) -> str:
+    def _insert_peer_address(self, command: str, other: ExternalNode) -> str:
         return command.replace(OTHER_HOST_PLACEHOLDER, shlex.quote(other.address))
 
     async def _sees_peer_as_down(self, other: ExternalNode) -> bool:

@@ -79,18 +79,18 @@ class HostNetwork(LocalNetwork):
         self._whose.close()
 
     async def cut(self, source: str, target: str, how: CutMode) -> Evidence:
-        past = await self._count_unproxied_connections_between_hosts(source, target)
+        past = await self._count_unproxied(source, target)
         told = await super().cut(source, target, how)
         if self._hear_datagrams.issuperset((source, target)):
             return Evidence(False, f"{source} and {target} have UDP ports, which bypass the link proxies")
-        if past and not (told.verified and self._list_links_between_node_and_all_clients(source, target)):
+        if past and not (told.verified and self._client_links(source, target)):
             # If a client's own link is in use, the bypassing connections belong to another client.
             return Evidence(
                 False, f"{past} connections between {source} and {target} bypass the link proxies"
             )
         return told
 
-    async def _count_unproxied_connections_between_hosts(self, source: str, target: str) -> int:
+    async def _count_unproxied(self, source: str, target: str) -> int:
         """Return the number of connections between the two hosts that do not go through a proxy."""
         if time.monotonic() - self._looked_at > SCAN_CACHE_S:
             self._past = await asyncio.to_thread(self._count_all_unproxied_connections)

@@ -59,8 +59,8 @@ class NamespaceNetwork(LocalNetwork):
         for node in nodes.values():
             for use in node.ports:
                 await self._expose_port_in_other_namespaces(node.name, node.get_listen_address(use))
-        await self._expose_newly_bound_ports_to_other_hosts()
-        self._following = asyncio.ensure_future(self._expose_newly_bound_ports_periodically())
+        await self._expose_new_ports()
+        self._following = asyncio.ensure_future(self._watch_new_ports())
 
     async def _expose_port_in_other_namespaces(self, owner: str, at: Address) -> list[tuple[str, Address]]:
         """Make a port of the host `owner` reachable from the other network namespaces, by opening a proxy
@@ -81,14 +81,14 @@ class NamespaceNetwork(LocalNetwork):
 
     # ── dynamically opened ports ─────────────────────────────────────────────────────────────────────
 
-    async def _expose_newly_bound_ports_periodically(self) -> None:
+    async def _watch_new_ports(self) -> None:
         while True:
             await asyncio.sleep(max(LOOK_S, self._looking_s / SHARE))
-            await self._expose_newly_bound_ports_to_other_hosts()
+            await self._expose_new_ports()
 
-    async def _expose_newly_bound_ports_to_other_hosts(self) -> None:
+    async def _expose_new_ports(self) -> None:
         looked_at = time.monotonic()
-        there = await self._find_bound_ports_not_in_configuration()
+        there = await self._undeclared_ports()
         listening = {
             (owner, each.address)
             for owner, ports in there.items()
@@ -104,11 +104,9 @@ class NamespaceNetwork(LocalNetwork):
             owner: {each.address.port: each.hears for each in ports if each.protocol == "udp"}
             for owner, ports in there.items()
         }
-        self.proxies.expose_udp_ports_in_other_namespaces(
-            datagrams, (*self._nodes, UNKNOWN_CLIENT), looked_at
-        )
+        self.proxies.expose_udp_ports(datagrams, (*self._nodes, UNKNOWN_CLIENT), looked_at)
 
-    async def _find_bound_ports_not_in_configuration(self) -> dict[str, list[BoundSocket]]:
+    async def _undeclared_ports(self) -> dict[str, list[BoundSocket]]:
         """Return each host's bound ports, excluding configured node ports and the proxies' own ports."""
         found = await asyncio.to_thread(self._read_socket_tables)
         known = {("tcp", port) for node in self._nodes.values() for port in node.ports.values()}

@@ -52,9 +52,9 @@ class LocalNetwork(Network, ABC):
     async def degrade(self, source: str, target: str, quality: LinkQuality) -> Evidence:
         self._poor[source, target] = quality
         felt = False
-        if clients := self._list_links_between_node_and_all_clients(source, target):
+        if clients := self._client_links(source, target):
             alike = all(self._poor.get(link) == quality for link in clients)
-            unknown = self._get_link_for_unidentified_clients(source, target)
+            unknown = self._default_client_link(source, target)
             felt = self._set_proxy_link_quality(unknown, quality if alike else UNIMPAIRED)
         done = await super().degrade(source, target, quality)
         return Evidence(done.verified, done.detail, felt=felt or done.felt)
@@ -66,14 +66,14 @@ class LocalNetwork(Network, ABC):
         Connections from unidentified clients have their own link to each node. That link is included once all
         known clients are cut off from the node.
         """
-        clients = self._list_links_between_node_and_all_clients(source, target)
+        clients = self._client_links(source, target)
         last = bool(clients) and self._cut.issuperset(clients)
         return [
             (source, target),
-            *([self._get_link_for_unidentified_clients(source, target)] if last else []),
+            *([self._default_client_link(source, target)] if last else []),
         ]
 
-    def _list_links_between_node_and_all_clients(self, source: str, target: str) -> Sequence[Link]:
+    def _client_links(self, source: str, target: str) -> Sequence[Link]:
         """Given a link between a client and a node, return the link in the same direction between every
         client and that node. Return an empty list for a link between two nodes.
         """
@@ -81,5 +81,5 @@ class LocalNetwork(Network, ABC):
             return [(client, target) for client in self._clients]
         return [(source, client) for client in self._clients if target in self._clients]
 
-    def _get_link_for_unidentified_clients(self, source: str, target: str) -> Link:
+    def _default_client_link(self, source: str, target: str) -> Link:
         return (UNKNOWN_CLIENT, target) if source in self._clients else (source, UNKNOWN_CLIENT)

@@ -53,7 +53,7 @@ class LocalNode(AgentManagedNode):
     def _prepare_child_process(self) -> None:
         kill_self_when_parent_exits()
         if self.network is not None:
-            self.network.move_current_thread_into_namespace()
+            self.network.move_thread_into()
 
     async def _is_port_open(self, host: str, port: int) -> bool:
         """Return True if the port is open in the node's own namespace. Outside the namespace, a proxy

@@ -87,5 +87,5 @@ class SshBackend(Backend):
             if folder is None:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="chaos-ssh-")))
             cluster = SshCluster(hosts, system, topology, config, bugs, seed, folder.resolve())
-            stack.callback(cluster.close_proxies_and_ssh_connections)
+            stack.callback(cluster.close_connections)
             return run_scenario(scenario, cluster)

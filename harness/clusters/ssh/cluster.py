@@ -103,7 +103,7 @@ class SshCluster(RealCluster[SshNode]):
         """Remove all of the run's resources from the hosts."""
         await await_all_then_raise_first_error(node.close() for node in self._nodes.values())
 
-    def close_proxies_and_ssh_connections(self) -> None:
+    def close_connections(self) -> None:
         """Close all proxies and SSH connections immediately. Safe to call however the run ends."""
         self._network.close()
         for node in self._nodes.values():

@@ -44,7 +44,7 @@ class NodeBundle:
             return self._made[python, machine]
 
     def _build_archive(self, python: str, machine: str) -> tuple[str, bytes]:
-        tops, wanted = packages.get_python_packages_needed_by_node(self._system)
+        tops, wanted = packages.node_python_packages(self._system)
         site = packages.install_requirements(wanted, python=python, machine=machine)
         with tempfile.TemporaryDirectory(prefix="chaos-ssh-") as scratch:
             source = Path(scratch)

@@ -86,16 +86,14 @@ def _find_leftovers_on_host(connection: Connection) -> list[Leftover]:
     for run, pids, rules, notes in told:
         commands = [f"kill -9 {pid} 2>/dev/null || true" for pid in pids]
         commands += [shlex.join((*root, "iptables", "-w", "-D", *shlex.split(rule)[1:])) for rule in rules]
-        commands += build_netem_and_clock_reset_commands(notes, root, host.python)
+        commands += reset_commands(notes, root, host.python)
         commands.append(f"rm -rf {shlex.quote(f'{home}/runs/{run}')}")
         what = f"on host {host.address}: run directory, {len(pids)} processes, {len(rules)} firewall rules"
         leftovers.append(Leftover(what, run, _make_remote_cleanup_callback(host, commands)))
     return leftovers
 
 
-def build_netem_and_clock_reset_commands(
-    notes: Mapping[str, str], root: Sequence[str], python: str
-) -> list[str]:
+def reset_commands(notes: Mapping[str, str], root: Sequence[str], python: str) -> list[str]:
     """Return shell commands that remove netem settings and restore the clock, based on an agent's marker
     files.
     """

@@ -73,9 +73,7 @@ class SshNode(AgentManagedNode):
         self._agent.streams = SshStreams(channel, self.name, self._agent.process_agent_output)
         self._alive = asyncio.ensure_future(self._send_heartbeats())
         try:
-            self.clock_ahead_ns = await self._agent.initialize_agent_and_measure_clock_offset(
-                self.address, self.ports.values()
-            )
+            self.clock_ahead_ns = await self._agent.initialize_agent(self.address, self.ports.values())
         except AgentError as error:
             raise UserError(f"host {self.address}: {error}") from None
 

@@ -63,13 +63,9 @@ class Clock(FaultKind):
             [await self.inject_at(fault, target, skew) for target, skew in skews.items()]
         )
         if mode == "strobe":
-            fault.memory = asyncio.ensure_future(
-                self._reset_clock_offsets_periodically(fault, skews, to_and_fro=True)
-            )
+            fault.memory = asyncio.ensure_future(self._reset_periodically(fault, skews, to_and_fro=True))
         elif mode == "sawtooth":
-            fault.memory = asyncio.ensure_future(
-                self._reset_clock_offsets_periodically(fault, skews, to_and_fro=False)
-            )
+            fault.memory = asyncio.ensure_future(self._reset_periodically(fault, skews, to_and_fro=False))
         return evidence
 
     async def end(self, fault: ActiveFault, targets: Sequence[str], links: Sequence[Link]) -> Evidence:
@@ -81,7 +77,7 @@ class Clock(FaultKind):
         skew = wanted[-1] if wanted else Skew()
         return await fault.cluster.skew(place, offset_ms=skew.offset_ms, rate=skew.rate)
 
-    async def _reset_clock_offsets_periodically(
+    async def _reset_periodically(
         self, fault: ActiveFault, skews: Mapping[str, Skew], *, to_and_fro: bool
     ) -> None:
         """Set the target nodes' clocks to their skewed values again once per period. If `to_and_fro` is

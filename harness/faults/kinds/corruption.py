@@ -94,7 +94,7 @@ class Corruption(FaultKind):
         cluster, files = fault.cluster, fault.cluster.get_data_files(node)
         if _is_held_by_another_fault(fault, node) or not cluster.running(node):
             return Evidence(False, f"{node} was down or paused, so its files were not damaged")
-        fault.site.get_faults_affecting_node_or_link("excused", node)[fault.position] = None
+        fault.site.faults_affecting("excused", node)[fault.position] = None
         damage = fault.memory[node] = Damage()
         if fault.params["graceful"] and "stop" in cluster.capabilities:
             await cluster.leave(node, patience_ms=SHUTDOWN_TIMEOUT_MS)
@@ -150,7 +150,7 @@ class Corruption(FaultKind):
 
     async def _release(self, fault: ActiveFault, node: str) -> None:
         """Stop excusing exits of the node, and delete the copies that a repair would have needed."""
-        fault.site.get_faults_affecting_node_or_link("excused", node).pop(fault.position, None)
+        fault.site.faults_affecting("excused", node).pop(fault.position, None)
         for purpose in (UNDAMAGED, DAMAGED):
             await fault.cluster.get_data_files(node).discard_copy(_name_copy(purpose, fault))
 
@@ -262,7 +262,7 @@ def _name_copy(purpose: str, fault: ActiveFault) -> str:
 
 
 def _is_held_by_another_fault(fault: ActiveFault, node: str) -> bool:
-    return any(fault.site.get_faults_affecting_node_or_link(state, node) for state in ("down", "paused"))
+    return any(fault.site.faults_affecting(state, node) for state in ("down", "paused"))
 
 
 def _has_exited(fault: ActiveFault, node: str) -> bool:

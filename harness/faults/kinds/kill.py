@@ -32,17 +32,17 @@ class Kill(FaultKind):
             await fault.cluster.client_host(node).kill()
             return Evidence(True)
         already = fault.site.is_node_down(node)
-        fault.site.get_faults_affecting_node_or_link("down", node)[fault.position] = None
+        fault.site.faults_affecting("down", node)[fault.position] = None
         return Evidence(True, f"{node} was down already") if already else await fault.cluster.kill(node)
 
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
         if node in fault.cluster.topology.clients:
             return Evidence(True)
-        claims = fault.site.get_faults_affecting_node_or_link("down", node)
+        claims = fault.site.faults_affecting("down", node)
         claims.pop(fault.position, None)
         if claims:
             return Evidence(True, f"{node} is not restarted yet, because another fault keeps it stopped")
-        fault.site.get_faults_affecting_node_or_link("paused", node).clear()
+        fault.site.faults_affecting("paused", node).clear()
         if fault.cluster.running(node):
             return Evidence(True, f"{node} was running already")
         if node not in fault.cluster.members:
@@ -69,7 +69,7 @@ class Stop(Kill):
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
         already = fault.site.is_node_down(node)
-        fault.site.get_faults_affecting_node_or_link("down", node)[fault.position] = None
+        fault.site.faults_affecting("down", node)[fault.position] = None
         if already:
             return Evidence(True, f"{node} was down already")
         return await fault.cluster.leave(node, patience_ms=fault.params["patience_ms"])
@@ -111,7 +111,7 @@ class Power(Kill):
         unsynced data.
         """
         if node not in fault.cluster.topology.clients:
-            fault.site.get_faults_affecting_node_or_link("down", node)[fault.position] = None
+            fault.site.faults_affecting("down", node)[fault.position] = None
         return await fault.cluster.power_fail(node, torn=fault.params["torn"])
 
 
@@ -181,7 +181,7 @@ class CrashAt(Kill):
             return
         self._remove_protocol_step_triggers(fault)
         fault.trigger_as(fault_kinds()["kill"], (node,))
-        fault.site.get_faults_affecting_node_or_link("down", node)[fault.position] = None
+        fault.site.faults_affecting("down", node)[fault.position] = None
         _run_coroutine_eagerly(fault.cluster.kill(node), loop)
 
 

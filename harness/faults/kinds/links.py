@@ -27,11 +27,11 @@ class _LinkDegradation(FaultKind):
         in_force = LinkQuality(
             latency_ms=sum(asked.latency_ms for asked in wanted),
             jitter_ms=sum(asked.jitter_ms for asked in wanted),
-            loss=_compute_probability_of_at_least_one_event(asked.loss for asked in wanted),
+            loss=_chance_of_any(asked.loss for asked in wanted),
             bandwidth_kbps=min(limits, default=0.0),
-            datagram_loss=_compute_probability_of_at_least_one_event(asked.datagram_loss for asked in wanted),
-            duplicate=_compute_probability_of_at_least_one_event(asked.duplicate for asked in wanted),
-            reorder=_compute_probability_of_at_least_one_event(asked.reorder for asked in wanted),
+            datagram_loss=_chance_of_any(asked.datagram_loss for asked in wanted),
+            duplicate=_chance_of_any(asked.duplicate for asked in wanted),
+            reorder=_chance_of_any(asked.reorder for asked in wanted),
         )
         return await fault.cluster.degrade(*place, **msgspec.structs.asdict(in_force))
 
@@ -48,7 +48,7 @@ class _LinkDegradation(FaultKind):
         return bool(self.get_desired_state(self.resolve_params(params)) == UNIMPAIRED)
 
 
-def _compute_probability_of_at_least_one_event(probabilities: Iterable[float]) -> float:
+def _chance_of_any(probabilities: Iterable[float]) -> float:
     """Return the probability that at least one of several independent events occurs."""
     any_of_them = 0.0
     for probability in probabilities:

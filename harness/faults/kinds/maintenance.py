@@ -47,14 +47,10 @@ class RollingRestart(FaultKind):
         return combine_fault_effect_evidence(restarted)
 
     async def _restart_one_node(self, fault: ActiveFault, node: str) -> Evidence:
-        stopped = await _run_restart_step_and_record_in_history(
-            fault, STOP.name, node, STOP.inject_at(fault, node, None)
-        )
+        stopped = await _run_restart_step(fault, STOP.name, node, STOP.inject_at(fault, node, None))
         await asyncio.sleep(fault.params["away_ms"] / 1000)
         self.reconfigure_stopped_node(fault, node)
-        started = await _run_restart_step_and_record_in_history(
-            fault, STOP.undo, node, _restart_node_and_wait_until_listening(fault, node)
-        )
+        started = await _run_restart_step(fault, STOP.undo, node, _restart_and_wait(fault, node))
         return combine_fault_effect_evidence(
             [stopped, started, await _wait_until_cluster_is_healthy(fault, node)]
         )
@@ -93,9 +89,7 @@ class Upgrade(RollingRestart):
         fault.cluster.configure(node, {jars.setting.name: fault.params["to"] or jars.version})
 
 
-async def _run_restart_step_and_record_in_history(
-    fault: ActiveFault, f: str, node: str, doing: Awaitable[Evidence]
-) -> Evidence:
+async def _run_restart_step(fault: ActiveFault, f: str, node: str, doing: Awaitable[Evidence]) -> Evidence:
     """Await one step of a rolling restart, such as stopping a node, and record the step in the history as
     an `invoke` and an `ok` event.
     """
@@ -111,7 +105,7 @@ async def _run_restart_step_and_record_in_history(
     return done
 
 
-async def _restart_node_and_wait_until_listening(fault: ActiveFault, node: str) -> Evidence:
+async def _restart_and_wait(fault: ActiveFault, node: str) -> Evidence:
     """Restart the node and wait until it is listening."""
     begun = await STOP.undo_at(fault, node)
     starting, fault.starting = fault.starting, []

@@ -92,7 +92,7 @@ class Replace(FaultKind):
                 evidence.append(Evidence(False, f"{successor} is a member already"))
                 continue
             if lost not in fault.cluster.members:
-                evidence.append(_build_failure_evidence_for_removed_node(lost))
+                evidence.append(_removed_node_evidence(lost))
                 continue
             gone = await fault.cluster.retire(lost)
             told = await _launch_node_and_add_to_cluster(fault, successor, "replace", lost)
@@ -117,7 +117,7 @@ class Promote(FaultKind):
     async def begin(self, fault: ActiveFault) -> Evidence:
         promoted, fault.targets = fault.targets, ()
         return combine_fault_effect_evidence(
-            [await _request_membership_or_leadership_change(fault, "promote", node) for node in promoted]
+            [await _request_change(fault, "promote", node) for node in promoted]
         )
 
 
@@ -136,10 +136,7 @@ class HandOver(FaultKind):
     ends = "other nodes have taken over leadership from {who}"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
-        told = {
-            node: await _request_membership_or_leadership_change(fault, "hand-over", node)
-            for node in fault.targets
-        }
+        told = {node: await _request_change(fault, "hand-over", node) for node in fault.targets}
         fault.targets = tuple(node for node, evidence in told.items() if evidence.verified)
         return combine_fault_effect_evidence(told.values())
 
@@ -164,12 +161,12 @@ async def _remove_nodes_from_cluster(fault: ActiveFault, nodes: Sequence[str]) -
     evidence: list[Evidence] = []
     for node in nodes:
         if node not in fault.cluster.members:
-            evidence.append(_build_failure_evidence_for_removed_node(node))
+            evidence.append(_removed_node_evidence(node))
             continue
-        excuses = fault.site.get_faults_affecting_node_or_link("excused", node)
+        excuses = fault.site.faults_affecting("excused", node)
         if fault.system.exits_when_removed:
             excuses[fault.position] = None
-        told = await _request_membership_or_leadership_change(fault, "leave", node)
+        told = await _request_change(fault, "leave", node)
         if told.verified:
             fault.targets += (node,)
             told = combine_fault_effect_evidence([told, await fault.cluster.retire(node)])
@@ -187,19 +184,19 @@ async def _launch_node_and_add_to_cluster(
     """Launch a node as a new machine and add it to the cluster. Kill and pause faults on the earlier
     machine of the same name no longer apply.
     """
-    fault.site.get_faults_affecting_node_or_link("down", node).clear()
-    fault.site.get_faults_affecting_node_or_link("paused", node).clear()
+    fault.site.faults_affecting("down", node).clear()
+    fault.site.faults_affecting("paused", node).clear()
     launched = await fault.cluster.launch(node)
     # A node that another fault killed during its first start is restarted later, so it must still be added.
-    if launched.verified is False and not fault.site.get_faults_affecting_node_or_link("down", node):
+    if launched.verified is False and not fault.site.faults_affecting("down", node):
         return launched
-    told = await _request_membership_or_leadership_change(fault, change, node, replaced)
+    told = await _request_change(fault, change, node, replaced)
     if told.verified is False:
         await fault.cluster.retire(node)
     return told
 
 
-async def _request_membership_or_leadership_change(
+async def _request_change(
     fault: ActiveFault, change: Change, node: str, replaced: str | None = None
 ) -> Evidence:
     timeout_s = fault.site.change_timeout_s
@@ -210,6 +207,6 @@ async def _request_membership_or_leadership_change(
         return Evidence(None, f"the '{change}' operation for {node} was not complete after {timeout_s:g} s")
 
 
-def _build_failure_evidence_for_removed_node(node: str) -> Evidence:
+def _removed_node_evidence(node: str) -> Evidence:
     """Return failure evidence for a node that another fault has already removed."""
     return Evidence(False, f"{node} is no longer a member")

@@ -91,9 +91,9 @@ class Partition(FaultKind):
         """Cut one network link. On a real network, cutting a link that another fault has already cut does
         not show that this fault took effect.
         """
-        already_cut = list(
-            fault.site.get_faults_affecting_node_or_link(self.claim or self.name, place).values()
-        )[-1:] == [wanted]
+        already_cut = list(fault.site.faults_affecting(self.claim or self.name, place).values())[-1:] == [
+            wanted
+        ]
         evidence = await super().inject_at(fault, place, wanted)
         if not already_cut or fault.site.simulated:
             return evidence
@@ -107,9 +107,7 @@ class Partition(FaultKind):
         an idle link does not put the end of this partition in doubt.
         """
         evidence = await super().undo_at(fault, place)
-        if evidence.verified is None and fault.site.get_faults_affecting_node_or_link(
-            self.claim or self.name, place
-        ):
+        if evidence.verified is None and fault.site.faults_affecting(self.claim or self.name, place):
             return Evidence(True, f"another partition still cuts the link from {place[0]} to {place[1]}")
         return evidence
 
@@ -153,7 +151,7 @@ def get_links_cut_by_partition(
         case "clients":
             links += get_network_links_between_hosts(servers, topology.client_names, direction)
         case "bridge":
-            links += _get_links_cut_by_bridge_partition(servers, nodes, rng)
+            links += _bridge_cuts(servers, nodes, rng)
         case "ring":
             links += _get_links_cut_by_ring_partition(servers, rng)
         case _:
@@ -175,9 +173,7 @@ def _split_nodes_into_two_sides(
     return shuffled[:middle], shuffled[middle:]
 
 
-def _get_links_cut_by_bridge_partition(
-    targets: Sequence[str], nodes: Sequence[str], rng: random.Random
-) -> Sequence[Link]:
+def _bridge_cuts(targets: Sequence[str], nodes: Sequence[str], rng: random.Random) -> Sequence[Link]:
     if not targets:
         return ()
     bridge = rng.choice(list(targets))

@@ -22,21 +22,21 @@ class Pause(FaultKind):
     ends = "{who} run{s} again"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
-        if fault.site.get_faults_affecting_node_or_link("down", node):
+        if fault.site.faults_affecting("down", node):
             return Evidence(False, f"{node} was down")
-        claims = fault.site.get_faults_affecting_node_or_link("paused", node)
+        claims = fault.site.faults_affecting("paused", node)
         already = bool(claims)
         claims[fault.position] = None
         return Evidence(True, f"{node} was paused already") if already else await fault.cluster.pause(node)
 
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
-        claims = fault.site.get_faults_affecting_node_or_link("paused", node)
+        claims = fault.site.faults_affecting("paused", node)
         if fault.position not in claims:
             return Evidence(True, f"{node} was restarted meanwhile")
         del claims[fault.position]
         if claims:
             return Evidence(True, f"{node} is still paused by another fault")
-        if fault.site.get_faults_affecting_node_or_link("down", node):
+        if fault.site.faults_affecting("down", node):
             return Evidence(True, f"{node} was killed meanwhile")
         evidence = await fault.cluster.resume(node)
         if node in fault.cluster.topology.clients and not evidence.verified:

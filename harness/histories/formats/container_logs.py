@@ -49,7 +49,7 @@ class _Piece(NamedTuple):
     text: str
 
 
-def extract_program_output_from_container_log(text: str) -> UnwrappedLog | None:
+def extract_program_output(text: str) -> UnwrappedLog | None:
     """Extract the program's output, or return None if the text is not a container log. Raise `UserError`
     for a malformed line.
     """
@@ -60,7 +60,7 @@ def extract_program_output_from_container_log(text: str) -> UnwrappedLog | None:
     return None
 
 
-def reject_log_with_unknown_event_order(history: History, log: UnwrappedLog) -> None:
+def reject_unordered_log(history: History, log: UnwrappedLog) -> None:
     """Raise `UserError` if the events have no timestamps and the log's timestamps go backwards, as in
     concatenated logs.
     """

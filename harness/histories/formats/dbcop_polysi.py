@@ -66,7 +66,7 @@ def read_polysi_text(text: str) -> list[Found]:
             made[number, _ABORTED] = (number, int(session), [micro], False)
             continue
         made.setdefault((int(session), int(name)), (number, int(session), [], True))[2].append(micro)
-    return list(_build_transaction_completion_events(list(made.values())))
+    return list(_completion_events(list(made.values())))
 
 
 def read_dbcop_text(text: str) -> list[Found]:
@@ -94,7 +94,7 @@ def read_dbcop_text(text: str) -> list[Found]:
                 key, sign, value = match.groups()
                 micros.append(("w" if sign == ":=" else "r", key, None if value == "?" else int(value)))
             made.append((number, session, micros, not aborted))
-    return list(_build_transaction_completion_events(made))
+    return list(_completion_events(made))
 
 
 def read_dbcop_json(form: Any) -> list[Found]:
@@ -110,7 +110,7 @@ def read_dbcop_json(form: Any) -> list[Found]:
                     f"session {session}, transaction {place}: not a dbcop transaction: expected the fields 'events' and 'committed'"
                 ) from None
             made.append((len(made) + 1, session, micros, committed))
-    return list(_build_transaction_completion_events(made))
+    return list(_completion_events(made))
 
 
 def _parse_dbcop_event(event: Any) -> Iterator[Micro]:
@@ -130,7 +130,7 @@ def _parse_dbcop_event(event: Any) -> Iterator[Micro]:
         yield {"Read": "r", "Write": "w"}[kind], fields["variable"], fields.get("version")
 
 
-def _build_transaction_completion_events(transactions: Sequence[Transaction]) -> Iterator[Found]:
+def _completion_events(transactions: Sequence[Transaction]) -> Iterator[Found]:
     """Yield a completion event per transaction. These formats record only the order within a session, so
     there are no invocations.
     """

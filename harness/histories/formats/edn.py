@@ -74,21 +74,17 @@ def _parse_edn_values_up_to_limit(text: str, most: int | None) -> tuple[list[Any
             opened, forms = stack.pop()
             if _CLOSES.get(opened) != token:
                 raise EdnError(f"character {position}: '{token}' has no matching opening bracket")
-            _append_edn_value_unless_marked_as_discarded(
-                stack[-1][1], _build_list_set_or_map(opened, forms, position)
-            )
+            _append_unless_discarded(stack[-1][1], _build_list_set_or_map(opened, forms, position))
         elif kind in ("discard", "tag"):
             stack[-1][1].append(_DISCARD if kind == "discard" else _TAG)
         elif kind == "string":
-            _append_edn_value_unless_marked_as_discarded(
+            _append_unless_discarded(
                 stack[-1][1], _ESCAPE.sub(_decode_escape_sequence, match["string"][1:-1])
             )
         elif kind == "char":
-            _append_edn_value_unless_marked_as_discarded(
-                stack[-1][1], _parse_edn_character_literal(match["char"])
-            )
+            _append_unless_discarded(stack[-1][1], _parse_edn_character_literal(match["char"]))
         else:
-            _append_edn_value_unless_marked_as_discarded(stack[-1][1], _parse_edn_scalar(token))
+            _append_unless_discarded(stack[-1][1], _parse_edn_scalar(token))
     if len(stack) > 1:
         raise EdnError(f"'{stack[-1][0]}' is never closed")
     return stack[0][1], position
@@ -100,7 +96,7 @@ _OPEN: Final = (_DISCARD, _TAG)
 """Markers that apply to the next form."""
 
 
-def _append_edn_value_unless_marked_as_discarded(forms: list[Any], form: Any) -> None:
+def _append_unless_discarded(forms: list[Any], form: Any) -> None:
     while forms and forms[-1] is _TAG:
         forms.pop()
     if forms and forms[-1] is _DISCARD:
@@ -185,11 +181,11 @@ def read(text: str) -> tuple[list[Found], list[str]]:
     found, warnings = _read_edn_values_with_positions(text)
     for _, event in found if PROCESS_NAME in text or TUPLE in text else ():
         if isinstance(event, dict):
-            _restore_original_process_name_and_key(event)
+            _restore_names(event)
     return found, warnings
 
 
-def _restore_original_process_name_and_key(event: dict[str, Any]) -> None:
+def _restore_names(event: dict[str, Any]) -> None:
     """Restore an event's original process name and key, which chaos re-encodes when it exports a history
     to Jepsen's EDN format.
     """

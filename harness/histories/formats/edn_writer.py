@@ -21,7 +21,7 @@ def write(history: History) -> Iterator[bytes]:
     """Yield one line of EDN per event. Keys are written inside the value as `[key value]`, where
     `jepsen.independent` expects them.
     """
-    numbers = _assign_numeric_ids_to_named_processes({op.process: None for op in history})
+    numbers = _number_processes({op.process: None for op in history})
     for op in history:
         words = []
         line: dict[str, Any] = {"value": None, **convert_event_to_json_object(op)}
@@ -46,7 +46,7 @@ def write(history: History) -> Iterator[bytes]:
         yield f"{{{', '.join([*words[1:], words[0]])}}}\n".encode()
 
 
-def _assign_numeric_ids_to_named_processes(processes: Iterable[Process]) -> dict[Process, int]:
+def _number_processes(processes: Iterable[Process]) -> dict[Process, int]:
     """Assign numbers to named processes, because Jepsen treats only numeric processes as clients."""
     known = list(processes)
     free = 1 + max((process for process in known if isinstance(process, int)), default=-1)

@@ -36,16 +36,16 @@ def read(text: str) -> tuple[list[Found], list[str], str]:
         if not found[1]:
             return found
     except UserError:
-        strict = _strip_json_comments_and_trailing_commas(text)
+        strict = _strip_json_extensions(text)
         if strict == text:
             raise
         return _read_strict_json(strict)
-    strict = _strip_json_comments_and_trailing_commas(text)
+    strict = _strip_json_extensions(text)
     again = found if strict == text else _read_strict_json(strict)
     return again if len(again[0]) > len(found[0]) else found
 
 
-def _strip_json_comments_and_trailing_commas(text: str) -> str:
+def _strip_json_extensions(text: str) -> str:
     """Remove comments and trailing commas from JSON text without changing its line numbers."""
     bare = _LOOSE.sub(lambda m: m[0] if m[0][0] == '"' else "\n" * m[0].count("\n"), text)
     return _LAST_COMMA.sub(lambda m: m[1] or "", bare)

@@ -41,7 +41,7 @@ def does_log_contain_history_events(text: str) -> bool:
     return any(_parse_event_in_log_line(line) is not None for line in text[:_LOOKED_AT].split("\n"))
 
 
-def does_log_contain_client_operations(text: str) -> bool:
+def has_client_operations(text: str) -> bool:
     """Return True if a line near the start of an application log contains a history event with an
     operation name or an event type.
     """

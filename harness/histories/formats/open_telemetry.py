@@ -135,8 +135,8 @@ def read(found: Sequence[Found], word: str) -> tuple[list[Found], list[str]]:
             f"{silent}: it has no operation attributes, unlike other spans with this name: {_WHAT_TO_SET}"
         )
     _reject_nested_operations(operations, others)
-    records = [_convert_span_to_operation_record(operation) for operation in operations]
-    _make_client_ids_unique_across_programs(records, [operation.source for operation in operations])
+    records = [_span_to_record(operation) for operation in operations]
+    _qualify_client_ids(records, [operation.source for operation in operations])
     told = [f"spans that are not operations were left out: {len(others)}"] if others else []
     return [*enumerate(records, start=1)], told
 
@@ -200,7 +200,7 @@ def _reject_nested_operations(operations: Sequence[_Operation], others: Sequence
             parent = above.get((trace, parent), "")
 
 
-def _convert_span_to_operation_record(operation: _Operation) -> dict[str, Any]:
+def _span_to_record(operation: _Operation) -> dict[str, Any]:
     span, said, _ = operation
     f = next((said[name] for name in (*_DONE, _OF_DATABASES) if name in said), span.name)
     if not isinstance(f, str) or not f:
@@ -235,9 +235,7 @@ def _span_has_error(span: _Span, attributes: Mapping[str, Any]) -> bool:
     return code in _ERRORS or (has_exception and code not in _SUCCESSES)
 
 
-def _make_client_ids_unique_across_programs(
-    records: Sequence[dict[str, Any]], sources: Sequence[int]
-) -> None:
+def _qualify_client_ids(records: Sequence[dict[str, Any]], sources: Sequence[int]) -> None:
     """If several programs use the same client ID, make the ID unique by appending a number that identifies
     the program.
     """

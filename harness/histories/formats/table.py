@@ -53,9 +53,7 @@ def find_header_row_and_delimiter(text: str) -> tuple[int, str] | None:
     return None
 
 
-def find_header_row_with_arbitrary_column_names(
-    text: str, columns: Sequence[str] = ()
-) -> tuple[int, str] | None:
+def find_custom_header(text: str, columns: Sequence[str] = ()) -> tuple[int, str] | None:
     """Find a table's header line, and return its line number and delimiter, or None. The header is the
     first line that contains one of `columns`. Failing that, it is a line with at least three names and as
     many cells as the next line.
@@ -86,7 +84,7 @@ def read(text: str, columns: Sequence[str] = (), *, has_decimal_points: bool = F
 
     `columns` are names that the header has. `has_decimal_points` states that 1.250 does not mean 1250.
     """
-    header = find_header_row_and_delimiter(text) or find_header_row_with_arbitrary_column_names(text, columns)
+    header = find_header_row_and_delimiter(text) or find_custom_header(text, columns)
     if header is None:
         raise UserError(
             "no header was found: the first line must name the columns, separated by , ; | or tabs"

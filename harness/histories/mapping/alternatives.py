@@ -25,8 +25,8 @@ from .paths import get_normalized_field_name
 from .time_proposal import (
     are_records_grouped_by_client,
     find_start_and_end_field_pair,
+    largest_backward_jump,
     list_timestamps_in_field,
-    measure_largest_backward_time_jump,
 )
 
 _MAX_CLOCK_LAG_NS: Final = 10**9
@@ -55,14 +55,14 @@ def list_mapping_ambiguities(
     return [
         *finder.find_possible_outcome_fields(),
         *finder.find_possible_error_fields(),
-        *finder.find_fields_that_may_override_event_type(),
+        *finder.type_candidates(),
         *finder.find_possible_key_fields(),
-        *finder.find_fields_that_may_identify_clients(),
-        *finder.find_fields_that_may_distinguish_same_named_clients(),
+        *finder.client_candidates(),
+        *finder.client_qualifiers(),
         *finder.find_ambiguous_outcome_values(),
-        *finder.find_possible_start_and_end_fields(),
-        *finder.find_end_fields_that_may_be_durations(),
-        *finder.find_timestamps_contradicting_line_order(),
+        *finder.time_field_candidates(),
+        *finder.duration_candidates(),
+        *finder.find_unordered_times(),
         *finder.find_ambiguous_decimal_values(),
     ]
 
@@ -110,15 +110,13 @@ class _Finder:
             keys = [o.invoke.extra.get(name, o.invoke.extra.get(name.lower())) for o in operations]
             if not all(type(key) in (int, str) for key in keys) or not 1 < len(set(keys)) < len(keys):
                 continue
-            if find_client_field((name,)) is None and _is_each_value_read_from_key_it_was_written_to(
-                operations, keys
-            ):
+            if find_client_field((name,)) is None and _reads_match_keys(operations, keys):
                 question = f"'{path}' may be the key"
                 yield Alternative(
                     question, HistoryMapping(ignore=(path,)), HistoryMapping(fields={"key": path}), True
                 )
 
-    def find_fields_that_may_identify_clients(self) -> Iterator[Alternative]:
+    def client_candidates(self) -> Iterator[Alternative]:
         """If no field is known to identify the client, yield an ambiguity for each unused field that
         might: operations with the same value in that field never overlap in time.
         """
@@ -153,7 +151,7 @@ class _Finder:
                 other = HistoryMapping(fields={"error": path})
                 yield Alternative(f"'{path}' may be an error", HistoryMapping(ignore=(path,)), other, True)
 
-    def find_fields_that_may_override_event_type(self) -> Iterator[Alternative]:
+    def type_candidates(self) -> Iterator[Alternative]:
         """Yield an ambiguity for each unused field whose name suggests an outcome, such as `status`. Such
         a field may override the event's `ok`, `fail` or `info` type.
         """
@@ -168,7 +166,7 @@ class _Finder:
                 other = HistoryMapping(fields={"outcome": path})
                 yield Alternative(f"'{path}' may be the outcome", HistoryMapping(ignore=(path,)), other, True)
 
-    def find_fields_that_may_distinguish_same_named_clients(self) -> Iterator[Alternative]:
+    def client_qualifiers(self) -> Iterator[Alternative]:
         """Yield an ambiguity for each field that may distinguish several clients with the same name, such
         as the threads of one process.
         """
@@ -240,13 +238,11 @@ class _Finder:
             for word in dict.fromkeys(column):
                 key = f"{path}:{word}"
                 if inferred.get(key) == "fail":
-                    yield from self._find_failures_that_may_have_taken_effect(
-                        key, [one == word for one in column], inferred
-                    )
+                    yield from self._ambiguous_failures(key, [one == word for one in column], inferred)
                 elif inferred.get(key) == "rejected":
                     yield from self._find_ambiguous_success_flags(path, key, column, word)
 
-    def _find_failures_that_may_have_taken_effect(
+    def _ambiguous_failures(
         self, key: str, failed: list[bool], inferred: dict[str, str]
     ) -> Iterator[Alternative]:
         for path in self.mapping.get_field_paths_for_role("error"):
@@ -281,7 +277,7 @@ class _Finder:
                 question = f"every '{min(always)}' operation has {key}, which may be an unset field's default value rather than a failure"
                 yield Alternative(question, proposed, HistoryMapping(outcomes={key: "ok"}), True)
 
-    def find_possible_start_and_end_fields(self) -> Iterator[Alternative]:
+    def time_field_candidates(self) -> Iterator[Alternative]:
         """If the operations have no times, yield an ambiguity for two unused fields that could be their
         start and end times.
         """
@@ -300,7 +296,7 @@ class _Finder:
             other = HistoryMapping(fields={"start": pair[0], "end": pair[1]})
             yield Alternative(question, HistoryMapping(ignore=pair), other, True)
 
-    def find_end_fields_that_may_be_durations(self) -> Iterator[Alternative]:
+    def duration_candidates(self) -> Iterator[Alternative]:
         """Yield an ambiguity if the end-time field, such as `response_time`, may be a duration, because
         reading it as a time makes a client's operations overlap.
         """
@@ -318,11 +314,11 @@ class _Finder:
                 question, HistoryMapping(fields={"end": end}), HistoryMapping(fields={"duration": end}), True
             )
 
-    def find_timestamps_contradicting_line_order(self) -> Iterator[Alternative]:
+    def find_unordered_times(self) -> Iterator[Alternative]:
         if self.stated.order or self.mapping.order != "file":
             return
         times = list_timestamps_in_field(self.catalog, self.mapping.fields["time"])
-        jump = measure_largest_backward_time_jump(times) * NANOSECONDS[self.mapping.units["time"]]
+        jump = largest_backward_jump(times) * NANOSECONDS[self.mapping.units["time"]]
         is_grouped = are_records_grouped_by_client(self.catalog, self.mapping, times)
         if jump >= _MAX_CLOCK_LAG_NS or (
             is_grouped and (jump >= _MAX_LAG_TICKS or self.mapping.format == "csv")
@@ -352,9 +348,7 @@ class _Finder:
                     return
 
 
-def _is_each_value_read_from_key_it_was_written_to(
-    operations: Sequence[Operation], keys: Sequence[Any]
-) -> bool:
+def _reads_match_keys(operations: Sequence[Operation], keys: Sequence[Any]) -> bool:
     """Return True if `keys` is a plausible key for each operation: the keys are not just operation names,
     and every value is read only under the key that it was written under.
     """

@@ -9,9 +9,9 @@ from typing import Any
 from .paths import (
     ABSENT,
     Record,
+    first_present_getter,
     get_normalized_field_name,
     make_field_getter_for_path,
-    make_getter_for_first_non_null_field,
 )
 
 
@@ -40,7 +40,7 @@ class Catalog:
     def get_field_value_of_each_record(self, path: str) -> list[Any]:
         """Return the field's value in each record, or None where it is absent."""
         if path not in self._columns:
-            self._columns[path] = [*map(make_getter_for_first_non_null_field(path.split(",")), self.records)]
+            self._columns[path] = [*map(first_present_getter(path.split(",")), self.records)]
         return self._columns[path]
 
     def list_non_null_field_values(self, path: str) -> list[Any]:

@@ -21,10 +21,10 @@ from .paths import (
     ABSENT,
     REMAINDER,
     Record,
+    first_present_getter,
     get_normalized_field_name,
     make_field_getter_for_path,
-    make_getter_for_first_non_null_field,
-    split_path_expression_into_field_paths,
+    split_paths,
 )
 from .times import convert_duration_to_nanoseconds, convert_timestamp_to_nanoseconds
 
@@ -39,7 +39,7 @@ _NEVER: Final = (None, -1, 2**63 - 1, parse_timestamp("0001-01-01T00:00:00Z"))
 """End times of an operation that never returned. The last two are Go's largest integer and zero time."""
 
 
-def convert_records_to_standard_events(
+def to_standard_events(
     found: Sequence[Found], mapping: HistoryMapping, word: str, tie_break: TieBreak, *, empty_is_null: bool
 ) -> tuple[Sequence[Found], list[TieBreak]]:
     """Convert the records of a history file to events with the standard fields. Also return the
@@ -60,18 +60,16 @@ def convert_records_to_standard_events(
     if mapping.layout == "events":
         events = [*converter.convert_records_to_events(found)]
         return (
-            interleave_operations_by_time(_pair_invocations_with_completions(events, word), tie_break)
+            interleave_operations_by_time(_pair_records(events, word), tie_break)
             if mapping.order == "time"
             else (events, [])
         )
     if mapping.layout == "operations" and not (
         mapping.get_field_paths_for_role("start") or mapping.get_field_paths_for_role("end")
     ):
-        return [*converter.convert_untimed_records_to_completion_events(found)], []
+        return [*converter.convert_untimed(found)], []
     intervals = (
-        converter.pair_calls_with_returns
-        if mapping.layout == "calls"
-        else converter.convert_records_to_timed_operations
+        converter.pair_calls_with_returns if mapping.layout == "calls" else converter.to_timed_operations
     )(found)
     if empty_is_null:
         _convert_empty_results_to_null(intervals)
@@ -90,9 +88,7 @@ def is_identity_mapping(mapping: HistoryMapping) -> bool:
     )
 
 
-def convert_decimal_text_to_numbers_or_strings(
-    found: Sequence[Found], mapping: HistoryMapping
-) -> list[Found]:
+def convert_decimals(found: Sequence[Found], mapping: HistoryMapping) -> list[Found]:
     """Replace each `DecimalText` with a number or a string. Times remain text, which is exact."""
     times = {path for role in TIME_ROLES for path in mapping.get_field_paths_for_role(role)}
     convert = str if mapping.decimals == "text" else float
@@ -108,9 +104,7 @@ def convert_decimal_text_to_numbers_or_strings(
     ]
 
 
-def combine_status_and_error_outcomes(
-    meanings: Collection[str], *, is_query: bool, is_conditional: bool, result: Any
-) -> str:
+def combine_outcomes(meanings: Collection[str], *, is_query: bool, is_conditional: bool, result: Any) -> str:
     """Combine the outcomes indicated by an operation's status and error fields into one: `ok`, `fail`,
     `info` or `missing`.
 
@@ -130,14 +124,12 @@ def combine_status_and_error_outcomes(
     return "ok"
 
 
-def list_mapped_or_ignored_field_paths(mapping: HistoryMapping) -> set[str]:
+def used_field_paths(mapping: HistoryMapping) -> set[str]:
     """Return the paths of the record fields that the field mapping either assigns a meaning (such as key
     or value) or explicitly ignores.
     """
     paths = (path for role in ROLES for path in mapping.get_field_paths_for_role(role))
-    return {
-        part for path in (*paths, *mapping.ignore) for part in split_path_expression_into_field_paths(path)
-    }
+    return {part for path in (*paths, *mapping.ignore) for part in split_paths(path)}
 
 
 class _Converter:
@@ -148,11 +140,9 @@ class _Converter:
     def __init__(self, mapping: HistoryMapping, word: str) -> None:
         self.mapping, self.word = mapping, word
         self.paths = {role: mapping.get_field_paths_for_role(role) for role in ROLES}
-        self.select = {
-            role: make_getter_for_first_non_null_field(paths) for role, paths in self.paths.items()
-        }
+        self.select = {role: first_present_getter(paths) for role, paths in self.paths.items()}
         self.units = {role: NANOSECONDS[mapping.units.get(role, "ns")] for role in TIME_ROLES}
-        self.used = list_mapped_or_ignored_field_paths(mapping)
+        self.used = used_field_paths(mapping)
         self.consumed = {path.partition(".")[0] for path in self.used} | self.used | FIELDS
         self.request = next((p.rpartition(".")[0] for p in self.paths["operation"] if "." in p), "")
         self.outcome_paths = [(role, path) for role in ("outcome", "error") for path in self.paths[role]]
@@ -195,7 +185,7 @@ class _Converter:
         event["value"] = None if value is ABSENT else value
         return self._add_outcome_to_event(event, record, record, [kind])
 
-    def convert_untimed_records_to_completion_events(self, found: Sequence[Found]) -> Iterator[Found]:
+    def convert_untimed(self, found: Sequence[Found]) -> Iterator[Found]:
         """Convert records that have no times to completion events. The matching invocation events are
         added later, when the history is built.
         """
@@ -211,7 +201,7 @@ class _Converter:
                 raise UserError(f"{self.word} {number}: {error}") from None
             yield number, event
 
-    def convert_records_to_timed_operations(self, found: Sequence[Found]) -> list[Interval]:
+    def to_timed_operations(self, found: Sequence[Found]) -> list[Interval]:
         intervals: list[Interval] = []
         steps: set[int] = set()
         for number, record in found:
@@ -227,7 +217,7 @@ class _Converter:
         # If the durations are coarser than the clock, an operation may have taken up to one step longer.
         step, has_start = min(steps, default=1), bool(self.paths["start"])
         if any((one.start if has_start else one.end or 0) % step for one in intervals):
-            _extend_intervals_for_rounded_durations(intervals, step, has_start)
+            _widen_intervals(intervals, step, has_start)
         return intervals
 
     def _get_start_and_end_times(self, record: Record, steps: set[int]) -> tuple[int, int | None]:
@@ -382,7 +372,7 @@ class _Converter:
         f = str(event["f"]).lower()
         is_query = f in vocabulary.QUERIES
         has_condition = bool(self.paths["condition"]) and self.select["condition"](request) is not None
-        outcome = combine_status_and_error_outcomes(
+        outcome = combine_outcomes(
             meanings,
             is_query=is_query,
             is_conditional=f in vocabulary.CONDITIONAL or (has_condition and not is_query),
@@ -453,9 +443,7 @@ def _make_unknown_value_error(path: str, word: str, meanings: str) -> UserError:
     )
 
 
-def _extend_intervals_for_rounded_durations(
-    intervals: Sequence[Interval], step: int, has_start: bool
-) -> None:
+def _widen_intervals(intervals: Sequence[Interval], step: int, has_start: bool) -> None:
     """Extend each operation's time interval by up to `step` nanoseconds, to allow for rounded durations.
     An interval is never extended into the same client's neighbouring operation.
     """
@@ -475,7 +463,7 @@ def _extend_intervals_for_rounded_durations(
                 interval.end += gap
 
 
-def _pair_invocations_with_completions(events: Sequence[Found], word: str) -> list[Interval]:
+def _pair_records(events: Sequence[Found], word: str) -> list[Interval]:
     """Pair each invocation with its completion from the same process, so that the operations can be
     ordered by time.
     """

@@ -79,9 +79,7 @@ def interleave_operations_by_time(
         if interval.end is not None:
             order.append((interval.end, *chained.get((place, True), (2, place)), place, True))
     order.sort()
-    return _build_invocation_and_completion_events_in_order(
-        intervals, order, released
-    ), _list_alternative_orders_for_equal_timestamps(links)
+    return _build_ordered_events(intervals, order, released), _alternative_orders(links)
 
 
 def _find_back_to_back_operations(intervals: Sequence[Interval]) -> _Links:
@@ -103,7 +101,7 @@ def _find_back_to_back_operations(intervals: Sequence[Interval]) -> _Links:
     return links
 
 
-def _list_alternative_orders_for_equal_timestamps(links: _Links) -> list[TieBreak]:
+def _alternative_orders(links: _Links) -> list[TieBreak]:
     contested = [by_client for by_client in links.values() if len(by_client) > 1]
     count = 1
     for by_client in contested:
@@ -115,7 +113,7 @@ def _list_alternative_orders_for_equal_timestamps(links: _Links) -> list[TieBrea
     return [TieBreak(False, variant) for variant in range(1, count)]
 
 
-def _build_invocation_and_completion_events_in_order(
+def _build_ordered_events(
     intervals: Sequence[Interval], order: Sequence[tuple[int, int, int, int, bool]], released: set[int]
 ) -> list[Found]:
     """Return the operations' invocation and completion events in the given order. An operation that

@@ -21,7 +21,7 @@ ROLES: Final = (
 TIME_ROLES: Final = ("time", "start", "end", "duration")
 NANOSECONDS: Final = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9}
 MEANINGS: Final = ("invoke", "ok", "fail", "info", "error", "rejected", "missing")
-"""What a value of a `type`, `outcome` or `error` field can mean. `conversion.combine_status_and_error_outcomes` defines them."""
+"""What a value of a `type`, `outcome` or `error` field can mean. `conversion.combine_outcomes` defines them."""
 CHOICES: Final = {
     "layout": ("events", "calls", "operations"),
     "order": ("file", "reversed", "time", "process"),
@@ -98,7 +98,7 @@ class HistoryMapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         return " ".join(self.to_command_line_arguments())
 
 
-def parse_mapping_from_command_line_options(options: Iterable[tuple[str, str]]) -> HistoryMapping:
+def mapping_from_options(options: Iterable[tuple[str, str]]) -> HistoryMapping:
     """Build a field mapping for a history file from command-line (option, value) pairs. These options
     override a `--mapping` file. Raises `UserError` for an invalid option.
     """
@@ -128,7 +128,7 @@ def parse_mapping_from_command_line_options(options: Iterable[tuple[str, str]]) 
         else:
             known = [*_TABLE_OPTIONS, "--mapping", "--ignore-field", "--format", *(f"--{n}" for n in CHOICES)]
             raise make_unknown_name_error("mapping option", option, known)
-    return base.copy_with_overrides(_convert_dictionary_to_history_mapping(given))
+    return base.copy_with_overrides(_mapping_from_dict(given))
 
 
 def read_mapping_file(path: Path) -> HistoryMapping:
@@ -144,9 +144,7 @@ def read_mapping_file(path: Path) -> HistoryMapping:
             raise UserError("a mapping file may have at most 1 MB: check that this is not the history file")
         text, _ = decode_text(raw)
         is_json = text.lstrip().startswith("{")
-        return _convert_dictionary_to_history_mapping(
-            msgspec.json.decode(text) if is_json else tomllib.loads(text)
-        )
+        return _mapping_from_dict(msgspec.json.decode(text) if is_json else tomllib.loads(text))
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}") from None
     except (ValueError, msgspec.DecodeError, RecursionError) as error:
@@ -162,19 +160,19 @@ def convert_to_history_mapping(
     if isinstance(given, str) and given.lstrip().startswith("--"):
         try:
             words = shlex.split(given)
-            return parse_mapping_from_command_line_options([*zip(words[::2], words[1::2], strict=True)])
+            return mapping_from_options([*zip(words[::2], words[1::2], strict=True)])
         except ValueError:
             raise UserError(
                 f"mapping {given!r}: expected options with values, as in --field key=user"
             ) from None
     if isinstance(given, str | Path):
         return read_mapping_file(Path(given))
-    return _convert_dictionary_to_history_mapping(
+    return _mapping_from_dict(
         msgspec.to_builtins(given) if isinstance(given, HistoryMapping) else given or {}
     )
 
 
-def _convert_dictionary_to_history_mapping(given: Any) -> HistoryMapping:
+def _mapping_from_dict(given: Any) -> HistoryMapping:
     if not isinstance(given, Mapping):
         raise UserError(f"a mapping must be a table such as {{'fields': {{'key': 'user'}}}}, got {given!r}")
     plain = dict(given)

@@ -49,7 +49,7 @@ def _get_nested_value(value: Any, steps: Sequence[str]) -> Any:
     return value
 
 
-def make_getter_for_first_non_null_field(paths: Sequence[str]) -> Callable[[Record], Any]:
+def first_present_getter(paths: Sequence[str]) -> Callable[[Record], Any]:
     """Return a function that takes a record and returns its first non-null value among the fields in
     `paths`, or None.
     """
@@ -67,7 +67,7 @@ def make_getter_for_first_non_null_field(paths: Sequence[str]) -> Callable[[Reco
     return get_first_non_null_field
 
 
-def split_path_expression_into_field_paths(path: str) -> list[str]:
+def split_paths(path: str) -> list[str]:
     """Return the paths of the individual fields that a path expression, such as `host+thread`, refers to."""
     return [part.removesuffix(REMAINDER) for part in dict.fromkeys((path, *path.split("+")))]
 

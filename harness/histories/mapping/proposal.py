@@ -15,14 +15,14 @@ from ...api.history.pairs import find_compare_and_set_fields
 from ..normalize.events import TYPES, is_transaction
 from ..normalize.field_aliases import find_client_field, is_time_field
 from ..normalize.misnamed_fields import AMOUNTS, COUNTS
-from ..normalize.records import is_list_of_transaction_reads_and_writes
+from ..normalize.records import is_transaction_body
 from ..normalize.spans import DURATION_NAME, find_end_time_field, find_start_and_end_time_fields
 from ..normalize.timestamps import parse_timestamp
 from . import vocabulary as words
 from .catalog import Catalog
-from .conversion import RESULT, list_mapped_or_ignored_field_paths
+from .conversion import RESULT, used_field_paths
 from .model import ROLES, HistoryMapping, format_field_value_as_lookup_key
-from .paths import REMAINDER, get_normalized_field_name, split_path_expression_into_field_paths
+from .paths import REMAINDER, get_normalized_field_name, split_paths
 from .time_proposal import find_start_and_end_field_pair, infer_event_order, infer_time_units
 
 _MAX_LISTED_FIELDS: Final = 20
@@ -35,13 +35,13 @@ def infer_missing_field_mappings(catalog: Catalog, stated: HistoryMapping) -> Hi
     return _Proposer(catalog, stated).propose()
 
 
-def match_user_field_paths_to_file_spelling(catalog: Catalog, stated: HistoryMapping) -> HistoryMapping:
+def match_spelling(catalog: Catalog, stated: HistoryMapping) -> HistoryMapping:
     """Return the user's mapping with its field paths spelled as in the file. Raise `UserError` if none of
     the fields given for a role, such as `key`, exists.
     """
     spellings = {path.lower(): path for path in catalog.list_child_field_paths()}
 
-    def find_field_path_as_spelled_in_file(path: str) -> str:
+    def find_spelled_path(path: str) -> str:
         return (
             path
             if path in catalog.list_child_field_paths()
@@ -49,7 +49,7 @@ def match_user_field_paths_to_file_spelling(catalog: Catalog, stated: HistoryMap
         )
 
     fields = {
-        role: ",".join(map(find_field_path_as_spelled_in_file, stated.get_field_paths_for_role(role)))
+        role: ",".join(map(find_spelled_path, stated.get_field_paths_for_role(role)))
         for role in stated.fields
     }
     for role, paths in fields.items():
@@ -70,8 +70,8 @@ def match_user_field_paths_to_file_spelling(catalog: Catalog, stated: HistoryMap
     outcomes = {}
     for key, meaning in stated.outcomes.items():
         path, colon, word = key.partition(":")
-        outcomes[f"{find_field_path_as_spelled_in_file(path)}:{word}" if colon else key] = meaning
-    ignore = tuple(map(find_field_path_as_spelled_in_file, stated.ignore))
+        outcomes[f"{find_spelled_path(path)}:{word}" if colon else key] = meaning
+    ignore = tuple(map(find_spelled_path, stated.ignore))
     return msgspec.structs.replace(stated, fields=fields, outcomes=outcomes, ignore=ignore)
 
 
@@ -79,7 +79,7 @@ def list_unused_field_paths(catalog: Catalog, mapping: HistoryMapping) -> list[s
     """Return the paths of the history file's fields that nothing uses: the field mapping neither assigns
     nor ignores them, and no checker reads them.
     """
-    used = list_mapped_or_ignored_field_paths(mapping)
+    used = used_field_paths(mapping)
 
     def iter_unused_nested_field_paths(parent: str) -> Iterable[str]:
         for path in catalog.list_child_field_paths(parent):
@@ -110,7 +110,7 @@ class _Proposer:
         )
         values = {*stated.get_field_paths_for_role("argument"), *stated.get_field_paths_for_role("result")}
         # A field such as `value` can hold both the argument and the result.
-        self.taken = list_mapped_or_ignored_field_paths(stated) - {
+        self.taken = used_field_paths(stated) - {
             path for path in values if get_normalized_field_name(path) in words.VALUE_NAMES
         }
         self.request = [""]
@@ -121,12 +121,12 @@ class _Proposer:
             path for path in self._list_fields_not_yet_mapped() if not self._does_field_contain_objects(path)
         )
         self._assign_fields_to_role("process", filter(None, [find_client_field(clients)]))
-        layout = self._infer_whether_records_are_events_or_operations()
+        layout = self._infer_record_kind()
         self._infer_operation_name_field(layout)
         if layout == "events":
             self._map_standard_event_fields()
         else:
-            self._infer_request_and_response_fields(layout)
+            self._infer_payload_fields(layout)
         self._map_status_values_to_outcomes(layout)
         fields = {role: self.fields[role] for role in ROLES if role in self.fields}
         mapping = msgspec.structs.replace(
@@ -150,7 +150,7 @@ class _Proposer:
     def _assign_fields_to_role(self, role: str, paths: Iterable[str]) -> None:
         if role not in self.fields and (found := [*dict.fromkeys(paths)]):
             self.fields[role] = ",".join(found)
-            self.taken.update(part for path in found for part in split_path_expression_into_field_paths(path))
+            self.taken.update(part for path in found for part in split_paths(path))
 
     def _does_field_contain_objects(self, path: str) -> bool:
         return dict in map(type, self.catalog.get_field_value_of_each_record(path))
@@ -166,7 +166,7 @@ class _Proposer:
             f"chaos cannot infer which field holds {what}: pass {options} (the fields are: {listed})"
         )
 
-    def _infer_whether_records_are_events_or_operations(self) -> str:
+    def _infer_record_kind(self) -> str:
         layout = self.stated.layout
         if layout != "operations" and not self.fields.get("start"):
             candidates = self._find_unmapped_fields_by_name(words.TYPE_NAMES)
@@ -174,7 +174,7 @@ class _Proposer:
                 "type", [path for path in candidates if self._does_field_mark_invocations(path)][:1]
             )
         if not self.fields.get("type") and layout in (None, "operations"):
-            self._infer_start_end_and_duration_fields()
+            self._infer_time_fields()
             has_types = any(
                 word in TYPES
                 for path in self._find_unmapped_fields_by_name(["type"])
@@ -264,7 +264,7 @@ class _Proposer:
             else [*filter(does_field_hold_times, aliases)][:1],
         )
 
-    def _infer_start_end_and_duration_fields(self) -> None:
+    def _infer_time_fields(self) -> None:
         """Find the fields that give each operation's time span: two of its start, end and duration, or
         none of them.
         """
@@ -296,7 +296,7 @@ class _Proposer:
                 "duration", [path for path in durations if path not in self.taken][:1]
             )
             if not fields.get("duration"):
-                self._drop_or_reject_unpaired_start_or_end_field(start)
+                self._check_time_pair(start)
         elif (
             not start
             and durations
@@ -308,7 +308,7 @@ class _Proposer:
                     f"'{path}' may be when an operation began or ended: pass --field start={path} or --field end={path}"
                 )
 
-    def _drop_or_reject_unpaired_start_or_end_field(self, start: str | None) -> None:
+    def _check_time_pair(self, start: str | None) -> None:
         """Handle a file that has a start time but no end time, or the reverse. Drop an inferred start
         field if the records are events or transactions, which do not need it. Otherwise raise `UserError`.
         """
@@ -375,11 +375,7 @@ class _Proposer:
                 *self.stated.get_field_paths_for_role("argument"),
                 *self._find_unmapped_fields_by_name(words.TRANSACTION_NAMES),
             )
-            if all(
-                map(
-                    is_list_of_transaction_reads_and_writes, self.catalog.get_field_value_of_each_record(path)
-                )
-            )
+            if all(map(is_transaction_body, self.catalog.get_field_value_of_each_record(path)))
             and any(self.catalog.get_field_value_of_each_record(path))
         ][:1]
 
@@ -482,13 +478,13 @@ class _Proposer:
         self._assign_fields_to_role("argument", values or [f"{path}{REMAINDER}" for path in arguments])
         self._assign_fields_to_role("result", [*values, *results])
         if not self.fields.get("outcome"):
-            self._assign_fields_to_role("outcome", self._list_fields_named_in_outcome_options())
+            self._assign_fields_to_role("outcome", self._outcome_fields())
 
-    def _list_fields_named_in_outcome_options(self) -> list[str]:
+    def _outcome_fields(self) -> list[str]:
         paths = (key.partition(":")[0] for key in self.stated.outcomes if ":" in key)
         return [path for path in paths if path not in self.taken and self.catalog.has_field_at_path(path)]
 
-    def _infer_request_and_response_fields(self, layout: str) -> None:
+    def _infer_payload_fields(self, layout: str) -> None:
         if layout == "calls":
             self._assign_fields_to_role("id", self._find_unmapped_fields_by_name(words.ID_NAMES)[:1])
         inner, scopes = self.request[1:], self.request[::-1]
@@ -574,7 +570,7 @@ class _Proposer:
                 )
             outcomes += [path] if fits else []
         self._assign_fields_to_role("error", self._find_unmapped_fields_by_name(words.ERROR_NAMES, scopes))
-        self._assign_fields_to_role("outcome", outcomes + self._list_fields_named_in_outcome_options())
+        self._assign_fields_to_role("outcome", outcomes + self._outcome_fields())
 
     def _map_status_values_to_outcomes(self, layout: str) -> None:
         mapping = HistoryMapping(fields=self.fields)

@@ -82,7 +82,7 @@ def list_timestamps_in_field(catalog: Catalog, path: str | None) -> list[Any]:
     return times if {*map(type, times)} <= {int, float} else []
 
 
-def measure_largest_backward_time_jump(times: Sequence[Any]) -> Any:
+def largest_backward_jump(times: Sequence[Any]) -> Any:
     """Return the largest amount by which a record's time precedes the time of an earlier record."""
     return max((latest - time for latest, time in zip(accumulate(times, max), times, strict=True)), default=0)
 

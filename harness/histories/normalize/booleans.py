@@ -33,12 +33,12 @@ def contains_boolean(value: Any) -> bool:
     return bool in kinds or (not kinds.isdisjoint((list, tuple, dict)) and any(map(contains_boolean, value)))
 
 
-def make_booleans_distinct_from_integers(value: Any) -> Any:
+def separate_booleans(value: Any) -> Any:
     """Return the value with every boolean replaced by a `Truth` wrapper, which never equals a number."""
     if isinstance(value, bool):
         return Truth(value)
     if isinstance(value, list | tuple):
-        return type(value)(map(make_booleans_distinct_from_integers, value))
+        return type(value)(map(separate_booleans, value))
     if isinstance(value, dict):
-        return {key: make_booleans_distinct_from_integers(one) for key, one in value.items()}
+        return {key: separate_booleans(one) for key, one in value.items()}
     return value

@@ -23,9 +23,9 @@ from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ...api.history.ops import Op, Process
 from ...api.history.pairs import convert_map_to_pair, is_pair
-from .booleans import contains_boolean, make_booleans_distinct_from_integers
+from .booleans import contains_boolean, separate_booleans
 from .numbers_as_text import NumberCoercer, apply_to_nested_scalars, iter_scalars
-from .rejections import check_ok_writes_for_false_results
+from .rejections import check_false_writes
 
 FINAL_READ: Final = "final-read"
 _FINAL: Final = "final?"
@@ -68,16 +68,14 @@ def normalize_history(
         return renamed
     ops = [
         op if op.is_fault else _rename_operation_to_known_name(op, known)
-        for op in _copy_final_read_flags_to_invocations(history.ops)
+        for op in _copy_final_flags(history.ops)
     ]
-    check_ok_writes_for_false_results(ops)
-    ops = _split_key_value_pairs(
-        _convert_reads_to_key_value_pairs(_convert_maps_to_pairs(_normalize_booleans(ops)))
-    )
-    ops = _copy_written_values_to_invocations(ops)
-    ops, warnings = (ops, []) if strict_types else _convert_read_values_to_written_type(ops, initial)
+    check_false_writes(ops)
+    ops = _split_key_value_pairs(_reads_to_pairs(_convert_maps_to_pairs(_normalize_booleans(ops))))
+    ops = _copy_to_invocations(ops)
+    ops, warnings = (ops, []) if strict_types else _coerce_read_values(ops, initial)
     if initial is not None and "write" in known.values():
-        ops = _replace_reads_of_initial_value_with_none(ops, initial)
+        ops = _initial_reads_to_none(ops, initial)
     return History(ops, (*history.warnings, *warnings))
 
 
@@ -89,14 +87,14 @@ def _normalize_array_backed_history(
     """
     # Imported here because they need NumPy.
     from ...api.history.tables import TableHistory
-    from .plain_tables import are_keys_and_values_already_normalized
+    from .plain_tables import is_already_normalized
 
     if not isinstance(history, TableHistory) or (initial is not None and "write" in known.values()):
         return None
     renamed = history.rename_operations(
-        {f: known.get(find_matching_known_operation_name(f, known), f) for f in history.table.fs}
+        {f: known.get(match_operation_name(f, known), f) for f in history.table.fs}
     )
-    plain = are_keys_and_values_already_normalized(
+    plain = is_already_normalized(
         renamed.table, initial, mutating=_MUTATING_FUNCTIONS, reads=_READS, by_one=_BY_ONE
     )
     return renamed if plain else None
@@ -107,7 +105,7 @@ def reject_unknown_operations(history: History, known: Collection[str]) -> None:
     strange = [
         f
         for f, outcome in history.outcome_counts
-        if find_matching_known_operation_name(f, known) not in known and outcome != "fail"
+        if match_operation_name(f, known) not in known and outcome != "fail"
     ]
     for operation in history.operations if strange else ():
         if operation.f in strange and operation.outcome != "fail":
@@ -129,7 +127,7 @@ def make_unknown_operation_error(f: str, known: Iterable[str], who: str) -> User
     )
 
 
-def find_matching_known_operation_name(f: str, known: Iterable[str]) -> str:
+def match_operation_name(f: str, known: Iterable[str]) -> str:
     """Return the known name that matches `f`, ignoring case and separators (`WRITE`, `deleteMin`,
     `delete_min`).
     """
@@ -146,13 +144,13 @@ def _normalize_operation_name(name: str) -> str:
 
 
 def _rename_operation_to_known_name(op: Op, known: Mapping[str, str]) -> Op:
-    f = known.get(find_matching_known_operation_name(op.f, known), op.f)
+    f = known.get(match_operation_name(op.f, known), op.f)
     if f == "read" and op.extra.get(_FINAL) is True and FINAL_READ in known:
         f = FINAL_READ
     return op if f == op.f else msgspec.structs.replace(op, f=f)
 
 
-def _copy_final_read_flags_to_invocations(ops: list[Op]) -> list[Op]:
+def _copy_final_flags(ops: list[Op]) -> list[Op]:
     """Copy Jepsen's `final?` flag, which marks the reads at the end of a run, from completions to their
     invocations.
     """
@@ -178,8 +176,8 @@ def _normalize_booleans(ops: list[Op]) -> list[Op]:
         if op.type == "ok" and op.value is False and op.f in CONDITIONAL_FUNCTIONS
         else msgspec.structs.replace(
             op,
-            value=make_booleans_distinct_from_integers(op.value),
-            key=make_booleans_distinct_from_integers(op.key),
+            value=separate_booleans(op.value),
+            key=separate_booleans(op.key),
         )
         for op in ops
     ]
@@ -195,7 +193,7 @@ def _convert_maps_to_pairs(ops: list[Op]) -> list[Op]:
     ]
 
 
-def _convert_reads_to_key_value_pairs(ops: list[Op]) -> list[Op]:
+def _reads_to_pairs(ops: list[Op]) -> list[Op]:
     """If every write has the form `[key, value]`, convert reads that pass only a key, and their results,
     to that form.
     """
@@ -235,11 +233,11 @@ def _split_key_value_pairs(ops: list[Op]) -> list[Op]:
         op
         if op.is_fault or op.value is None
         else msgspec.structs.replace(op, key=op.value[0], value=op.value[1])
-        for op in _copy_invocation_keys_to_completions(ops)
+        for op in _copy_invocation_keys(ops)
     ]
 
 
-def _copy_invocation_keys_to_completions(ops: list[Op]) -> Iterator[Op]:
+def _copy_invocation_keys(ops: list[Op]) -> Iterator[Op]:
     """Give each completion without a value the key of its invocation."""
     asked: dict[Any, Any] = {}
     for op in ops:
@@ -272,7 +270,7 @@ def are_values_lock_names(acquired: Iterable[tuple[Process, Any]], gone: Collect
     return len(users) > 1 and any(len(processes) > 1 for processes in users.values())
 
 
-def reject_values_ambiguous_between_lock_and_holder(acquired: Iterable[tuple[Process, Any]]) -> None:
+def reject_ambiguous_locks(acquired: Iterable[tuple[Process, Any]]) -> None:
     """Raise `UserError` if the values of `acquire` could name either different locks or different holders
     of one lock.
     """
@@ -292,7 +290,7 @@ def _is_single_key_read_request(value: Any) -> bool:
     return is_pair(value) and value[0] is not None and value[1] is None
 
 
-def _copy_written_values_to_invocations(ops: list[Op]) -> list[Op]:
+def _copy_to_invocations(ops: list[Op]) -> list[Op]:
     """Copy written values from `ok` events to invocations that have none.
 
     Raises `UserError` if values appear only in `ok` events and an indeterminate write therefore has no value.
@@ -314,7 +312,7 @@ def make_missing_value_error(f: str, index: int) -> UserError:
     )
 
 
-def _replace_reads_of_initial_value_with_none(ops: list[Op], initial: Any) -> list[Op]:
+def _initial_reads_to_none(ops: list[Op], initial: Any) -> list[Op]:
     """Replace reads of the initial value with None, which means "never written". Raise `UserError` if an
     operation also writes that value.
     """
@@ -323,7 +321,7 @@ def _replace_reads_of_initial_value_with_none(ops: list[Op], initial: Any) -> li
         if op.f in ("read", FINAL_READ) and op.value == initial:
             op = msgspec.structs.replace(op, value=None)
         elif (op.f == "write" and op.value == initial) or (
-            op.f == "txn" and ["w", initial] in _list_transaction_steps_without_keys(op)
+            op.f == "txn" and ["w", initial] in _keyless_steps(op)
         ):
             raise UserError(
                 f"--initial {initial}: the operation with index {op.index} also writes this value, so reads of it are ambiguous: "
@@ -336,11 +334,11 @@ def _replace_reads_of_initial_value_with_none(ops: list[Op], initial: Any) -> li
     return read
 
 
-def _list_transaction_steps_without_keys(txn: Op) -> list[list[Any]]:
+def _keyless_steps(txn: Op) -> list[list[Any]]:
     return [[f, value] for f, _, value in txn.value or ()]
 
 
-def _convert_read_values_to_written_type(ops: list[Op], initial: Any) -> tuple[list[Op], list[str]]:
+def _coerce_read_values(ops: list[Op], initial: Any) -> tuple[list[Op], list[str]]:
     written = set(iter_scalars(initial))
     for op in ops:
         if op.type == "invoke" and not op.is_fault:
@@ -354,9 +352,7 @@ def _convert_read_values_to_written_type(ops: list[Op], initial: Any) -> tuple[l
         or op.is_fault
         or op.f in _MUTATING_FUNCTIONS
         or not any(type(s) in numbers.kinds for s in iter_scalars(op.value))
-        else msgspec.structs.replace(
-            op, value=apply_to_nested_scalars(op.value, numbers.convert_read_value_to_type_of_written_value)
-        )
+        else msgspec.structs.replace(op, value=apply_to_nested_scalars(op.value, numbers.coerce_read_value))
         for op in ops
     ]
     return (ops, []) if numbers.met is None else (read, [numbers.format_type_conversion_warning()])

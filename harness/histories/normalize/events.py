@@ -15,9 +15,9 @@ from typing import Any, Final, TypeGuard, get_args
 
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.history.history import FIELDS, History, validate_next_event_order
-from ...api.history.limits import check_value_nesting_and_size_limits
+from ...api.history.limits import check_value_limits
 from ...api.history.ops import NEMESIS, Op, OpType, Process
-from ...api.history.successors import assign_new_process_ids_after_unknown_outcomes
+from ...api.history.successors import renumber_after_info
 
 _ALSO: Final[dict[OpType, tuple[str, ...]]] = {
     "invoke": ("invoked", "invocation"),
@@ -80,7 +80,7 @@ def build_imported_history(
             op if op.time == time else _copy_event_with_changes(op, time=time)
             for op, time in zip(ops, times, strict=True)
         ]
-    if overtaken := _find_unknown_outcome_events_completed_later(ops):
+    if overtaken := _find_late_completions(ops):
         numbers = [number for place, number in enumerate(numbers) if place not in overtaken]
         ops = [op for place, op in enumerate(ops) if place not in overtaken]
     if not any(op.type == "invoke" and op.process != NEMESIS for op in ops) or trusted:
@@ -90,9 +90,7 @@ def build_imported_history(
                 f"{begun} operations have no invocation: each may have begun at any time since the previous operation of its process"
             )
     numbered = numbers if len(numbers) == len(ops) else range(1, len(ops) + 1)
-    ops, remarks = assign_new_process_ids_after_unknown_outcomes(
-        ops, lambda position: f"{word} {numbered[position]}"
-    )
+    ops, remarks = renumber_after_info(ops, lambda position: f"{word} {numbered[position]}")
     if not trusted:
         _validate_event_order(ops, numbered, word)
     return History(ops, [*told, *remarks])
@@ -129,7 +127,7 @@ def _parse_event(given: Any, before: Op | None, place: int, spelled: str) -> Op:
             f"the operation has no {spelled.format('f')}: add the operation's name, such as read or write, "
             "or pass --field operation=FIELD"
         )
-    check_value_nesting_and_size_limits(list(given.values()))
+    check_value_limits(list(given.values()))
     process = given.get("process")
     if isinstance(process, float) and process.is_integer():
         # Data frames store an integer column with missing values as floats.
@@ -249,7 +247,7 @@ def _add_missing_invocations(ops: list[Op]) -> tuple[list[Op], int]:
     return whole, sum(map(len, begun.values()))
 
 
-def _find_unknown_outcome_events_completed_later(ops: Sequence[Op]) -> set[int]:
+def _find_late_completions(ops: Sequence[Op]) -> set[int]:
     """Return the positions of the unknown-outcome (`info`) events whose operation did complete later,
     after the client had stopped waiting.
     """

@@ -36,9 +36,7 @@ def reject_key_stored_in_wrong_field(ops: Sequence[Op]) -> None:
     keys into one.
     """
     clients = [op for op in ops if not op.is_fault]
-    for name in (
-        _find_extra_fields_present_in_all_events(clients) if all(op.key is None for op in clients) else ()
-    ):
+    for name in _common_extra_fields(clients) if all(op.key is None for op in clients) else ():
         if _is_key_field(name, clients):
             raise UserError(
                 f"the operations have no 'key', and '{name}' is ignored: pass --field key={shlex.quote(name)}, or "
@@ -46,7 +44,7 @@ def reject_key_stored_in_wrong_field(ops: Sequence[Op]) -> None:
             )
 
 
-def reject_value_stored_in_wrong_field(beginning: Sequence[Op]) -> None:
+def reject_misplaced_value(beginning: Sequence[Op]) -> None:
     """Raise `UserError` if written values, read values or amounts appear to be in a field other than
     `value`. Ignoring them could hide anomalies.
     """
@@ -89,7 +87,7 @@ def _reject_misnamed_read_value(ops: Sequence[Op]) -> None:
                 )
 
 
-def _find_extra_fields_present_in_all_events(ops: Sequence[Op]) -> list[str]:
+def _common_extra_fields(ops: Sequence[Op]) -> list[str]:
     return [name for name in ops[0].extra if all(name in op.extra for op in ops)] if ops else []
 
 
@@ -112,7 +110,7 @@ def reject_inconsistent_keys(beginning: Sequence[Op]) -> None:
     """Raise `UserError` if only some operations have a key, or if a completion has another key than its
     invocation.
     """
-    _reject_key_mismatch_between_invocation_and_completion(beginning)
+    _reject_key_mismatch(beginning)
     ops = [op for op in beginning if op.f in KEYED_FUNCTIONS and not op.is_fault]
     asked: dict[Process, Op] = {}
     keyless = [op for op in ops if op.type == "invoke" and op.key is None]
@@ -132,7 +130,7 @@ def reject_inconsistent_keys(beginning: Sequence[Op]) -> None:
             )
 
 
-def _reject_key_mismatch_between_invocation_and_completion(ops: Sequence[Op]) -> None:
+def _reject_key_mismatch(ops: Sequence[Op]) -> None:
     keys: dict[Process, object] = {}
     for op in ops:
         if op.type == "invoke":

@@ -17,7 +17,7 @@ STRICT_TYPES: Final = Scope("checker")(
 _WHOLE: Final = re.compile(r"-?(?:0|[1-9]\d*)", re.ASCII)
 
 
-def is_strict_type_comparison_enabled(context: CheckContext) -> bool:
+def compares_strictly(context: CheckContext) -> bool:
     """Return True if the check is configured to treat the number 4 and the string "4" as different values."""
     return bool(STRICT_TYPES.parse(context.config.get(STRICT_TYPES.name, False)))
 
@@ -43,7 +43,7 @@ class NumberCoercer:
     def __bool__(self) -> bool:
         return bool(self._numbers or self._texts)
 
-    def convert_read_value_to_type_of_written_value(self, one: Any) -> Any:
+    def coerce_read_value(self, one: Any) -> Any:
         if type(one) is str:
             found = self._numbers.get(one)
             if found is None and self._any and _WHOLE.fullmatch(one):

@@ -35,9 +35,7 @@ def find_field_indicating_failure(fields: Mapping[str, Any]) -> tuple[str, str] 
     return None
 
 
-def describe_sign_of_failure_in_ok_operation(
-    f: str, said: Mapping[str, Any], answer: Any, asked: Any
-) -> str | None:
+def describe_failure_sign(f: str, said: Mapping[str, Any], answer: Any, asked: Any) -> str | None:
     """For an operation that is marked as successful (`ok`), describe the field or result that indicates a
     failure. Return None if there is none.
     """

@@ -16,12 +16,12 @@ from ...api.history.tables import (
     NULL,
     Table,
     build_mask_of_inline_integers,
-    build_mask_of_referenced_interned_values,
+    mask_referenced,
 )
 from .numbers_as_text import is_integer_text
 
 
-def are_keys_and_values_already_normalized(
+def is_already_normalized(
     table: Table, initial: Any, *, mutating: Collection[str], reads: Collection[str], by_one: Collection[str]
 ) -> bool:
     """Return True if normalizing the history in `table` would change none of its keys or values. Its
@@ -34,19 +34,17 @@ def are_keys_and_values_already_normalized(
         compound.all() and ("key" in table.tokens or "old" in table.tokens)
     )
     is_null = table.asked == NULL
-    implies_numbers = initial is not None or bool(
-        is_null[table.build_row_mask_for_operation_names(*by_one)].any()
-    )
+    implies_numbers = initial is not None or bool(is_null[table.mask_operations(*by_one)].any())
     return not (
         may_be_pairs
         or (initial is not None and type(initial) is not int)
-        or not is_null[table.build_row_mask_for_operation_names(*reads)].all()
-        or is_null[table.build_row_mask_for_operation_names(*mutating)].any()
-        or _may_need_number_string_conversion(table, implies_numbers=implies_numbers)
+        or not is_null[table.mask_operations(*reads)].all()
+        or is_null[table.mask_operations(*mutating)].any()
+        or _may_need_coercion(table, implies_numbers=implies_numbers)
     )
 
 
-def _may_need_number_string_conversion(table: Table, *, implies_numbers: bool) -> bool:
+def _may_need_coercion(table: Table, *, implies_numbers: bool) -> bool:
     """Return True if a result may be a number that was written as a string, or the reverse."""
     written, wrote_numbers = _find_scalars_in_encoded_values(table, table.asked)
     returned, returned_numbers = _find_scalars_in_encoded_values(table, table.answered)
@@ -67,7 +65,7 @@ def _find_scalars_in_encoded_values(table: Table, cells: Ints) -> tuple[Flags, b
     chosen = np.zeros(len(groups.is_map), dtype=np.bool_)
     chosen[cells[cells >= GROUP] - GROUP] = True
     arrays = (cells, groups.elements[np.repeat(chosen, np.diff(groups.bounds))])
-    used = build_mask_of_referenced_interned_values(arrays, len(table.tokens))
+    used = mask_referenced(arrays, len(table.tokens))
     has_numbers = any(build_mask_of_inline_integers(array).any() for array in arrays) or any(
         type(table.tokens[place]) is int for place in np.flatnonzero(used).tolist()
     )

@@ -10,7 +10,7 @@ _WHAT: Final = frozenset({*FUNCTIONS, "type", "kind"})
 _KEYS: Final = frozenset({"key", "k", "variable", "register", "object"})
 
 
-def is_list_of_transaction_reads_and_writes(value: Any) -> bool:
+def is_transaction_body(value: Any) -> bool:
     """Return True if the value is a list of micro-operations (reads and writes)."""
     return isinstance(value, list) and all(map(_is_transaction_read_or_write, value))
 

@@ -21,7 +21,7 @@ existing element.
 """
 
 
-def check_ok_lock_acquisitions_for_signs_of_rejection(acquired: Iterable[tuple[int, str, Any]]) -> None:
+def check_lock_rejections(acquired: Iterable[tuple[int, str, Any]]) -> None:
     """Raise `UserError` if a lock appears to have two holders, but the result of one `acquire` operation
     suggests that it was really rejected.
 
@@ -33,14 +33,14 @@ def check_ok_lock_acquisitions_for_signs_of_rejection(acquired: Iterable[tuple[i
     no = _LOCK_REJECTIONS | {"0"} if answers and max(answers.values()) > 1 else _LOCK_REJECTIONS
     for index, f, answer in told:
         if str(answer).lower() in no:
-            raise make_error_for_ok_operation_that_looks_rejected(index, f, answer)
+            raise rejected_ok_error(index, f, answer)
     # If all other acquisitions return the same result, such as OK, a null result is suspect.
     for index, f, answer in told if len(answers) == 1 else ():
         if answer is None:
-            raise make_error_for_ok_operation_that_looks_rejected(index, f, answer)
+            raise rejected_ok_error(index, f, answer)
 
 
-def check_ok_writes_for_false_results(ops: Iterable[Op]) -> None:
+def check_false_writes(ops: Iterable[Op]) -> None:
     """Raise `UserError` if a write is marked as successful (`ok`) but returned false, which suggests a
     rejection. A write that may have stored a boolean is accepted.
     """
@@ -51,10 +51,10 @@ def check_ok_writes_for_false_results(ops: Iterable[Op]) -> None:
             continue
         wrote_truth = isinstance(asked.get(op.process), bool | None)
         if op.type == "ok" and op.value is False and op.f in _STORE and not wrote_truth:
-            raise make_error_for_ok_operation_that_looks_rejected(op.index, op.f, op.value)
+            raise rejected_ok_error(op.index, op.f, op.value)
 
 
-def make_error_for_ok_operation_that_looks_rejected(index: int, f: str, answer: Any) -> UserError:
+def rejected_ok_error(index: int, f: str, answer: Any) -> UserError:
     told = "nothing, unlike others" if answer is None else repr(answer)
     otherwise = "record the same result as the others" if answer is None else "omit the result"
     return UserError(

@@ -9,10 +9,10 @@ from typing import Any
 from ...api.errors import UserError
 from ...api.history.ops import Op, Process
 from ..mapping.vocabulary import ERROR_NAMES, guess_outcome_from_status_value
-from .outcomes import describe_sign_of_failure_in_ok_operation, find_field_indicating_failure
+from .outcomes import describe_failure_sign, find_field_indicating_failure
 
 
-def reject_ok_events_with_failure_fields(ops: Sequence[Op]) -> None:
+def reject_failure_fields(ops: Sequence[Op]) -> None:
     """Raise `UserError` for an `ok` event whose other fields indicate a failure."""
     asked: dict[Process, Any] = {}
     for op in ops:
@@ -27,16 +27,14 @@ def reject_ok_events_with_failure_fields(ops: Sequence[Op]) -> None:
         fields = {**op.extra, "error": op.error}
         if op.value is None and guess_outcome_from_status_value(str(fields.get("status"))) == "missing":
             del fields["status"]  # a successful read of a missing key
-        if evidence := describe_sign_of_failure_in_ok_operation(
-            op.f.lower(), fields, op.value, asked.get(op.process)
-        ):
+        if evidence := describe_failure_sign(op.f.lower(), fields, op.value, asked.get(op.process)):
             raise UserError(
                 f"operation with index {op.index}: '{op.f}' is ok, but has {evidence}: set its type to 'fail' if it certainly did not "
-                f"happen, or 'info' if the outcome is unknown{_suggest_options_for_failure_field(find_field_indicating_failure(fields))}"
+                f"happen, or 'info' if the outcome is unknown{_suggest_failure_options(find_field_indicating_failure(fields))}"
             )
 
 
-def _suggest_options_for_failure_field(field: tuple[str, str] | None) -> str:
+def _suggest_failure_options(field: tuple[str, str] | None) -> str:
     if field is None:
         return ""
     name = shlex.quote(field[0])

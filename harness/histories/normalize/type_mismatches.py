@@ -17,7 +17,7 @@ _GIVE: Final = frozenset({"write", "add", "enqueue"})
 _ANSWER: Final = frozenset({"read", "final-read", "dequeue", "receive", "drain"})
 
 
-def check_history_read_types_match_write_types(history: History, initial: Any) -> None:
+def check_read_types(history: History, initial: Any) -> None:
     """Raise `UserError` if a normalized history records read values in a different representation than
     written values. Values of failed writes count as written, so that reading one is reported as an
     anomaly.
@@ -32,12 +32,10 @@ def check_history_read_types_match_write_types(history: History, initial: Any) -
             read += [
                 (o.invoke.index, o.f, make_hashable(one)) for one in (o.value if several else (o.value,))
             ]
-    check_read_types_match_write_types(written, read, initial)
+    check_matching_types(written, read, initial)
 
 
-def check_read_types_match_write_types(
-    written: Iterable[Any], read: Iterable[tuple[int, str, Any]], initial: Any
-) -> None:
+def check_matching_types(written: Iterable[Any], read: Iterable[tuple[int, str, Any]], initial: Any) -> None:
     """Raise `UserError` if a read returned a value such as -1 or false instead of null for a missing
     value, or if reads and writes use different structures, such as lists and maps.
 

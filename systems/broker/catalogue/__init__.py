@@ -4,14 +4,14 @@ component.
 
 from __future__ import annotations
 
-from ....harness.api.catalogue import Entry, attach_fault_schedules_to_bug_entries
+from ....harness.api.catalogue import Entry, attach_schedules
 from . import applications, controller, groups, logs, producer, replication, transactions
 from .directed import SCHEDULES
 from .directed_groups import SCHEDULES as OF_GROUPS
 from .directed_replication import SCHEDULES as OF_REPLICATION
 from .directed_transactions import SCHEDULES as OF_TRANSACTIONS
 
-CATALOGUE: tuple[Entry, ...] = attach_fault_schedules_to_bug_entries(
+CATALOGUE: tuple[Entry, ...] = attach_schedules(
     (
         *replication.ENTRIES,
         *controller.ENTRIES,

@@ -44,7 +44,7 @@ class ControllerClient:
                 response = await self._channels[asked].call(request, timeout_ms=min(left_ms, _ATTEMPT_MS))
             except (OSError, TimeoutError):
                 response = None
-            if response is not None and not _is_response_from_inactive_controller(response):
+            if response is not None and not _is_not_controller(response):
                 self.active = asked
                 return response
             if self.active == asked:
@@ -57,7 +57,7 @@ class ControllerClient:
             channel.close()
 
 
-def _is_response_from_inactive_controller(response: Any) -> bool:
+def _is_not_controller(response: Any) -> bool:
     """Return True if the response, or any per-item result in it, has the error `NOT_CONTROLLER`."""
     if getattr(response, "error_code", None) is ErrorCode.not_controller:
         return True

@@ -67,6 +67,6 @@ class Lease:
         self._surrendered = True
         self._ends = float("-inf")
 
-    def invalidate_after_lost_registration(self) -> None:
+    def on_lost_registration(self) -> None:
         """Invalidate the lease because the controller no longer recognizes this broker's registration."""
         self._ends = float("-inf")

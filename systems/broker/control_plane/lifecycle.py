@@ -85,7 +85,7 @@ class Lifecycle:
 
         The broker's logs must already be recovered, because it may be made a leader from now on.
         """
-        self._clean_epoch = self._read_and_delete_clean_shutdown_file()
+        self._clean_epoch = self._take_shutdown_marker()
         self._spawn_background_task(self._run_metadata_fetch_loop())
         self._spawn_background_task(self._keep_broker_registered())
 
@@ -134,7 +134,7 @@ class Lifecycle:
         if error is not None and not self.failed.done():
             self.failed.set_exception(error)
 
-    def _read_and_delete_clean_shutdown_file(self) -> int:
+    def _take_shutdown_marker(self) -> int:
         """Read and delete the clean-shutdown file. Return its broker epoch, or -1 after an unclean
         shutdown.
         """
@@ -203,7 +203,7 @@ class Lifecycle:
             if response.error_code in (ErrorCode.stale_broker_epoch, ErrorCode.broker_id_not_registered):
                 # Register again as a broker that may have lost data.
                 self._clean_epoch = -1
-                self.lease.invalidate_after_lost_registration()
+                self.lease.on_lost_registration()
                 return
             if response.error_code is ErrorCode.none and not response.is_fenced:
                 self.lease.extend(sent)

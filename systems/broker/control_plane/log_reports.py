@@ -39,7 +39,7 @@ class LogReports:
         while True:
             self._changed.clear()
             broker = self._broker
-            logs = collect_log_ends_of_leaderless_partitions(broker.image, broker.env.id, self._replicas())
+            logs = leaderless_log_ends(broker.image, broker.env.id, self._replicas())
             if logs:
                 await self._send_log_ends_to_controller(ReplicaLogs(broker.env.id, broker.epoch, logs))
             try:
@@ -67,7 +67,7 @@ class LogReports:
             self._asked += 1
 
 
-def collect_log_ends_of_leaderless_partitions(
+def leaderless_log_ends(
     image: MetadataImage, broker_id: int, replicas: Iterable[Partition]
 ) -> tuple[ReplicaLog, ...]:
     """Return the log end positions of this broker's replicas of leaderless partitions for which the

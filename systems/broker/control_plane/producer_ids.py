@@ -31,11 +31,11 @@ class ProducerIds:
         """
         async with self._lock:
             if self._next == self._end:
-                await self._request_id_block_from_controller()
+                await self._request_id_block()
             self._next += 1
             return self._next - 1
 
-    async def _request_id_block_from_controller(self) -> None:
+    async def _request_id_block(self) -> None:
         request = messages.build_request(
             ALLOCATE_PRODUCER_IDS, 0, broker_id=self._broker.env.id, broker_epoch=self._broker.epoch
         )

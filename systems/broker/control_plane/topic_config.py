@@ -86,9 +86,7 @@ def check_topic_config(topic: Mapping[str, str]) -> None:
             raise KafkaError(ErrorCode.invalid_config, f"topic key {key}: {error}") from None
 
 
-def merge_topic_config_with_broker_defaults(
-    topic: Mapping[str, Any], broker: Mapping[str, Any]
-) -> TopicConfig:
+def merge_topic_config(topic: Mapping[str, Any], broker: Mapping[str, Any]) -> TopicConfig:
     """Combine a topic's own settings (`topic`, as strings or typed values) with the run's broker settings
     (`broker`).
     """

@@ -48,8 +48,7 @@ class AlterPartition:
             {
                 "topic_id": data.topic_id,
                 "partitions": [
-                    self._apply_isr_proposal_for_partition(request, data.topic_id, p, appended)
-                    for p in data.partitions
+                    self._apply_isr_proposal(request, data.topic_id, p, appended) for p in data.partitions
                 ],
             }
             for data in request.topics
@@ -60,7 +59,7 @@ class AlterPartition:
             self._log.env.step("controller.alter_partition.committed")
         return answers
 
-    def _apply_isr_proposal_for_partition(
+    def _apply_isr_proposal(
         self, request: Any, topic_id: Any, data: Any, appended: list[asyncio.Future[int]]
     ) -> dict[str, Any]:
         image = self._log.pending

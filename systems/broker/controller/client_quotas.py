@@ -47,7 +47,7 @@ class ClientQuotas:
         self._log.require_active()
         entity = _parse_quota_user_and_client_id(entry.entity)
         old = next((q.values for q in self._log.pending.quotas if q.entity == entity), {})
-        new = _apply_quota_updates_and_removals(old, entry.ops)
+        new = _apply_quota_changes(old, entry.ops)
         if new != old and not validate_only:
             await self._log.wait_for_commit(self._log.append([QuotaChange(entity, new)]))
 
@@ -70,7 +70,7 @@ def _parse_quota_user_and_client_id(parts: Any) -> QuotaEntity:
     return QuotaEntity(named.get(USER), named.get(CLIENT_ID))
 
 
-def _apply_quota_updates_and_removals(old: Mapping[str, float], operations: Any) -> dict[str, float]:
+def _apply_quota_changes(old: Mapping[str, float], operations: Any) -> dict[str, float]:
     values = dict(old)
     for operation in operations:
         key, value = operation.key, operation.value

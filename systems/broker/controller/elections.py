@@ -46,7 +46,7 @@ class ElectionRules(msgspec.Struct, frozen=True):
         key = "unclean.recovery.strategy"
         return str(topic.config.get(key, self.config.get(key, "balanced")))
 
-    def are_eligible_leader_replicas_enabled(self, image: MetadataImage) -> bool:
+    def is_elr_enabled(self, image: MetadataImage) -> bool:
         """Return True if eligible leader replicas are tracked (KIP-966).
 
         Otherwise the last ISR member always stays in the ISR ("last replica standing").
@@ -88,9 +88,7 @@ def build_records_to_unfence_broker(
     return records
 
 
-def build_records_to_make_crashed_broker_unelectable(
-    image: MetadataImage, rules: ElectionRules, broker_id: int
-) -> list[Record]:
+def make_unelectable(image: MetadataImage, rules: ElectionRules, broker_id: int) -> list[Record]:
     """Return the records that remove a broker from every ISR and ELR, because it may have lost data in an
     unclean shutdown.
     """
@@ -138,12 +136,12 @@ def build_isr_change_record(
     leader epoch and the partition epoch; any other change increments only the partition epoch.
     """
     old = topic.partitions[index]
-    elr_enabled = rules.are_eligible_leader_replicas_enabled(image)
+    elr_enabled = rules.is_elr_enabled(image)
     if not isr and not elr_enabled:
         isr = old.isr
     min_isr = rules.get_min_isr(topic, old)
-    elr = _compute_eligible_leader_replicas(old, isr, min_isr, unclean, rules) if elr_enabled else ()
-    last_known = _compute_last_known_eligible_replicas(old, isr, elr, min_isr) if elr_enabled else ()
+    elr = _compute_elr(old, isr, min_isr, unclean, rules) if elr_enabled else ()
+    last_known = _last_known_elr(old, isr, elr, min_isr) if elr_enabled else ()
     election = _choose_leader(image, rules, topic, old, isr, elr)
     if election.leader != NO_LEADER and election.leader not in isr:
         isr = (election.leader,)
@@ -167,7 +165,7 @@ def build_isr_change_record(
     return PartitionChange(topic.name, index, new, election.reason or _classify_isr_change(old, new))
 
 
-def build_leader_change_after_unclean_recovery(
+def unclean_leader_change(
     rules: ElectionRules, topic: TopicState, index: int, leader: int, *, complete: bool
 ) -> PartitionChange:
     """Return the metadata record that makes `leader` the leader of a partition that has no in-sync or
@@ -237,7 +235,7 @@ def _choose_leader(
     return build_election_result(NO_LEADER, "leader-lost")
 
 
-def _compute_eligible_leader_replicas(
+def _compute_elr(
     old: PartitionState, isr: tuple[int, ...], min_isr: int, unclean: int | None, rules: ElectionRules
 ) -> tuple[int, ...]:
     """Compute a partition's eligible leader replicas (ELR): replicas that are no longer in sync but are
@@ -254,7 +252,7 @@ def _compute_eligible_leader_replicas(
     return tuple(b for b in old.replicas if b in members and b not in isr and b != unclean)
 
 
-def _compute_last_known_eligible_replicas(
+def _last_known_elr(
     old: PartitionState, isr: tuple[int, ...], elr: tuple[int, ...], min_isr: int
 ) -> tuple[int, ...]:
     """Return the replicas that have left both the in-sync replica set (ISR) and the eligible leader

@@ -24,7 +24,7 @@ def get_broker_name(env: NodeEnvironment, broker_id: int) -> str:
     return str(broker_id)
 
 
-def emit_events_for_committed_metadata(env: NodeEnvironment, records: Sequence[Record], offset: int) -> None:
+def emit_metadata_events(env: NodeEnvironment, records: Sequence[Record], offset: int) -> None:
     """Emit one event per broker or partition change in the metadata batch committed at `offset`."""
     for record in records:
         match record:

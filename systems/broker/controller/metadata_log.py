@@ -27,7 +27,7 @@ from ..control_plane.metadata import (
 )
 from ..interfaces import KafkaError
 from ..observation.events import ControllerElected
-from .events import emit_events_for_committed_metadata
+from .events import emit_metadata_events
 
 
 class MetadataLog:
@@ -93,7 +93,7 @@ class MetadataLog:
         if not self.active:
             self.pending = self.image
         if self.raft.is_leader:
-            emit_events_for_committed_metadata(self.env, records, index)
+            emit_metadata_events(self.env, records, index)
 
     def snapshot(self) -> bytes:
         return encode_metadata_image(self.image)

@@ -92,8 +92,8 @@ class Controller:
             voted=self._emit_vote_event,
             broke=self._report_raft_rule_violation,
         )
-        self.log.on_activated = self._start_acting_as_active_controller
-        self.log.on_deactivated = self._stop_acting_as_active_controller
+        self.log.on_activated = self._become_active
+        self.log.on_deactivated = self._become_standby
 
     def _emit_vote_event(self, request: VoteRequest, own: End) -> None:
         theirs = request.last_term, request.last_index
@@ -146,7 +146,7 @@ class Controller:
     def _create_connection_protocol(self) -> asyncio.Protocol:
         return SharedPort(
             frames=lambda: ServerConnection(codec, self._handle_rpc_message),
-            others=self._server.create_asyncio_connection_protocol,
+            others=self._server.create_connection_protocol,
         )
 
     def _handle_rpc_message(self, message: Any) -> Any:
@@ -154,15 +154,15 @@ class Controller:
             return self._recovery.on_replica_logs(message)
         return self.log.raft.handle(message)
 
-    def _start_acting_as_active_controller(self) -> None:
+    def _become_active(self) -> None:
         self._heartbeats.start_tracking_broker_sessions()
-        self._append_missing_feature_versions_to_metadata_log()
+        self._append_missing_features()
 
-    def _stop_acting_as_active_controller(self) -> None:
+    def _become_standby(self) -> None:
         self._heartbeats.stop_tracking_broker_sessions()
         self._recovery.discard_replica_log_reports()
 
-    def _append_missing_feature_versions_to_metadata_log(self) -> None:
+    def _append_missing_features(self) -> None:
         """Write the version of each cluster-wide Kafka feature to the metadata log, unless the log already
         has it. Normally only the cluster's first active controller has anything to write.
         """

@@ -26,7 +26,7 @@ from ..control_plane.metadata import NO_LEADER, MetadataImage, PartitionState, R
 from ..control_plane.replica_logs import LogEnd, ReplicaLog, ReplicaLogs, ReplicaLogsReply
 from ..interfaces import KafkaError
 from ..observation.events import RecoveryDecided
-from .elections import ElectionRules, build_leader_change_after_unclean_recovery
+from .elections import ElectionRules, unclean_leader_change
 from .events import get_broker_name
 from .metadata_log import MetadataLog
 
@@ -45,7 +45,7 @@ class RecoveryChoice(NamedTuple):
     complete: bool
 
 
-def choose_leader_with_most_complete_log(
+def choose_longest_log(
     image: MetadataImage,
     rules: ElectionRules,
     topic: TopicState,
@@ -104,9 +104,7 @@ class Recovery:
             broker = self._log.pending.brokers.get(message.broker_id)
             if broker is not None and broker.epoch == message.broker_epoch:
                 records = [
-                    r
-                    for log in message.logs
-                    for r in self._record_log_end_and_try_electing_leader(broker.id, broker.epoch, log)
+                    r for log in message.logs for r in self._record_log_end(broker.id, broker.epoch, log)
                 ]
                 if records:
                     appended = self._log.append(records)
@@ -115,9 +113,7 @@ class Recovery:
             return ReplicaLogsReply(is_active=False)
         return ReplicaLogsReply(is_active=True)
 
-    def _record_log_end_and_try_electing_leader(
-        self, broker_id: int, broker_epoch: int, log: ReplicaLog
-    ) -> list[Record]:
+    def _record_log_end(self, broker_id: int, broker_epoch: int, log: ReplicaLog) -> list[Record]:
         image = self._log.pending
         topic = image.get_topic_by_id(log.topic_id)
         state = None if topic is None else image.get_partition(topic.name, log.index)
@@ -129,8 +125,8 @@ class Recovery:
         reports[broker_id] = _LogReport(
             broker_epoch, log.leader_epoch, LogEnd(log.last_epoch, log.end_offset)
         )
-        logs = self._select_log_ends_reported_in_current_epoch(reports, state)
-        choice = choose_leader_with_most_complete_log(
+        logs = self._current_log_ends(reports, state)
+        choice = choose_longest_log(
             image, self._rules, topic, state, logs, overdue=self._has_recovery_timed_out(log)
         )
         if choice is None:
@@ -141,13 +137,9 @@ class Recovery:
             logs={get_broker_name(self._log.env, b): end for b, end in sorted(logs.items())},
             last_known=[get_broker_name(self._log.env, b) for b in state.last_known_elr],
         ).emit(self._log.env)
-        return [
-            build_leader_change_after_unclean_recovery(
-                self._rules, topic, log.index, choice.leader, complete=choice.complete
-            )
-        ]
+        return [unclean_leader_change(self._rules, topic, log.index, choice.leader, complete=choice.complete)]
 
-    def _select_log_ends_reported_in_current_epoch(
+    def _current_log_ends(
         self, reports: Mapping[int, _LogReport], state: PartitionState
     ) -> dict[int, LogEnd]:
         """Return the reported log end of each broker whose report was made in the partition's current

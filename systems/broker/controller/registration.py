@@ -13,7 +13,7 @@ from ....harness.api.events import RuleBroken
 from ..control_plane.metadata import ELR_FEATURE, BrokerState, Record, RegisterBroker
 from ..interfaces import KafkaError, RequestContext
 from ..protocol import messages
-from .elections import ElectionRules, build_records_to_make_crashed_broker_unelectable
+from .elections import ElectionRules, make_unelectable
 from .events import get_broker_name
 from .heartbeats import Heartbeats
 from .metadata_log import MetadataLog
@@ -50,9 +50,7 @@ class Registration:
         fenced = self._must_broker_start_fenced(known)
         clean = known is None or request.previous_broker_epoch == known.epoch
         if not clean and fenced:
-            records += build_records_to_make_crashed_broker_unelectable(
-                self._log.pending, self._rules, broker_id
-            )
+            records += make_unelectable(self._log.pending, self._rules, broker_id)
         listener = request.listeners[0]
         records.append(
             RegisterBroker(
@@ -67,13 +65,13 @@ class Registration:
         )
         appended = self._log.append(records)
         if not clean:
-            self._report_if_crashed_broker_is_still_electable(broker_id)
+            self._report_if_electable(broker_id)
         self._heartbeats.renew_broker_session(broker_id)
         epoch = await self._log.wait_for_commit(appended)
         self._log.env.step("controller.registration.committed")
         return epoch
 
-    def _report_if_crashed_broker_is_still_electable(self, broker_id: int) -> None:
+    def _report_if_electable(self, broker_id: int) -> None:
         """Report a protocol violation for each partition in which a broker can still be elected leader
         although it restarted after an unclean shutdown.
 

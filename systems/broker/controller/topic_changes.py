@@ -64,7 +64,7 @@ class TopicChanges:
     # ── configuration ────────────────────────────────────────────────────────────────────────────────
 
     async def on_incremental_alter_configs(self, context: RequestContext, request: Any) -> Any:
-        return await self._alter_requested_topic_configs(context, request, _apply_incremental_config_changes)
+        return await self._alter_requested_topic_configs(context, request, _apply_config_changes)
 
     async def on_alter_configs(self, context: RequestContext, request: Any) -> Any:
         """Replace a topic's configuration. Settings that the request omits revert to their defaults."""
@@ -167,7 +167,7 @@ def _build_replacement_topic_config(
     return {c.name: c.value for c in configs}
 
 
-def _apply_incremental_config_changes(
+def _apply_config_changes(
     old: Mapping[str, Any], configs: Sequence[Any], broker: Mapping[str, Any]
 ) -> dict[str, Any]:
     config = dict(old)
@@ -202,7 +202,7 @@ def _elect_preferred_leader(image: MetadataImage, state: PartitionState) -> Part
         raise KafkaError(ErrorCode.election_not_needed, f"broker {first} leads already")
     if first not in state.isr or not image.is_broker_unfenced(first):
         raise KafkaError(ErrorCode.preferred_leader_not_available, f"broker {first} is not in sync")
-    return _copy_partition_state_with_leader(state, first)
+    return _with_leader(state, first)
 
 
 def _elect_unclean_leader(image: MetadataImage, state: PartitionState) -> PartitionState:
@@ -210,12 +210,12 @@ def _elect_unclean_leader(image: MetadataImage, state: PartitionState) -> Partit
         raise KafkaError(ErrorCode.election_not_needed, f"broker {state.leader} leads already")
     for replica in state.replicas:
         if image.is_broker_unfenced(replica):
-            led = _copy_partition_state_with_leader(state, replica)
+            led = _with_leader(state, replica)
             return msgspec.structs.replace(led, isr=(replica,), elr=(), last_known_elr=())
     raise KafkaError(ErrorCode.eligible_leaders_not_available, "no replica is in service")
 
 
-def _copy_partition_state_with_leader(state: PartitionState, leader: int) -> PartitionState:
+def _with_leader(state: PartitionState, leader: int) -> PartitionState:
     return msgspec.structs.replace(
         state,
         leader=leader,

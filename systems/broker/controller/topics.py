@@ -39,7 +39,7 @@ class Topics:
         self._log.require_active()
         image = self._log.pending
         if wanted.name in image.topics:
-            await self._raise_if_topic_creation_uncommitted(wanted.name)
+            await self._require_committed_topic(wanted.name)
             raise KafkaError(ErrorCode.topic_already_exists, f"topic '{wanted.name}' already exists")
         if not is_legal_topic_name(wanted.name):
             raise KafkaError(ErrorCode.invalid_topic_exception, f"illegal topic name '{wanted.name}'")
@@ -49,7 +49,7 @@ class Topics:
         topic_id = self._log.env.random.randbytes(16)
         if not validate_only:
             records: list[Record] = [Topic(wanted.name, topic_id, config)]
-            records += _build_partition_creation_records(wanted.name, 0, partitions)
+            records += _partition_records(wanted.name, 0, partitions)
             await self._log.wait_for_commit(self._log.append(records))
         return TopicState(wanted.name, topic_id, tuple(partitions), config)
 
@@ -69,10 +69,10 @@ class Topics:
             raise KafkaError(ErrorCode.invalid_partitions, f"{count} partitions")
         already = sum(len(t.partitions) for t in image.topics.values())
         return _build_initial_partition_states(
-            image, assign_partition_replicas_to_brokers(_list_broker_ids(image), count, factor, already)
+            image, assign_replicas(_list_broker_ids(image), count, factor, already)
         )
 
-    async def _raise_if_topic_creation_uncommitted(self, name: str) -> None:
+    async def _require_committed_topic(self, name: str) -> None:
         """Raise `NOT_CONTROLLER` if the topic's creation is not committed yet, so that clients never see
         uncommitted state.
         """
@@ -117,19 +117,17 @@ class Topics:
                 )
         else:
             already = sum(len(t.partitions) for t in image.topics.values())
-            replicas = assign_partition_replicas_to_brokers(
+            replicas = assign_replicas(
                 _list_broker_ids(image), more, len(topic.partitions[0].replicas), already
             )
         partitions = _build_initial_partition_states(image, replicas)
         if not validate_only:
             await self._log.wait_for_commit(
-                self._log.append(_build_partition_creation_records(wanted.name, have, partitions))
+                self._log.append(_partition_records(wanted.name, have, partitions))
             )
 
 
-def assign_partition_replicas_to_brokers(
-    brokers: Sequence[int], count: int, factor: int, already: int
-) -> list[tuple[int, ...]]:
+def assign_replicas(brokers: Sequence[int], count: int, factor: int, already: int) -> list[tuple[int, ...]]:
     """Choose the brokers that host each of `count` new partitions, and return one list of broker ids per
     partition.
 
@@ -170,9 +168,7 @@ def _build_initial_partition_state(image: MetadataImage, replicas: tuple[int, ..
     return PartitionState(replicas, leader=isr[0], leader_epoch=0, partition_epoch=0, isr=isr)
 
 
-def _build_partition_creation_records(
-    topic: str, first: int, partitions: Sequence[PartitionState]
-) -> list[Record]:
+def _partition_records(topic: str, first: int, partitions: Sequence[PartitionState]) -> list[Record]:
     return [PartitionChange(topic, first + i, state, "created") for i, state in enumerate(partitions)]
 
 

@@ -155,15 +155,11 @@ class CoordinatorLog(Generic[S]):
         skips the replay check and is used only by injected bugs.
         """
         index = self.get_partition_for_key(key)
-        shard = (
-            self._get_partition_led_by_this_broker(index)
-            if while_loading
-            else self.get_loaded_partition(index)
-        )
-        self.raise_unless_still_partition_leader(shard)
+        shard = self._led_partition(index) if while_loading else self.get_loaded_partition(index)
+        self.require_leadership(shard)
         return shard
 
-    def raise_unless_still_partition_leader(self, shard: Shard[S]) -> None:
+    def require_leadership(self, shard: Shard[S]) -> None:
         """Raise NOT_COORDINATOR unless this broker still leads the internal topic partition `shard` and
         its leadership lease is valid.
 
@@ -178,7 +174,7 @@ class CoordinatorLog(Generic[S]):
         """Return the loaded state of an internal topic partition without checking the leadership lease.
         Use it for operations that append a record, because a successful append proves leadership.
         """
-        shard = self._get_partition_led_by_this_broker(index)
+        shard = self._led_partition(index)
         if not shard.loaded:
             raise KafkaError(ErrorCode.coordinator_load_in_progress, f"{self.topic}/{index} is loading")
         return shard
@@ -187,9 +183,9 @@ class CoordinatorLog(Generic[S]):
         """Return True if this broker has fully replayed the internal topic partition that stores `key`, a
         group id or transactional id.
         """
-        return self._get_partition_led_by_this_broker(self.get_partition_for_key(key)).loaded
+        return self._led_partition(self.get_partition_for_key(key)).loaded
 
-    def _get_partition_led_by_this_broker(self, index: int) -> Shard[S]:
+    def _led_partition(self, index: int) -> Shard[S]:
         shard = self._shards.get(index)
         if shard is None:
             raise KafkaError(ErrorCode.not_coordinator, f"{self.topic}/{index} is not led here")

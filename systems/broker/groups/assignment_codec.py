@@ -18,15 +18,15 @@ def decode_assignment(assignment: bytes) -> list[str] | None:
     """
     if not assignment:
         return []
-    told = _decode_consumer_protocol_message("assignment", assignment)
+    told = _decode_member_message("assignment", assignment)
     return None if told is None else _format_partitions(told.assigned_partitions)
 
 
-def decode_owned_partitions_from_subscription(subscription: bytes) -> list[str] | None:
+def decode_owned_partitions(subscription: bytes) -> list[str] | None:
     """Return the partitions that a member keeps while it rejoins. The list is empty unless it rebalances
     cooperatively (KIP-429).
     """
-    told = _decode_consumer_protocol_message("subscription", subscription)
+    told = _decode_member_message("subscription", subscription)
     return None if told is None else _format_partitions(getattr(told, "owned_partitions", ()))
 
 
@@ -34,7 +34,7 @@ def _format_partitions(topics: Any) -> list[str]:
     return sorted(f"{each.topic}/{partition}" for each in topics for partition in each.partitions)
 
 
-def _decode_consumer_protocol_message(what: str, message: bytes) -> Any:
+def _decode_member_message(what: str, message: bytes) -> Any:
     version = min(int.from_bytes(message[:2], signed=True), NEWEST_VERSION)
     try:
         return _get_consumer_protocol_reader(what, version)(message, 2)[0]

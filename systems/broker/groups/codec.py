@@ -114,7 +114,7 @@ def decode_classic_group_record(group_id: str, value: bytes) -> Group:
     return group
 
 
-def is_consumer_protocol_group_record(value: bytes) -> bool:
+def is_consumer_record(value: bytes) -> bool:
     """Return True if a stored group record describes a group that uses the KIP-848 consumer protocol
     instead of the classic protocol. Both kinds of group use the same record key, so the newest record
     determines the kind.
@@ -122,7 +122,7 @@ def is_consumer_protocol_group_record(value: bytes) -> bool:
     return _typed.decode(value).type == "consumer"
 
 
-def encode_consumer_protocol_group_record(group: ConsumerGroup) -> tuple[bytes, bytes]:
+def encode_consumer_record(group: ConsumerGroup) -> tuple[bytes, bytes]:
     return encode(GroupKey(group.id)), encode(group)
 
 

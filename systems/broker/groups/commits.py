@@ -16,7 +16,7 @@ from ..coordination.coordinator_log import CoordinatorLog, Producer
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
 from ..observation.events import CommitFenced
 from ..protocol import messages
-from ..transactions.verification import verify_partitions_with_transaction_coordinator
+from ..transactions.verification import verify_with_coordinator
 from . import codec
 from .consumer_protocol import fencing
 from .offsets import CommittedOffset, TopicPartition
@@ -97,10 +97,7 @@ class OffsetCommits:
             answer["topics"] = [
                 {
                     "name": t.name,
-                    "partitions": [
-                        _build_result_without_committed_offset(i, answer["error_code"])
-                        for i in t.partition_indexes
-                    ],
+                    "partitions": [_no_offset_result(i, answer["error_code"]) for i in t.partition_indexes],
                 }
                 for t in request.topics
             ]
@@ -126,7 +123,7 @@ class OffsetCommits:
                     generation,
                     getattr(request, "group_instance_id", None),
                 )
-        check.report_if_commit_from_stale_member(shard)
+        check.report_stale_commit(shard)
         partitions, records = self._build_commit_records(request)
         if not records:
             return
@@ -149,10 +146,10 @@ class OffsetCommits:
         offsets stay pending until the transaction's commit or abort marker arrives.
         """
         shard = self._log.get_loaded_partition_for_key(request.group_id)
-        self._verify_transactional_committer_is_group_member(shard, request)
-        await self._verify_transaction_includes_offsets_partition(context, shard, request)
+        self._verify_committer(shard, request)
+        await self._verify_offsets_partition(context, shard, request)
         # The group may have changed during the request to the transaction coordinator.
-        self._verify_transactional_committer_is_group_member(shard, request)
+        self._verify_committer(shard, request)
         partitions, records = self._build_commit_records(request)
         if not records:
             return
@@ -168,7 +165,7 @@ class OffsetCommits:
             )
         self._broker.env.step("group.transactional_offsets.pending")
 
-    def _verify_transactional_committer_is_group_member(self, shard: GroupShard, request: Any) -> None:
+    def _verify_committer(self, shard: GroupShard, request: Any) -> None:
         generation = getattr(request, "generation_id", -1)
         member_id = getattr(request, "member_id", "")
         consumer_group = shard.state.consumer_groups.get(request.group_id)
@@ -186,9 +183,9 @@ class OffsetCommits:
                     generation,
                     getattr(request, "group_instance_id", None),
                 )
-        check.report_if_commit_from_stale_member(shard)
+        check.report_stale_commit(shard)
 
-    async def _verify_transaction_includes_offsets_partition(
+    async def _verify_offsets_partition(
         self, context: RequestContext, shard: GroupShard, request: Any
     ) -> None:
         """Verify that the producer has added the group's `__consumer_offsets` partition to its open
@@ -201,9 +198,9 @@ class OffsetCommits:
         same = not adds or offsets.verified.get(request.producer_id) == request.producer_epoch
         if same and offsets.has_open_transaction(request.producer_id):
             return
-        seen = offsets.get_log_offset_of_last_transaction_marker(request.producer_id)
+        seen = offsets.last_marker_offset(request.producer_id)
         try:
-            await verify_partitions_with_transaction_coordinator(
+            await verify_with_coordinator(
                 self._broker,
                 transactional_id=request.transactional_id,
                 producer_id=request.producer_id,
@@ -215,7 +212,7 @@ class OffsetCommits:
             if error.code in _TRANSIENT_ERRORS:
                 raise KafkaError(ErrorCode.coordinator_load_in_progress, str(error)) from error
             raise
-        if offsets.get_log_offset_of_last_transaction_marker(request.producer_id) != seen:
+        if offsets.last_marker_offset(request.producer_id) != seen:
             # With one epoch per transaction, the marker may belong to the previous transaction. A retry will
             # show that.
             code = ErrorCode.coordinator_load_in_progress if adds else ErrorCode.invalid_txn_state
@@ -242,14 +239,14 @@ class OffsetCommits:
         except KafkaError as error:
             refusal = {"group_id": group_id, "topics": [], "error_code": error.code}
             if "spurious-offset-zero-or-minus-one" in self._broker.env.bugs:
-                refusal = _build_empty_offsets_response_for_injected_bug(group_id, topics)
+                refusal = _empty_offsets_response(group_id, topics)
             if refusal["error_code"] is ErrorCode.none:
                 self._report_protocol_violation(
                     [topic.name for topic in topics or ()],
                     f"reports that group {group_id} has no committed offsets instead of returning an error ({error.code.name})",
                 )
             return refusal
-        self._report_possibly_stale_offset_fetch(group_id, topics)
+        self._report_stale_fetch(group_id, topics)
         offsets = state.offsets
         committed = offsets.committed.get(group_id, {})
         if topics is None:
@@ -259,11 +256,9 @@ class OffsetCommits:
         by_topic: dict[str, list[dict[str, Any]]] = {}
         for partition in wanted:
             if require_stable and offsets.has_pending_transactional_offset(group_id, partition):
-                answer = _build_result_without_committed_offset(
-                    partition[1], ErrorCode.unstable_offset_commit
-                )
+                answer = _no_offset_result(partition[1], ErrorCode.unstable_offset_commit)
             elif partition not in committed:
-                answer = _build_result_without_committed_offset(partition[1], ErrorCode.none)
+                answer = _no_offset_result(partition[1], ErrorCode.none)
             else:
                 answer = _build_committed_offset_result(partition[1], committed[partition])
             by_topic.setdefault(partition[0], []).append(answer)
@@ -273,7 +268,7 @@ class OffsetCommits:
             "error_code": ErrorCode.none,
         }
 
-    def _report_possibly_stale_offset_fetch(self, group_id: str, topics: Sequence[Any] | None) -> None:
+    def _report_stale_fetch(self, group_id: str, topics: Sequence[Any] | None) -> None:
         """Report a protocol violation if this broker returns committed offsets before it has loaded the
         offsets log, or while its leadership lease is invalid.
         """
@@ -310,7 +305,7 @@ class OffsetCommits:
         now_ms = self._broker.env.wall_clock.time_ns() // 1_000_000
         for topic in request.topics:
             for partition in topic.partitions:
-                if self._validate_partition_offset_commit(topic.name, partition) is not ErrorCode.none:
+                if self._validate_offset(topic.name, partition) is not ErrorCode.none:
                     continue
                 epoch = getattr(partition, "committed_leader_epoch", -1)
                 metadata = partition.committed_metadata or ""
@@ -323,11 +318,7 @@ class OffsetCommits:
 
     def _build_commit_results(self, request: Any, code: ErrorCode) -> list[dict[str, Any]]:
         def get_partition_error_code(topic: str, partition: Any) -> ErrorCode:
-            return (
-                code
-                if code is not ErrorCode.none
-                else self._validate_partition_offset_commit(topic, partition)
-            )
+            return code if code is not ErrorCode.none else self._validate_offset(topic, partition)
 
         return [
             {
@@ -343,7 +334,7 @@ class OffsetCommits:
             for topic in request.topics
         ]
 
-    def _validate_partition_offset_commit(self, topic: str, partition: Any) -> ErrorCode:
+    def _validate_offset(self, topic: str, partition: Any) -> ErrorCode:
         """Return the error code that prevents a commit for this partition, or `ErrorCode.none`."""
         if self._broker.image.get_partition(topic, partition.partition_index) is None:
             return ErrorCode.unknown_topic_or_partition
@@ -384,7 +375,7 @@ class _FencingCheck:
         self._ignored = True
         return True
 
-    def report_if_commit_from_stale_member(self, shard: GroupShard) -> None:
+    def report_stale_commit(self, shard: GroupShard) -> None:
         """Report a protocol violation if an accepted offset commit came from a former group member or an
         earlier group generation.
         """
@@ -429,18 +420,14 @@ def _build_committed_offset_result(index: int, committed: CommittedOffset) -> di
     }
 
 
-def _build_empty_offsets_response_for_injected_bug(
-    group_id: str, topics: Sequence[Any] | None
-) -> dict[str, Any]:
+def _empty_offsets_response(group_id: str, topics: Sequence[Any] | None) -> dict[str, Any]:
     """Build a response that reports no committed offsets instead of an error (an injected bug)."""
     return {
         "group_id": group_id,
         "topics": [
             {
                 "name": t.name,
-                "partitions": [
-                    _build_result_without_committed_offset(i, ErrorCode.none) for i in t.partition_indexes
-                ],
+                "partitions": [_no_offset_result(i, ErrorCode.none) for i in t.partition_indexes],
             }
             for t in topics or ()
         ],
@@ -448,7 +435,7 @@ def _build_empty_offsets_response_for_injected_bug(
     }
 
 
-def _build_result_without_committed_offset(index: int, code: ErrorCode) -> dict[str, Any]:
+def _no_offset_result(index: int, code: ErrorCode) -> dict[str, Any]:
     return {
         "partition_index": index,
         "committed_offset": -1,

@@ -89,7 +89,7 @@ class GroupCoordinator:
 
     def on_shard_unloaded(self, shard: GroupShard) -> None:
         for group in shard.state.groups.values():
-            self._membership.cancel_group_timers_and_waiting_requests(group, ErrorCode.not_coordinator)
+            self._membership.cancel_pending(group, ErrorCode.not_coordinator)
         self._consumer_protocol.stop_member_timers(shard)
 
     # Markers of transactions with offsets.
@@ -118,7 +118,7 @@ class GroupCoordinator:
         if marker_offset is None:
             self._log.reload(shard)
             return
-        shard.state.offsets.commit_or_discard_transactional_offsets(producer_id, marker_offset, commit=commit)
+        shard.state.offsets.complete_transaction(producer_id, marker_offset, commit=commit)
         self._broker.env.step("group.offsets.materialised")
 
     # Requests.
@@ -137,7 +137,7 @@ class GroupCoordinator:
     async def on_sync_group(self, context: RequestContext, request: Any) -> Any:
         try:
             shard, group = self._get_existing_group(request.group_id)
-            _check_sync_request_matches_group_protocol(group, request)
+            _check_sync_protocol(group, request)
             assignment = await self._membership.handle_sync_group_request(
                 group,
                 request.member_id,
@@ -146,7 +146,7 @@ class GroupCoordinator:
                 lambda group, assignments: self._persist_group_generation(shard, group, assignments),
                 getattr(request, "group_instance_id", None),
             )
-            self._log.raise_unless_still_partition_leader(shard)
+            self._log.require_leadership(shard)
         except KafkaError as error:
             loading = error.code is ErrorCode.coordinator_load_in_progress
             # The rebalance in progress was lost with the old coordinator, so the member must rejoin.
@@ -226,7 +226,7 @@ class GroupCoordinator:
             raise KafkaError(ErrorCode.invalid_session_timeout)
         rebalance = getattr(request, "rebalance_timeout", None)
         shard = self._log.get_loaded_partition_for_key(request.group_id)
-        self._consumer_protocol.raise_if_classic_protocol_member_cannot_join(shard, request.group_id)
+        self._consumer_protocol.check_classic_join(shard, request.group_id)
         join = JoinRequest(
             member_id=request.member_id,
             client_id=context.client_id or "",
@@ -243,7 +243,7 @@ class GroupCoordinator:
             join,
             lambda group, assignments: self._persist_group_generation(shard, group, assignments),
         )
-        self._log.raise_unless_still_partition_leader(shard)
+        self._log.require_leadership(shard)
         return answer
 
     def _remove_member(self, group: Group | None, member_id: str, instance: str | None) -> ErrorCode:
@@ -341,7 +341,7 @@ def list_groups(state: Groups) -> list[dict[str, str]]:
     return [dict(zip(fields, group, strict=True)) for group in (*classic, *consumer, *offsets)]
 
 
-def _check_sync_request_matches_group_protocol(group: Group, request: Any) -> None:
+def _check_sync_protocol(group: Group, request: Any) -> None:
     """Check that the protocol in a SyncGroup request (version 5 and later) matches the group's protocol."""
     said = (getattr(request, "protocol_type", None), getattr(request, "protocol_name", None))
     for given, actual in zip(said, (group.protocol_type, group.protocol), strict=True):

@@ -47,7 +47,7 @@ class GroupDeletion:
 
     def start(self) -> None:
         self._task = asyncio.get_running_loop().create_task(self._run_offset_expiry_loop())
-        self._broker.on_image(self._delete_offsets_of_deleted_topics)
+        self._broker.on_image(self._drop_deleted_topics)
 
     def stop(self) -> None:
         if self._task is not None:
@@ -55,7 +55,7 @@ class GroupDeletion:
         for purge in self._purges:
             purge.cancel()
 
-    def _delete_offsets_of_deleted_topics(self, old: MetadataImage, new: MetadataImage) -> None:
+    def _drop_deleted_topics(self, old: MetadataImage, new: MetadataImage) -> None:
         """Delete the offsets of deleted topics, as Kafka does, so that a new topic of the same name is read
         from its start.
         """
@@ -168,7 +168,7 @@ class GroupDeletion:
         )
         if not partitions:
             return
-        self._log.raise_unless_still_partition_leader(shard)
+        self._log.require_leadership(shard)
         group = _find_group(shard, group_id)
         lives = group is not None and group.state != State.EMPTY
         subscribed = [
@@ -189,7 +189,7 @@ class GroupDeletion:
             shard, [(codec.encode(codec.OffsetKey(group_id, *partition)), None) for partition in partitions]
         )
         for position, partition in enumerate(partitions, appended.base_offset):
-            shard.state.offsets.delete_offset_older_than_tombstone(group_id, partition, position)
+            shard.state.offsets.apply_tombstone(group_id, partition, position)
 
     async def _remove_group_if_unused(self, shard: GroupShard, group_id: str) -> None:
         if group_id in shard.state.groups:

@@ -25,8 +25,8 @@ from .state import (
     Group,
     Member,
     State,
-    check_member_in_current_generation,
-    raise_if_instance_id_belongs_to_another_member,
+    check_current_member,
+    check_instance_owner,
 )
 
 _INITIAL_DELAY_KEY = "group.initial.rebalance.delay.ms"
@@ -71,10 +71,10 @@ class Membership:
         """
         member = group.members.get(request.member_id)
         if request.member_id and request.instance is not None:
-            raise_if_instance_id_belongs_to_another_member(group, request.member_id, request.instance)
+            check_instance_owner(group, request.member_id, request.instance)
         if request.member_id and member is None and request.member_id not in group.promised:
             raise KafkaError(ErrorCode.unknown_member_id)
-        group.check_joining_member_shares_a_protocol(request.protocol_type, request.protocols)
+        group.check_shared_protocol(request.protocol_type, request.protocols)
         holder = None if request.instance is None else group.find_static_member(request.instance)
         if holder is not None and not request.member_id:
             member = self._replace_static_member(group, holder, request)
@@ -95,7 +95,7 @@ class Membership:
         member.joining = parked
         if group.state is not State.PREPARING:
             self._start_rebalance(group)
-        self._complete_join_phase_if_all_joined(group)
+        self._maybe_complete_join(group)
         return await parked
 
     async def handle_sync_group_request(
@@ -110,7 +110,7 @@ class Membership:
         """Handle a member's SyncGroup request: wait until the partition assignment computed by the group
         leader is stored in the log, then return this member's share.
         """
-        member = check_member_in_current_generation(group, member_id, generation, instance)
+        member = check_current_member(group, member_id, generation, instance)
         if group.state is State.PREPARING:
             raise KafkaError(ErrorCode.rebalance_in_progress)
         if group.state is State.STABLE:
@@ -120,13 +120,13 @@ class Membership:
             member.syncing = asyncio.get_running_loop().create_future()
         parked = member.syncing
         if member_id == group.leader:
-            await self._persist_and_distribute_assignments(group, dict(assignments), persist)
+            await self._distribute_assignments(group, dict(assignments), persist)
         return await parked
 
     def handle_member_heartbeat(
         self, group: Group, member_id: str, generation: int, instance: str | None = None
     ) -> None:
-        member = check_member_in_current_generation(group, member_id, generation, instance)
+        member = check_current_member(group, member_id, generation, instance)
         self._extend_member_session_deadline(group, member)
         if group.state is State.PREPARING or member.behind:
             raise KafkaError(ErrorCode.rebalance_in_progress)
@@ -137,11 +137,11 @@ class Membership:
             holder = group.find_static_member(instance)
             if holder is not None and not member_id:
                 member_id = holder.id
-            raise_if_instance_id_belongs_to_another_member(group, member_id, instance)
+            check_instance_owner(group, member_id, instance)
         promised = group.promised.pop(member_id, None)
         if promised is not None:
             promised.cancel()
-            self._complete_join_phase_if_all_joined(group)
+            self._maybe_complete_join(group)
         elif member_id in group.members:
             self._remove_member_and_rebalance(group, group.members[member_id])
         else:
@@ -156,7 +156,7 @@ class Membership:
         for member in group.members.values():
             self._extend_member_session_deadline(group, member)
 
-    def cancel_group_timers_and_waiting_requests(self, group: Group, code: ErrorCode) -> None:
+    def cancel_pending(self, group: Group, code: ErrorCode) -> None:
         """Cancel the timers and fail the waiting requests of a group that this broker no longer
         coordinates.
         """
@@ -180,7 +180,7 @@ class Membership:
 
     def _expire_reserved_member_id(self, group: Group, member_id: str) -> None:
         group.promised.pop(member_id, None)
-        self._complete_join_phase_if_all_joined(group)
+        self._maybe_complete_join(group)
 
     def _generate_member_id(self, client_id: str) -> str:
         return f"{client_id}-{self._env.random.getrandbits(64):016x}"
@@ -262,7 +262,7 @@ class Membership:
         group.waits_for_more = newly and delay_s > 0
         group.rebalance = loop.call_later(delay_s, self._complete_join_phase, group)
 
-    def _complete_join_phase_if_all_joined(self, group: Group) -> None:
+    def _maybe_complete_join(self, group: Group) -> None:
         if group.state is not State.PREPARING or group.waits_for_more:
             return
         if group.all_members_joined or (self._hurries and group.any_member_joined):
@@ -303,7 +303,7 @@ class Membership:
 
     # Assigning.
 
-    async def _persist_and_distribute_assignments(
+    async def _distribute_assignments(
         self, group: Group, assignments: dict[str, bytes], persist: Persist
     ) -> None:
         generation = group.generation
@@ -352,7 +352,7 @@ class Membership:
         self._remove_member_without_rebalance(group, member)
         if group.state in (State.STABLE, State.COMPLETING):
             self._start_rebalance(group)
-        self._complete_join_phase_if_all_joined(group)
+        self._maybe_complete_join(group)
 
     def _remove_member_without_rebalance(
         self, group: Group, member: Member, why: ErrorCode = ErrorCode.unknown_member_id

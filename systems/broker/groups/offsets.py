@@ -57,9 +57,7 @@ class OffsetStore:
         if partition not in known or known[partition].position < entry.position:
             known[partition] = entry
 
-    def delete_offset_older_than_tombstone(
-        self, group: str, partition: TopicPartition, position: int
-    ) -> None:
+    def apply_tombstone(self, group: str, partition: TopicPartition, position: int) -> None:
         """Delete a committed offset if it is older than the tombstone at `position`."""
         known = self.committed.get(group, {})
         if partition in known and known[partition].position < position:
@@ -102,9 +100,7 @@ class OffsetStore:
             return
         self._pending.setdefault(producer_id, []).append(PendingOffset(group, partition, entry))
 
-    def commit_or_discard_transactional_offsets(
-        self, producer_id: int, marker_position: int, *, commit: bool
-    ) -> list[str]:
+    def complete_transaction(self, producer_id: int, marker_position: int, *, commit: bool) -> list[str]:
         """Commit or discard a transaction's pending offsets, and return the groups whose offsets were
         committed.
 
@@ -126,7 +122,7 @@ class OffsetStore:
     def has_open_transaction(self, producer_id: int) -> bool:
         return producer_id in self._pending
 
-    def get_log_offset_of_last_transaction_marker(self, producer_id: int) -> int:
+    def last_marker_offset(self, producer_id: int) -> int:
         """Return the log position of the producer's newest marker, or -1 if there is none."""
         return self._ended.get(producer_id, (-1, False))[0]
 

@@ -44,15 +44,13 @@ GroupShard = Shard[Groups]
 
 def replay_offsets_log_entry(state: Groups, entry: Entry | Marker) -> None:
     if isinstance(entry, Marker):
-        state.offsets.commit_or_discard_transactional_offsets(
-            entry.producer_id, entry.offset, commit=entry.commit
-        )
+        state.offsets.complete_transaction(entry.producer_id, entry.offset, commit=entry.commit)
         return
     key = codec.decode_key(entry.key)
     if isinstance(key, codec.GroupKey):
         if entry.value is None:
             state.remove_group(key.group)
-        elif codec.is_consumer_protocol_group_record(entry.value):
+        elif codec.is_consumer_record(entry.value):
             state.store_consumer_group(codec.decode_consumer_group(entry.value))
         else:
             state.remove_group(key.group)
@@ -60,7 +58,7 @@ def replay_offsets_log_entry(state: Groups, entry: Entry | Marker) -> None:
         return
     partition = (key.topic, key.partition)
     if entry.value is None:
-        state.offsets.delete_offset_older_than_tombstone(key.group, partition, entry.offset)
+        state.offsets.apply_tombstone(key.group, partition, entry.offset)
         return
     stored = codec.decode_offset(entry.value)
     committed = CommittedOffset(

@@ -107,28 +107,26 @@ class Group:
             raise AssertionError(f"group {self.id}: no transition {self.state} -> {to}")
         self.state = to
 
-    def check_joining_member_shares_a_protocol(
-        self, protocol_type: str, protocols: Sequence[tuple[str, bytes]]
-    ) -> None:
+    def check_shared_protocol(self, protocol_type: str, protocols: Sequence[tuple[str, bytes]]) -> None:
         """Check that a joining member supports a protocol that all current members support."""
         offered = [name for name, _ in protocols]
         if not offered or not protocol_type:
             raise KafkaError(ErrorCode.inconsistent_group_protocol)
         if not self.members:
             return
-        common = self._list_protocols_supported_by_all_members()
+        common = self._common_protocols()
         if protocol_type != self.protocol_type or not any(name in common for name in offered):
             raise KafkaError(ErrorCode.inconsistent_group_protocol)
 
     def choose_protocol_by_member_vote(self) -> str:
         """Among the protocols that all members support, return the one that most members rank first."""
-        common = self._list_protocols_supported_by_all_members()
+        common = self._common_protocols()
         votes = dict.fromkeys(common, 0)
         for member in self.members.values():
             votes[next(name for name, _ in member.protocols if name in common)] += 1
         return max(common, key=lambda name: votes[name])
 
-    def _list_protocols_supported_by_all_members(self) -> list[str]:
+    def _common_protocols(self) -> list[str]:
         members = list(self.members.values())
         return [
             name
@@ -161,9 +159,7 @@ class Group:
             self.transition_to_state(State.EMPTY)
 
 
-def raise_if_instance_id_belongs_to_another_member(
-    group: Group, member_id: str, instance: str | None
-) -> None:
+def check_instance_owner(group: Group, member_id: str, instance: str | None) -> None:
     """Reject a request from a static group member if another member has since joined with the same
     instance id (KIP-345).
     """
@@ -176,11 +172,11 @@ def raise_if_instance_id_belongs_to_another_member(
         raise KafkaError(ErrorCode.fenced_instance_id)
 
 
-def check_member_in_current_generation(
+def check_current_member(
     group: Group, member_id: str, generation: int, instance: str | None = None
 ) -> Member:
     """Return the member, or raise `KafkaError` if it does not belong to the current generation."""
-    raise_if_instance_id_belongs_to_another_member(group, member_id, instance)
+    check_instance_owner(group, member_id, instance)
     member = group.members.get(member_id)
     if member is None:
         raise KafkaError(ErrorCode.unknown_member_id)
@@ -202,7 +198,7 @@ def check_offset_commit_allowed(
         return
     if group is None:
         raise KafkaError(ErrorCode.illegal_generation)
-    check_member_in_current_generation(group, member_id, generation, instance)
+    check_current_member(group, member_id, generation, instance)
     if group.state is State.COMPLETING:
         raise KafkaError(ErrorCode.rebalance_in_progress)
 
@@ -220,4 +216,4 @@ def check_transactional_commit(
         return
     if group is None:
         raise KafkaError(ErrorCode.unknown_member_id if generation < 0 else ErrorCode.illegal_generation)
-    check_member_in_current_generation(group, member_id, generation, instance)
+    check_current_member(group, member_id, generation, instance)

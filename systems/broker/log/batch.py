@@ -133,7 +133,7 @@ def parse_batch_header(data: bytes, position: int = 0, *, check_crc: bool = True
     return header
 
 
-def read_end_offset_from_batch_header(data: bytes, position: int) -> int | None:
+def header_end_offset(data: bytes, position: int) -> int | None:
     """Return the end offset declared in the batch header at `position`, even if the rest of the batch is
     missing.
     """
@@ -168,7 +168,7 @@ def iter_complete_batches(data: bytes) -> Iterator[tuple[BatchHeader, int]]:
         position += header.size
 
 
-def copy_with_base_offset_and_leader_epoch(batch: bytes, *, base_offset: int, leader_epoch: int) -> bytes:
+def with_offset_and_epoch(batch: bytes, *, base_offset: int, leader_epoch: int) -> bytes:
     """Return a copy of the batch with the given base offset and leader epoch."""
     (length,) = _LENGTH.unpack_from(batch, 8)
     return _PREFIX.pack(base_offset, length, leader_epoch) + batch[_PREFIX.size :]

@@ -19,9 +19,9 @@ from .compaction import (
     CleanedBatch,
     CompactionContext,
     TransactionTracker,
-    collect_last_offset_of_each_producer,
     compact_batch,
     find_latest_offset_per_key,
+    last_producer_offsets,
 )
 from .log import Log
 from .segment import Segment
@@ -103,7 +103,7 @@ class Cleaner:
             latest,
             now_ms,
             limits.delete_retention_ms,
-            collect_last_offset_of_each_producer(log.producers.get_all_producer_states().values()),
+            last_producer_offsets(log.producers.get_all_producer_states().values()),
             self._bugs,
             {},
         )
@@ -122,7 +122,7 @@ class Cleaner:
             )
             if markers and "cleaner-dedupes-control-records" not in self._bugs:
                 log.forget_aborted_transactions(markers)
-            if not await log.replace_segments_with_compacted_segment(group, new):
+            if not await log.install_compacted(group, new):
                 return None
             before, after, removed = before + size, after + new.size, removed + gone
             due = [k.horizon_ms for k in kept if k.horizon_ms is not None and k.horizon_ms > now_ms]

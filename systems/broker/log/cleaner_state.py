@@ -30,7 +30,7 @@ class CleanerState(msgspec.Struct, frozen=True, array_like=True):
         clean_until = self.clean_until if self.clean_until <= end_offset else 0
         return CleanerState(clean_until, kept, self.horizon_ms, self.last_crc)
 
-    def drop_progress_not_matching_recovered_log(
+    def drop_stale_progress(
         self, batches: Sequence[tuple[int, int]], crc_at: Mapping[int, int]
     ) -> CleanerState:
         """Return the part of the log cleaner's saved progress that is still valid for the log as it was

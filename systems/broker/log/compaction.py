@@ -35,26 +35,26 @@ class TransactionTracker:
         self._aborting: dict[int, None] = {}
         self._with_records: dict[int, None] = {}
 
-    def record_batch_and_check_if_aborted(self, header: BatchHeader) -> bool:
+    def track_batch(self, header: BatchHeader) -> bool:
         """Record a data batch and return True if it belongs to an aborted transaction."""
-        self._track_aborted_transactions_up_to_batch(header)
+        self._track_aborted(header)
         if not header.is_transactional:
             return False
         self._with_records[header.producer_id] = None
         return header.producer_id in self._aborting
 
-    def record_marker_and_check_if_transaction_empty(self, header: BatchHeader) -> bool:
+    def record_marker(self, header: BatchHeader) -> bool:
         """Record a transaction marker and return True if none of the transaction's batches remain in the
         log.
         """
-        self._track_aborted_transactions_up_to_batch(header)
+        self._track_aborted(header)
         self._aborting.pop(header.producer_id, None)
         if header.producer_id not in self._with_records:
             return True
         del self._with_records[header.producer_id]
         return False
 
-    def _track_aborted_transactions_up_to_batch(self, header: BatchHeader) -> None:
+    def _track_aborted(self, header: BatchHeader) -> None:
         while self._coming and self._coming[-1].first_offset <= header.last_offset:
             self._aborting[self._coming.pop().producer_id] = None
 
@@ -71,12 +71,12 @@ def find_latest_offset_per_key(
     latest: Latest = {}
     for header, batch in batches:
         if header.is_control_batch:
-            transactions.record_marker_and_check_if_transaction_empty(header)
+            transactions.record_marker(header)
             marker = parse_transaction_marker(batch)
             if "cleaner-dedupes-control-records" in bugs and marker is not None:
                 latest[_MARKER_KEYS[marker.commit]] = header.base_offset
             continue
-        aborted = transactions.record_batch_and_check_if_aborted(header)
+        aborted = transactions.track_batch(header)
         if header.last_offset < from_offset or (aborted and "cleaner-beyond-lso" not in bugs):
             continue
         for record in iter_records(header, batch):
@@ -116,7 +116,7 @@ class CleanedBatch(NamedTuple):
     horizon_ms: int | None = None
 
 
-def collect_last_offset_of_each_producer(entries: Iterable[ProducerEntry]) -> frozenset[int]:
+def last_producer_offsets(entries: Iterable[ProducerEntry]) -> frozenset[int]:
     return frozenset(
         entry.batches[-1].last_offset if entry.batches else entry.marker_offset for entry in entries
     )
@@ -141,7 +141,7 @@ def compact_batch(
         keep = keep or header.last_offset in rules.last_batches
     if header.is_control_batch:
         return _compact_transaction_marker(header, batch, rules, transactions, keep=keep)
-    aborted = transactions.record_batch_and_check_if_aborted(header)
+    aborted = transactions.track_batch(header)
     found = list(iter_records(header, batch))
     if aborted and any(r.key is not None and rules.latest.get(r.key) == r.offset for r in found):
         rules.record_violation("lets records of an aborted transaction replace committed ones")
@@ -188,9 +188,9 @@ def _compact_transaction_marker(
     *,
     keep: bool,
 ) -> CleanedBatch | None:
-    alone = transactions.record_marker_and_check_if_transaction_empty(header)
+    alone = transactions.record_marker(header)
     marker = parse_transaction_marker(batch)
-    kept = _keep_or_drop_transaction_marker_batch(header, batch, rules, marker, alone=alone, keep=keep)
+    kept = _filter_marker(header, batch, rules, marker, alone=alone, keep=keep)
     if kept is None and not alone:
         rules.record_violation(
             "removes the marker that ends a transaction whose records remain, so consumers cannot determine its outcome"
@@ -198,7 +198,7 @@ def _compact_transaction_marker(
     return kept
 
 
-def _keep_or_drop_transaction_marker_batch(
+def _filter_marker(
     header: BatchHeader,
     batch: bytes,
     rules: CompactionContext,

@@ -59,7 +59,7 @@ class LeaderEpochs:
         end = self._starts[place] if place < len(self._starts) else log_end_offset
         return EpochEnd(self._epochs[place - 1], end)
 
-    def find_epoch_end_with_legacy_buggy_algorithm(self, epoch: int, log_end_offset: int) -> EpochEnd:
+    def legacy_epoch_end(self, epoch: int, log_end_offset: int) -> EpochEnd:
         """Return the end offset of a leader epoch, using the faulty algorithm that Kafka leaders used
         before KIP-279 (bug KAFKA-6361).
 

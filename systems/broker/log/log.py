@@ -17,7 +17,7 @@ from .checksummed import read_checksummed_file, write_checksummed_file
 from .cleaner_state import CleanerFile, CleanerState
 from .file_records import Records, StoredRecords, is_backed_by_real_files
 from .leader_epochs import LeaderEpochs
-from .retention import RetentionCutoff, RetentionLimits, compute_start_offset_required_by_retention
+from .retention import RetentionCutoff, RetentionLimits, compute_retention_start
 from .segment import Segment, Slice, format_segment_name
 from .start_offset import NO_EPOCH, LogStart, StartFile
 from .swap import CLEANED, SWAP, delete_unfinished_segment_swaps, finish_interrupted_segment_swaps
@@ -89,7 +89,7 @@ class Log:
         return self._flushed_offset if self._flush_every_append else self.end_offset
 
     @property
-    def requires_fsync_before_acknowledging(self) -> bool:
+    def needs_fsync_to_ack(self) -> bool:
         """True if this replica counts as having a record only after the record has been fsynced to disk."""
         return self._flush_every_append
 
@@ -129,7 +129,7 @@ class Log:
             self._start_new_segment(self.end_offset)
         self._segments[-1].append(header, batch)
         self.end_offset = header.last_offset + 1
-        self._update_epochs_and_producer_state(header, batch)
+        self._track_appended(header, batch)
 
     @property
     def size(self) -> int:
@@ -192,7 +192,7 @@ class Log:
         self._truncations += 1
         self._truncate_cleaner_state(end_offset)
         if end_offset < self.start_offset:
-            self._delete_segments_and_restart_at_offset(end_offset)
+            self._restart_at(end_offset)
             return end_offset
         while len(self._segments) > 1 and self._segments[-1].base_offset >= end_offset:
             segment = self._segments.pop()
@@ -201,7 +201,7 @@ class Log:
         end = self.end_offset = self._segments[-1].truncate(end_offset)
         if end < self.start_offset:
             # The log started inside the batch that was removed.
-            self._delete_segments_and_restart_at_offset(end)
+            self._restart_at(end)
             return end
         self._flushed_offset = min(self._flushed_offset, end)
         self.epochs.truncate(end)
@@ -228,13 +228,13 @@ class Log:
         self._start_epoch = self.epochs.get_epoch_at_offset(offset - 1)
         self.start_offset = offset
         self.epochs.remove_epochs_below_offset(offset)
-        self.producers.forget_aborted_transactions_below_offset(offset)
+        self.producers.prune_aborted(offset)
         return True
 
-    def find_start_offset_required_by_retention(
+    def retention_start_offset(
         self, limits: RetentionLimits, now_ms: int, end_offset: int
     ) -> RetentionCutoff | None:
-        return compute_start_offset_required_by_retention(self._segments, limits, now_ms, end_offset)
+        return compute_retention_start(self._segments, limits, now_ms, end_offset)
 
     def roll_segment_if_older_than(self, age_ms: int, now_ms: int) -> None:
         """Start a new segment if the active one is older than `age_ms`, so that retention also applies to
@@ -244,7 +244,7 @@ class Log:
         if segment.size and now_ms - segment.first_timestamp > age_ms:
             self._start_new_segment(self.end_offset)
 
-    async def delete_segments_below_start_offset(self) -> int:
+    async def delete_old_segments(self) -> int:
         """Delete the segments that lie entirely below the log start offset, and return their number.
 
         The start offset is fsynced first. Otherwise recovery would mistake the remaining segments for a log
@@ -272,9 +272,9 @@ class Log:
         """
         self._truncations += 1
         self._truncate_cleaner_state(0)
-        self._delete_segments_and_restart_at_offset(offset)
+        self._restart_at(offset)
 
-    def _delete_segments_and_restart_at_offset(self, offset: int) -> None:
+    def _restart_at(self, offset: int) -> None:
         self._start_epoch = NO_EPOCH
         self._start_file.write(LogStart(offset, NO_EPOCH))
         for segment in self._segments:
@@ -294,7 +294,7 @@ class Log:
         """Return the non-empty inactive segments that lie entirely below `offset`."""
         return [s for s in self._segments[:-1] if s.size and s.end_offset <= offset]
 
-    async def replace_segments_with_compacted_segment(self, old: Sequence[Segment], new: Segment) -> bool:
+    async def install_compacted(self, old: Sequence[Segment], new: Segment) -> bool:
         """Replace the adjacent segments `old` with the `.cleaned` segment `new`. Return False if the log
         changed meanwhile.
         """
@@ -385,7 +385,7 @@ class Log:
         self._write_producer_snapshot()
         self._segments.append(Segment(self._disk, self.folder, base_offset))
 
-    def _update_epochs_and_producer_state(self, header: BatchHeader, batch: bytes) -> None:
+    def _track_appended(self, header: BatchHeader, batch: bytes) -> None:
         self.epochs.assign(header.leader_epoch, header.base_offset)
         self._last_crc = header.crc
         self._update_producer_state(header, batch)
@@ -394,7 +394,7 @@ class Log:
         if header.is_control_batch:
             marker = parse_transaction_marker(batch)
             if marker is not None:
-                self.producers.record_appended_transaction_marker(header, marker)
+                self.producers.record_appended_marker(header, marker)
         else:
             self.producers.record_appended_batch(header)
 
@@ -422,15 +422,15 @@ class Log:
                 # The previous segment is truncated or missing, so everything after the gap is invalid.
                 self._disk.remove(segment.name)
                 continue
-            for header in segment.load_and_truncate_at_first_corrupt_batch(self._bugs):
+            for header in segment.load_and_recover(self._bugs):
                 epochs.append((header.leader_epoch, header.base_offset))
                 self._last_crc = crc_at[header.last_offset + 1] = header.crc
             self._segments.append(segment)
-        self.cleaned = self.cleaned.drop_progress_not_matching_recovered_log(epochs, crc_at)
+        self.cleaned = self.cleaned.drop_stale_progress(epochs, crc_at)
         for epoch, start in (*self.cleaned.epochs, *epochs):
             self.epochs.assign(epoch, start)
         if self._segments and self._segments[-1].end_offset < self.start_offset:
-            self._delete_segments_and_restart_at_offset(self.start_offset)
+            self._restart_at(self.start_offset)
             return
         if not self._segments:
             self._segments.append(Segment(self._disk, self.folder, self.start_offset))
@@ -466,7 +466,7 @@ class Log:
         for header, batch in self.iter_batches(start, self.end_offset):
             self._last_crc = header.crc
             self._update_producer_state(header, batch)
-        self.producers.forget_aborted_transactions_below_offset(self.start_offset)
+        self.producers.prune_aborted(self.start_offset)
 
     # ── producer snapshots ───────────────────────────────────────────────────────────────────────────
 

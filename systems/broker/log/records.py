@@ -62,9 +62,7 @@ def _parse_record(base_offset: int, body: bytes, position: int) -> tuple[RawReco
     return record, end
 
 
-def find_first_record_at_or_after_timestamp(
-    header: BatchHeader, batch: bytes, timestamp_ms: int
-) -> tuple[int, int]:
+def find_record_by_time(header: BatchHeader, batch: bytes, timestamp_ms: int) -> tuple[int, int]:
     """Return (offset, timestamp) of the batch's first record at or after `timestamp_ms`.
 
     For a compressed batch, return the batch's first offset; the consumer skips the earlier records.

@@ -28,7 +28,7 @@ class RetentionCutoff(NamedTuple):
     reason: str
 
 
-def compute_start_offset_required_by_retention(
+def compute_retention_start(
     segments: Sequence[Segment], limits: RetentionLimits, now_ms: int, end_offset: int
 ) -> RetentionCutoff | None:
     """Return the log start offset that retention requires, or None if no segment has expired.

@@ -7,7 +7,7 @@ from bisect import bisect_left, bisect_right
 from typing import NamedTuple
 
 from ....harness.api.node import Disk
-from .batch import BatchHeader, CorruptBatch, parse_batch_header, read_end_offset_from_batch_header
+from .batch import BatchHeader, CorruptBatch, header_end_offset, parse_batch_header
 
 
 def format_segment_name(folder: str, base_offset: int) -> str:
@@ -42,9 +42,7 @@ class Segment:
         self._positions = array("q")
         self._timestamps = array("q")
 
-    def load_and_truncate_at_first_corrupt_batch(
-        self, bugs: frozenset[str] = frozenset()
-    ) -> list[BatchHeader]:
+    def load_and_recover(self, bugs: frozenset[str] = frozenset()) -> list[BatchHeader]:
         """Check every CRC, truncate the file at the first corrupt batch, and return the headers of the
         valid batches.
         """
@@ -66,7 +64,7 @@ class Segment:
             if "log-recovery-keeps-torn-batch" in bugs:
                 # Injected bug: take the end offset from the torn batch's header, although the batch was
                 # removed.
-                self.end_offset = max(self.end_offset, read_end_offset_from_batch_header(data, position) or 0)
+                self.end_offset = max(self.end_offset, header_end_offset(data, position) or 0)
         self.size = position
         return good
 

@@ -10,7 +10,7 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 
 from ....harness.app import steps
-from ..groups.assignment_codec import decode_assignment, decode_owned_partitions_from_subscription
+from ..groups.assignment_codec import decode_assignment, decode_owned_partitions
 from ..interfaces import Broker, Handler, RequestContext
 from ..log.batch import CorruptBatch, parse_batch_header
 from ..protocol.messages import to_milliseconds
@@ -55,7 +55,7 @@ class ClientReports:
         """The (client, library) pairs that have been identified by their partition assignor."""
         self._sequences = SequenceTracker()
 
-    def wrap_handlers_to_emit_client_events(
+    def with_client_events(
         self, handlers: Mapping[int, tuple[range, Handler]]
     ) -> Mapping[int, tuple[range, Handler]]:
         if not self._broker.env.config.get(SETTING):
@@ -66,7 +66,7 @@ class ClientReports:
             METADATA: self._report_unknown_topics,
             OFFSET_COMMIT: self._report_committed_offsets,
             TXN_OFFSET_COMMIT: self._report_committed_offsets,
-            API_VERSIONS: self._report_client_library_and_version,
+            API_VERSIONS: self._report_client_version,
             SYNC: self._report_sync_group_assignment,
         }
         askers = {
@@ -109,9 +109,7 @@ class ClientReports:
                 ClientNamed(context.client_id or "", software, "").emit(self._broker.env)
         if request.member_id and request.protocol_type == "consumer":
             metadata = request.protocols[0].metadata if request.protocols else b""
-            self._report_member_partition_assignment(
-                context, request, decode_owned_partitions_from_subscription(metadata)
-            )
+            self._report_assignment(context, request, decode_owned_partitions(metadata))
 
     def _report_group_leave(self, context: RequestContext, request: Any) -> None:
         members = getattr(request, "members", None) or [request]
@@ -120,17 +118,15 @@ class ClientReports:
 
     def _report_sync_group_assignment(self, context: RequestContext, request: Any, answer: Any) -> None:
         if answer.error_code is ErrorCode.none:
-            self._report_member_partition_assignment(context, request, decode_assignment(answer.assignment))
+            self._report_assignment(context, request, decode_assignment(answer.assignment))
 
-    def _report_member_partition_assignment(
-        self, context: RequestContext, request: Any, partitions: list[str] | None
-    ) -> None:
+    def _report_assignment(self, context: RequestContext, request: Any, partitions: list[str] | None) -> None:
         if partitions is not None:
             ClientOwns(request.group_id, context.client_id or "", request.member_id, partitions).emit(
                 self._broker.env
             )
 
-    def _report_client_library_and_version(self, context: RequestContext, request: Any, answer: Any) -> None:
+    def _report_client_version(self, context: RequestContext, request: Any, answer: Any) -> None:
         software = getattr(request, "client_software_name", "")
         if software:
             version = request.client_software_version
@@ -221,7 +217,7 @@ def _wrap_handler_with_listeners(handler: Handler, asked: Any, answered: Any) ->
     if asked is None and answered is None:
         return handler
 
-    async def handle_request_and_notify_listeners(context: RequestContext, request: Any) -> Any:
+    async def handle_and_notify(context: RequestContext, request: Any) -> Any:
         if asked is not None:
             asked(context, request)
         answer = await handler(context, request)
@@ -229,4 +225,4 @@ def _wrap_handler_with_listeners(handler: Handler, asked: Any, answered: Any) ->
             answered(context, request, answer.response if type(answer) is Throttled else answer)
         return answer
 
-    return handle_request_and_notify_listeners
+    return handle_and_notify

@@ -21,15 +21,15 @@ class BrokerHealth(msgspec.Struct, frozen=True):
     all_in_sync: bool
 
 
-async def query_cluster_health_from_each_broker(cluster: Cluster) -> list[BrokerHealth | None]:
+async def query_broker_health(cluster: Cluster) -> list[BrokerHealth | None]:
     """Return each broker's view of the cluster health, or None for a broker that did not respond."""
     names = [node.name for node in cluster.topology.with_role("broker")]
     host = cluster.client_host(PROBE_HOST)
-    answers = [host.spawn(_query_cluster_health_from_broker(cluster, name, len(names))) for name in names]
+    answers = [host.spawn(_query_one_broker(cluster, name, len(names))) for name in names]
     return list(await asyncio.gather(*answers))
 
 
-async def _query_cluster_health_from_broker(cluster: Cluster, name: str, brokers: int) -> BrokerHealth | None:
+async def _query_one_broker(cluster: Cluster, name: str, brokers: int) -> BrokerHealth | None:
     channel = Channel(lambda: cluster.address(name, client=PROBE_HOST), client_id=PROBE_HOST)
     request = MetadataRequest(
         topics=None, allow_auto_topic_creation=False, include_topic_authorized_operations=False

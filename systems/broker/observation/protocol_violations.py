@@ -64,23 +64,21 @@ def build_protocol_violation_finder(events: Sequence[NodeEvent]) -> Callable[[st
     def find_violation(partition: str) -> ProtocolViolation | None:
         return (
             voted()
-            or _find_conflicting_controller_decisions(events, partition)
+            or _conflicting_decisions(events, partition)
             or _pick_earliest_violation(
-                _find_truncation_to_high_watermark(events, partition),
-                _find_follower_that_failed_to_truncate(events, partition),
+                _truncation_to_watermark(events, partition),
+                _missed_truncation(events, partition),
             )
-            or _find_commit_before_full_isr_replication(events, partition)
-            or _find_transaction_appended_without_verification(events, partition)
+            or _premature_commit(events, partition)
+            or _unverified_append(events, partition)
             or _find_premature_offset_expiry(events, partition)
-            or _find_producer_state_lost_to_compaction(events, partition)
+            or _compacted_producer_state(events, partition)
         )
 
     return find_violation
 
 
-def _find_conflicting_controller_decisions(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _conflicting_decisions(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find two different controller changes to a partition that have the same partition epoch. Such a pair
     proves that the first change was lost.
     """
@@ -111,9 +109,7 @@ def _pick_earliest_violation(*proofs: ProtocolViolation | None) -> ProtocolViola
     )
 
 
-def _find_truncation_to_high_watermark(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _truncation_to_watermark(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find a follower that truncated its log to its own high watermark.
 
     A follower's high watermark lags by one round trip, so the records above it may already be committed.
@@ -130,9 +126,7 @@ def _find_truncation_to_high_watermark(
     return None
 
 
-def _find_follower_that_failed_to_truncate(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _missed_truncation(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find a follower that failed to truncate its log, and so kept records that the partition leader
     cannot have.
 
@@ -173,11 +167,11 @@ def _find_follower_that_failed_to_truncate(
             case IsrExpanded(isr=isr, was=was, leader_epoch=epoch):
                 for name in isr:
                     if name not in was and name in owing and owing[name].followed.leader_epoch == epoch:
-                        return _build_missing_truncation_violation(name, owing[name], event)
+                        return _truncation_violation(name, owing[name], event)
             case LeaderElected(leader_epoch=epoch, epoch_start=start):
                 begun[epoch] = max(start, begun.get(epoch, 0))
                 if node in owing and start > owing[node].followed.end:
-                    return _build_missing_truncation_violation(node, owing[node], event)
+                    return _truncation_violation(node, owing[node], event)
                 owing.pop(node, None)
                 members.setdefault(epoch, set()).add(node)
                 record_replication_progress(node, start)
@@ -185,7 +179,7 @@ def _find_follower_that_failed_to_truncate(
                 led[node] = newest[node] = epoch
             case LeaderFollowed(leader_epoch=epoch, end=end):
                 if node in owing and end > owing[node].followed.end:
-                    return _build_missing_truncation_violation(node, owing[node], event)
+                    return _truncation_violation(node, owing[node], event)
                 owing.pop(node, None)
                 record_replication_progress(node, end)
                 joined[node] = told
@@ -199,9 +193,7 @@ def _find_follower_that_failed_to_truncate(
     return None
 
 
-def _build_missing_truncation_violation(
-    node: str, owes: _RequiredTruncation, event: NodeEvent
-) -> ProtocolViolation:
+def _truncation_violation(node: str, owes: _RequiredTruncation, event: NodeEvent) -> ProtocolViolation:
     leader, epoch, end = owes.followed.leader, owes.followed.leader_epoch, owes.followed.end
     return ProtocolViolation(
         f"{node} became a follower of {leader} in epoch {epoch} but did not truncate its records "
@@ -219,9 +211,7 @@ class _Leadership(NamedTuple):
     """
 
 
-def _find_commit_before_full_isr_replication(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _premature_commit(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find a leader that committed records which an ISR member did not have.
 
     A leader may commit only records that every member of the controller's ISR has, so a successor elected
@@ -268,9 +258,7 @@ def _find_premature_offset_expiry(events: Sequence[NodeEvent], partition: str) -
     return None
 
 
-def _find_producer_state_lost_to_compaction(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _compacted_producer_state(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find a compaction that removed a producer's last batch.
 
     That batch must stay in the log, if necessary without records, so that a replica can rebuild the
@@ -286,9 +274,7 @@ def _find_producer_state_lost_to_compaction(
     return None
 
 
-def _find_transaction_appended_without_verification(
-    events: Sequence[NodeEvent], partition: str
-) -> ProtocolViolation | None:
+def _unverified_append(events: Sequence[NodeEvent], partition: str) -> ProtocolViolation | None:
     """Find a partition leader that appended a transaction's first record although the coordinator had not
     added the partition to that transaction.
 

@@ -103,7 +103,7 @@ class _ClientConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         try:
-            for frame in self._frames.add_bytes_and_take_complete_frames(data):
+            for frame in self._frames.feed_frames(data):
                 pending = self._pending.popleft()
                 correlation_id, payload = decode_response(
                     frame, pending.api_key, pending.version, pending.read_answer
@@ -246,23 +246,21 @@ class Channel:
                 connection = await self._wait_for_connection()
         try:
             if connection.has_injected_message_delays:
-                response = await self._send_request_with_injected_delay(connection, request, deadline)
+                response = await self._send_delayed(connection, request, deadline)
             else:
                 row = None if follow is None else _RequestChain(follow, timeout_ms / 1000)
                 response = await connection.send(request, self._client_id, deadline, row)
             if connection.has_injected_message_delays:
                 if follow is not None:
                     deadline = asyncio.get_running_loop().time() + timeout_ms / 1000
-                await self._wait_for_injected_response_delay(connection, request, deadline)
+                await self._delay_response(connection, request, deadline)
         except TimeoutError:
             if self._connection is connection:
                 self._connection = None
             raise
         return response
 
-    async def _send_request_with_injected_delay(
-        self, connection: _ClientConnection, request: Any, deadline: float
-    ) -> Any:
+    async def _send_delayed(self, connection: _ClientConnection, request: Any, deadline: float) -> Any:
         """Send a request that a fault may delay, and wait for the response.
 
         The request is still delivered if the caller times out. Its connection stays open until then, and a
@@ -279,21 +277,19 @@ class Channel:
             answer = connection.send(request, self._client_id, until)
             answer.add_done_callback(lambda answer: _copy_future_outcome(answer, answered))
 
-        if kind is None or not requests.queue_message_if_its_type_is_delayed(kind, send_delayed_request):
+        if kind is None or not requests.queue_if_delayed(kind, send_delayed_request):
             send_delayed_request()
         async with asyncio.timeout_at(deadline):
             return await answered
 
     @staticmethod
-    async def _wait_for_injected_response_delay(
-        connection: _ClientConnection, request: Any, deadline: float
-    ) -> None:
+    async def _delay_response(connection: _ClientConnection, request: Any, deadline: float) -> None:
         assert connection.delayed is not None
         _, responses = connection.delayed
         kind = RESPONSES.get(_get_api_key_and_version(request)[0])
         if kind is not None:
             async with asyncio.timeout_at(deadline):
-                await responses.wait_until_message_may_be_delivered(kind)
+                await responses.wait_until_deliverable(kind)
 
     def close(self) -> None:
         if self._dialling is not None:

@@ -16,7 +16,7 @@ class _ArrayField(NamedTuple):
     of_elements: Check | None
 
 
-def build_forbidden_null_array_finder(schema: Any) -> Check | None:
+def build_null_finder(schema: Any) -> Check | None:
     """Build a function that returns the name of the first non-nullable array that is null in a payload.
 
     Return None if the schema has no arrays to check.
@@ -53,8 +53,6 @@ def _list_array_fields(schema: Any) -> list[_ArrayField]:
         array = next((choice for choice in choices if typing.get_origin(choice) is tuple), None)
         if array is not None:
             element = typing.get_args(array)[0]
-            of_elements = (
-                build_forbidden_null_array_finder(element) if dataclasses.is_dataclass(element) else None
-            )
+            of_elements = build_null_finder(element) if dataclasses.is_dataclass(element) else None
             found.append(_ArrayField(field.name, array is not hint, of_elements))
     return found

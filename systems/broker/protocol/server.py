@@ -115,7 +115,7 @@ class _Connection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         try:
-            frames = self._frames.add_bytes_and_take_complete_frames(data)
+            frames = self._frames.feed_frames(data)
             if self._idle and len(frames) == 1 and self._try_handle_follower_fetch(frames[0]):
                 return
         except WireError as error:
@@ -308,10 +308,10 @@ class Server:
     async def start(self, address: Address) -> None:
         loop = asyncio.get_running_loop()
         self._listener = await loop.create_server(
-            self.create_asyncio_connection_protocol, address.host, address.port, reuse_address=True
+            self.create_connection_protocol, address.host, address.port, reuse_address=True
         )
 
-    def create_asyncio_connection_protocol(self) -> asyncio.Protocol:
+    def create_connection_protocol(self) -> asyncio.Protocol:
         """Create the asyncio protocol object for one accepted connection. A listener that serves both
         Kafka and other protocols on one port calls this method directly.
         """

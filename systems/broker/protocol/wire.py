@@ -18,7 +18,7 @@ from kio.serial import entity_reader
 from ..log.file_records import Records, StoredRecords
 from .array_lengths import Step, build_array_length_validator, read_unsigned_varint
 from .fast_encoding import Writer, get_payload_writer
-from .null_arrays import Check, build_forbidden_null_array_finder
+from .null_arrays import Check, build_null_finder
 from .unknown_tags import build_unknown_tag_filter
 
 MAX_FRAME_BYTES = 104_857_600
@@ -90,7 +90,7 @@ def _get_request_codec(api_key: int, version: int) -> _RequestCodec:
     return _RequestCodec(
         entity_reader(cast(Any, schema)),
         schema.__flexible__,
-        build_forbidden_null_array_finder(schema),
+        build_null_finder(schema),
         build_array_length_validator(schema),
     )
 
@@ -257,7 +257,7 @@ class FrameSplitter:
     def __init__(self) -> None:
         self._rest = bytearray()
 
-    def add_bytes_and_take_complete_frames(self, data: bytes) -> list[bytes]:
+    def feed_frames(self, data: bytes) -> list[bytes]:
         """Add received bytes and return the completed frames without their prefixes. Raises `WireError`
         for an invalid length.
         """

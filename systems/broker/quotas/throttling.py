@@ -62,7 +62,7 @@ class Quotas:
         """True if any quota is configured."""
         return self._limited_by_default or bool(self._quotas)
 
-    def record_produce_and_get_throttle_ms(self, context: RequestContext) -> int:
+    def throttle_produce_ms(self, context: RequestContext) -> int:
         """Count a completed produce request against the client's quotas. Return the throttle time in
         milliseconds: the longer of the times required by the byte rate quota and the request quota.
         """
@@ -70,7 +70,7 @@ class Quotas:
             return 0
         return max(
             self._charge_quota(context, PRODUCER_BYTE_RATE, context.size, forgives=False),
-            self.record_request_and_get_throttle_ms(context),
+            self.throttle_request_ms(context),
         )
 
     def record_fetch_and_get_throttle_ms(self, context: RequestContext, size: int) -> int:
@@ -79,13 +79,13 @@ class Quotas:
         """
         if not self.has_any_quota_configured:
             return 0
-        request_ms = self.record_request_and_get_throttle_ms(context, size)
+        request_ms = self.throttle_request_ms(context, size)
         fetch_ms = self._charge_quota(context, CONSUMER_BYTE_RATE, size, forgives=True)
         if request_ms and not fetch_ms:
             self._refund_quota(context, CONSUMER_BYTE_RATE, size)
         return max(request_ms, fetch_ms)
 
-    def record_request_and_get_throttle_ms(self, context: RequestContext, response_size: int = 0) -> int:
+    def throttle_request_ms(self, context: RequestContext, response_size: int = 0) -> int:
         """Record a request's estimated processing time against the request quota and return the throttle
         time.
         """
@@ -112,7 +112,7 @@ class Quotas:
         if quota is None:
             return 0
         now = asyncio.get_running_loop().time()
-        rate = self._get_or_create_usage_rate_tracker(key, quota, now)
+        rate = self._usage_tracker(key, quota, now)
         rate.record(amount, now)
         throttled_s = compute_throttle_seconds(rate.compute_usage_per_second(now), quota.bound)
         if throttled_s <= 0:
@@ -129,14 +129,14 @@ class Quotas:
         quota = self._find_client_quota(context, key)
         if quota is not None:
             now = asyncio.get_running_loop().time()
-            self._get_or_create_usage_rate_tracker(key, quota, now).record(-amount, now)
+            self._usage_tracker(key, quota, now).record(-amount, now)
 
     def _find_client_quota(self, context: RequestContext, key: str) -> Quota | None:
         return find_most_specific_client_quota(
             context.client_id or "", key, self._quotas, self._otherwise[key]
         )
 
-    def _get_or_create_usage_rate_tracker(self, key: str, quota: Quota, now: float) -> Rate:
+    def _usage_tracker(self, key: str, quota: Quota, now: float) -> Rate:
         shared = (key, quota.user, quota.client_id)
         rate = self._rates.get(shared)
         if rate is None:

@@ -118,7 +118,7 @@ class IsrProposals:
                     "leader_epoch": leader.leader_epoch,
                     "new_isr_with_epochs": [
                         {"broker_id": member, "broker_epoch": broker_epoch}
-                        for member, broker_epoch in leader.get_broker_epochs_of_proposed_isr(members, epoch)
+                        for member, broker_epoch in leader.proposed_broker_epochs(members, epoch)
                     ],
                     "leader_recovery_state": 0,
                     "partition_epoch": isr.partition_epoch,

@@ -49,13 +49,13 @@ class Fetching(InSync):
         if current_leader_epoch < 0 or current_leader_epoch == self.leader_epoch:
             return
         if _UNFENCED & self._bugs:
-            self._report_replication_rule_violation(
+            self._report_broken_rule(
                 f"leads {self.name} in epoch {self.leader_epoch}, but accepts a fetch from a replica that is in epoch "
                 f"{current_leader_epoch}"
             )
             return
         if current_leader_epoch < self.leader_epoch:
-            self._report_request_from_earlier_epoch("fetch of an older leader epoch")
+            self._report_stale_epoch("fetch of an older leader epoch")
             raise KafkaError(
                 ErrorCode.fenced_leader_epoch, f"{current_leader_epoch} is over, now {self.leader_epoch}"
             )
@@ -63,9 +63,7 @@ class Fetching(InSync):
             ErrorCode.unknown_leader_epoch, f"{current_leader_epoch} not known, now {self.leader_epoch}"
         )
 
-    def choose_epoch_for_log_divergence_check(
-        self, current_leader_epoch: int, last_fetched_epoch: int
-    ) -> int:
+    def divergence_epoch(self, current_leader_epoch: int, last_fetched_epoch: int) -> int:
         """Return the leader epoch with which to check whether a fetching replica's log has diverged from
         the leader's log. This is the epoch of the replica's last record, or -1 to skip the check.
         """
@@ -86,9 +84,7 @@ class Fetching(InSync):
             # Common case: the fetcher is in the latest epoch and not ahead of the leader.
             return None
         if "kip279-fast-failover-divergence" in self._bugs:
-            end = self._log.epochs.find_epoch_end_with_legacy_buggy_algorithm(
-                last_fetched_epoch, self._log.end_offset
-            )
+            end = self._log.epochs.legacy_epoch_end(last_fetched_epoch, self._log.end_offset)
         else:
             end = self._log.epochs.find_epoch_end(last_fetched_epoch, self._log.end_offset)
         if end.epoch < last_fetched_epoch or end.end_offset < fetch_offset:
@@ -115,7 +111,7 @@ class Fetching(InSync):
         registered = self._partition.surroundings.get_registration(follower)
         if registered is not None and broker_epoch < registered.epoch:
             # A delayed fetch from before a restart does not show what the broker holds now.
-            self._report_request_from_earlier_epoch("fetch of an older broker epoch")
+            self._report_stale_epoch("fetch of an older broker epoch")
             raise KafkaError(ErrorCode.stale_broker_epoch, f"{broker_epoch}, registered {registered.epoch}")
         diverging = self.find_where_follower_log_diverges(fetch_offset, last_fetched_epoch)
         high_watermark = self._partition.high_watermark
@@ -128,7 +124,7 @@ class Fetching(InSync):
         if log_start_offset != progress.log_start_offset:
             progress.log_start_offset = log_start_offset
             self._begun.notify_offset_reached(self.low_watermark)
-        self._propose_adding_follower_if_caught_up(follower, progress)
+        self._maybe_expand_isr(follower, progress)
         if moved:
             self._advance_high_watermark()
         records, _ = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
@@ -153,7 +149,7 @@ class Fetching(InSync):
         if self.low_watermark < offset:
             await self._begun.wait_for(offset)
 
-    def get_progress_if_follower_caught_up(self, follower: int) -> FollowerProgress | None:
+    def caught_up_progress(self, follower: int) -> FollowerProgress | None:
         """Return the follower's progress if it is in the ISR and fully caught up, otherwise None.
 
         Fetches of such a follower can be skipped until the partition changes.
@@ -163,7 +159,7 @@ class Fetching(InSync):
             return None
         return progress if follower in self.isr.committed else None
 
-    def get_end_offset_visible_to_consumers(self, *, read_committed: bool) -> int:
+    def visible_end_offset(self, *, read_committed: bool) -> int:
         """Return the offset up to which a consumer may read: the high watermark, or the last stable offset
         for read_committed.
         """
@@ -184,24 +180,20 @@ class Fetching(InSync):
         if diverging is not None:
             return self._build_fetch_result(b"", diverging)
         self._check_offset_in_range(fetch_offset)
-        end = self.get_end_offset_visible_to_consumers(read_committed=read_committed)
+        end = self.visible_end_offset(read_committed=read_committed)
         records, found_end = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
         if end > self._partition.high_watermark < found_end:
-            self._report_replication_rule_violation(
+            self._report_broken_rule(
                 f"serves {self.name} to a consumer up to offset {found_end - 1}, although the high watermark is "
                 f"{self._partition.high_watermark}",
                 *(Cause.GONE, Cause.UNCOMMITTED),
             )
         aborted = None
         if read_committed:
-            known = (
-                self._log.producers.find_aborted_transactions_in_range(fetch_offset, found_end)
-                if records
-                else []
-            )
+            known = self._log.producers.aborted_in_range(fetch_offset, found_end) if records else []
             aborted = [] if "aborted-index-wrong" in self._bugs else known
             if len(aborted) < len(known):
-                self._report_replication_rule_violation(
+                self._report_broken_rule(
                     f"serves {self.name} from offset {fetch_offset} to {found_end - 1} to a read_committed consumer "
                     f"without listing the aborted transaction that starts at offset {known[0].first_offset}",
                     Cause.UNCOMMITTED,
@@ -211,7 +203,7 @@ class Fetching(InSync):
     def wake_fetch_when_records_appended(self, future: asyncio.Future[None]) -> None:
         self._partition.appended.add(future)
 
-    def wake_fetch_when_records_become_visible(self, future: asyncio.Future[None]) -> None:
+    def wake_when_visible(self, future: asyncio.Future[None]) -> None:
         self._partition.visible.add(future)
 
     def unregister_waiting_fetch(self, future: asyncio.Future[None]) -> None:
@@ -256,9 +248,9 @@ class Fetching(InSync):
                 ErrorCode.offset_not_available,
                 f"{self.name} HW {self._partition.high_watermark} is below the epoch's start {self.epoch_start}",
             )
-        end = self.get_end_offset_visible_to_consumers(read_committed=read_committed)
+        end = self.visible_end_offset(read_committed=read_committed)
         if not knows:
-            self._report_replication_rule_violation(
+            self._report_broken_rule(
                 f"reports end offset {end} for {self.name}, although its epoch began at {self.epoch_start}: "
                 "the previous leader may already have committed and reported a higher offset",
                 "nonmonotonic-end-offset",
@@ -276,9 +268,7 @@ class Fetching(InSync):
             return UNKNOWN_EPOCH
         return self._log.epochs.find_epoch_end(epoch, self._log.end_offset)
 
-    def find_first_batch_at_or_after_timestamp(
-        self, timestamp_ms: int, end_offset: int
-    ) -> tuple[int, bytes] | None:
+    def find_batch_by_time(self, timestamp_ms: int, end_offset: int) -> tuple[int, bytes] | None:
         return self._log.find_batch_by_timestamp(timestamp_ms, end_offset)
 
     def find_max_timestamp(self, end_offset: int) -> int:

@@ -136,7 +136,7 @@ class Follower:
         if self.active and self.is_fetch_position_unchanged(asked):
             self.partition.truncate(leader_end_offset, "out of range")
 
-    def restart_log_at_leader_start_offset(self, asked: FetchPosition, leader_log_start: int) -> None:
+    def restart_at_leader_start(self, asked: FetchPosition, leader_log_start: int) -> None:
         """Restart the log at the leader's log start offset, because the leader has deleted the records
         needed next.
         """

@@ -35,7 +35,7 @@ class InSync(LeaderState):
         )
         if offset > self._partition.high_watermark:
             if len(self.isr.committed) < self.min_isr:
-                self._report_replication_rule_violation(
+                self._report_broken_rule(
                     f"commits {self.name} up to offset {offset - 1} and exposes it to consumers, although min.insync.replicas "
                     f"is {self.min_isr} and the ISR has only {join_names_as_english_list(self._get_broker_names(self.isr.committed))}"
                 )
@@ -66,7 +66,7 @@ class InSync(LeaderState):
             return
         self._propose_isr(heard)
 
-    def _propose_adding_follower_if_caught_up(self, follower: int, progress: FollowerProgress) -> None:
+    def _maybe_expand_isr(self, follower: int, progress: FollowerProgress) -> None:
         if self.isr.pending is not None or follower in self.isr.committed:
             return
         epoch_start = 0 if "isr-expand-below-leader-epoch-start" in self._bugs else self.epoch_start
@@ -75,7 +75,7 @@ class InSync(LeaderState):
         if isr_rules.may_join_isr(progress, self._partition.high_watermark, epoch_start, epoch):
             if progress.end_offset < self.epoch_start:
                 [name] = self._get_broker_names((follower,))
-                self._report_replication_rule_violation(
+                self._report_broken_rule(
                     f"leads {self.name} from offset {self.epoch_start} on, but adds {name} to the ISR although its log ends "
                     f"earlier, at {progress.end_offset}"
                 )
@@ -85,9 +85,7 @@ class InSync(LeaderState):
         self.isr = self.isr.copy_with_pending_proposal(members)
         self._partition.surroundings.propose_isr(self)
 
-    def get_broker_epochs_of_proposed_isr(
-        self, members: tuple[int, ...], own_epoch: int
-    ) -> list[tuple[int, int]]:
+    def proposed_broker_epochs(self, members: tuple[int, ...], own_epoch: int) -> list[tuple[int, int]]:
         """Return (broker id, broker epoch) for each member of an ISR proposal (KIP-903)."""
         return [(m, own_epoch if m == self._env.id else self.followers[m].broker_epoch) for m in members]
 

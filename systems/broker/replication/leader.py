@@ -43,7 +43,7 @@ class Leader(Producing, Fetching):
         ).emit(self._env)
         self._advance_high_watermark()
 
-    def apply_metadata_update_within_epoch(self, state: PartitionState) -> None:
+    def update_within_epoch(self, state: PartitionState) -> None:
         """Apply a metadata update that does not change the leader epoch."""
         self.on_isr_confirmed(state.isr, state.partition_epoch)
 

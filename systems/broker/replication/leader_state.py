@@ -102,11 +102,11 @@ class LeaderState:
     def _get_broker_names(self, brokers: tuple[int, ...]) -> list[str]:
         return [get_broker_name(self._env, b) for b in brokers]
 
-    def _report_request_from_earlier_epoch(self, what: str) -> None:
+    def _report_stale_epoch(self, what: str) -> None:
         """Emit `LateRequest` for a request from an earlier epoch that arrived late and was rejected."""
         LateRequest(partition=self.name, what=what).emit(self._env)
 
-    def _report_replication_rule_violation(self, did: str, *brings: str) -> None:
+    def _report_broken_rule(self, did: str, *brings: str) -> None:
         """Emit `RuleBroken` because this leader is violating the replication protocol."""
         RuleBroken(did, [self.name], brings or (Cause.GONE,)).emit(self._env)
 

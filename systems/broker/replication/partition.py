@@ -127,12 +127,12 @@ class Partition:
         The role is recreated for every new epoch, even if the leader is unchanged.
         """
         if state.leader_epoch > self.leader_epoch:
-            self._become_leader_or_follower_for_new_epoch(state)
+            self._take_role(state)
             return True
         if state.leader_epoch == self.leader_epoch and state.partition_epoch > self.partition_epoch:
             self.partition_epoch = state.partition_epoch
             if self.leader is not None:
-                self.leader.apply_metadata_update_within_epoch(state)
+                self.leader.update_within_epoch(state)
         return False
 
     def configure(self, config: TopicConfig) -> None:
@@ -182,14 +182,14 @@ class Partition:
             bound = log.producers.compute_last_stable_offset(self.high_watermark)
             if "retention-past-hw-or-lso" in self.env.bugs:
                 bound = log.end_offset
-            beyond = log.find_start_offset_required_by_retention(config.retention, now_ms, bound)
+            beyond = log.retention_start_offset(config.retention, now_ms, bound)
             if beyond is not None:
                 stable = log.producers.compute_last_stable_offset(self.high_watermark)
                 self.advance_log_start(beyond.start_offset, beyond.reason)
                 if log.start_offset > stable:
                     did = f"removes {self.name} up to offset {log.start_offset - 1}, although a transaction is open from offset {stable}"
                     RuleBroken(did, [self.name], (Cause.GONE,)).emit(self.env)
-        removed = await log.delete_segments_below_start_offset()
+        removed = await log.delete_old_segments()
         if removed:
             SegmentDeleted(partition=self.name, segments=removed, start=log.start_offset).emit(self.env)
 
@@ -233,7 +233,7 @@ class Partition:
             reason="leader",
         ).emit(self.env)
 
-    def _become_leader_or_follower_for_new_epoch(self, state: PartitionState) -> None:
+    def _take_role(self, state: PartitionState) -> None:
         self._end_leader_or_follower_role()
         self.leader_epoch = state.leader_epoch
         self.partition_epoch = state.partition_epoch

@@ -166,7 +166,7 @@ class ProducerStates:
         sent = next((s for s in entry.batches if (s.first_sequence, s.last_sequence) == sequences), None)
         return None if sent is None else Duplicate(sent.base_offset, sent.last_offset)
 
-    def count_producer_batches_appended_after_batch(self, producer_id: int, batch: Duplicate) -> int:
+    def count_later_batches(self, producer_id: int, batch: Duplicate) -> int:
         """Return how many of the producer's recent batches, which are kept for deduplication, were
         appended after `batch`.
         """
@@ -265,7 +265,7 @@ class ProducerStates:
             marker_offset=entry.marker_offset if entry is not None else -1,
         )
 
-    def record_appended_transaction_marker(self, header: BatchHeader, marker: Marker) -> None:
+    def record_appended_marker(self, header: BatchHeader, marker: Marker) -> None:
         """Update the producer's state after a transaction marker was appended, ending any open
         transaction.
         """
@@ -305,9 +305,7 @@ class ProducerStates:
                 stable = transaction.first_offset
         return stable
 
-    def find_aborted_transactions_in_range(
-        self, start_offset: int, end_offset: int
-    ) -> list[AbortedTransaction]:
+    def aborted_in_range(self, start_offset: int, end_offset: int) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap [start_offset, end_offset), ordered by marker
         offset.
         """
@@ -325,7 +323,7 @@ class ProducerStates:
         """The aborted transactions, ordered by marker offset."""
         return self._aborted
 
-    def forget_aborted_transactions_below_offset(self, start_offset: int) -> None:
+    def prune_aborted(self, start_offset: int) -> None:
         """Drop the aborted transactions that end below the new log start offset."""
         if self._aborted and self._aborted[0].last_offset < start_offset:
             self._aborted = [a for a in self._aborted if a.last_offset >= start_offset]
@@ -351,7 +349,7 @@ class ProducerStates:
             del self._producers[producer_id]
         return expired
 
-    def get_open_transaction_start_offset(self, producer_id: int) -> int | None:
+    def open_transaction_start(self, producer_id: int) -> int | None:
         """Return the first offset of the producer's open transaction in this partition, or None."""
         return self._open.get(producer_id)
 

@@ -19,10 +19,10 @@ from ..log.batch import (
     CorruptBatch,
     WrongChecksum,
     build_control_batch,
-    copy_with_base_offset_and_leader_epoch,
     copy_with_log_append_time,
     parse_batch_header,
     split_batches,
+    with_offset_and_epoch,
 )
 from ..log.compression import BadCompression
 from ..log.records import BadRecords, iter_records
@@ -38,11 +38,11 @@ class Producing(InSync):
         self, batches: bytes, *, acks: int, timeout_ms: int, leader_epoch: int | None = None
     ) -> AppendResult:
         self.raise_unless_still_leader(leader_epoch)
-        appended = self.append_without_waiting_for_replication(batches, acks=acks)
+        appended = self.append_without_waiting(batches, acks=acks)
         await self.wait_for_acks(appended, acks=acks, timeout_ms=timeout_ms)
         return appended
 
-    def append_without_waiting_for_replication(
+    def append_without_waiting(
         self,
         batches: bytes,
         *,
@@ -56,7 +56,7 @@ class Producing(InSync):
         With `verified`, the first batch of a transaction needs the `guard` issued by `verifying`. A
         coordinator's own writes are not verified.
         """
-        self._reject_write_if_too_few_in_sync_replicas(acks)
+        self._require_min_isr(acks)
         base = last = self._log.end_offset
         try:
             for header, batch in self._split_and_validate_batches(batches, from_client=from_client):
@@ -70,15 +70,15 @@ class Producing(InSync):
                     )
                 if verified and header.is_transactional:
                     if self.needs_transaction_verification(header):
-                        self.verifying.check_first_batch_of_transaction_is_verified(
+                        self.verifying.check_verified(
                             header, guard, self._log.producers.get_producer_state(header.producer_id)
                         )
-                    self._report_if_new_transaction_reuses_producer_epoch(header)
+                    self._report_epoch_reuse(header)
                 last = self._append_batch(batch)
         finally:
             # Also runs if the disk failed on a later batch, because the earlier batches are in the log.
             if self._log.end_offset > base:
-                self._advance_watermark_and_wake_fetches()
+                self._advance_and_wake()
         return AppendResult(base, last, self._get_append_time_ms(), self._log.start_offset)
 
     def _check_for_duplicate_batch(self, header: BatchHeader) -> Duplicate | None:
@@ -92,19 +92,19 @@ class Producing(InSync):
             if error.code is ErrorCode.out_of_order_sequence_number and (
                 sent := producers.find_original_of_retried_batch(header)
             ):
-                later = producers.count_producer_batches_appended_after_batch(header.producer_id, sent)
+                later = producers.count_later_batches(header.producer_id, sent)
                 has = (
                     f"although the log has that batch and {later} later from the same producer"
                     if later
                     else "although it is the producer's latest batch in the log"
                 )
-                self._report_replication_rule_violation(
+                self._report_broken_rule(
                     f"rejects a retried batch for {self.name} as out of order, {has}: the producer must resend it with a new epoch or id",
                     Cause.REPEATED,
                 )
             raise
         if wrong := producers.describe_dedupe_violation(header, answer):
-            self._report_replication_rule_violation(f"{wrong} ({self.name})", Cause.GONE, Cause.REPEATED)
+            self._report_broken_rule(f"{wrong} ({self.name})", Cause.GONE, Cause.REPEATED)
         return answer
 
     async def append_marker(
@@ -121,20 +121,20 @@ class Producing(InSync):
         replication.
         """
         self.raise_unless_still_leader()
-        self._reject_write_if_too_few_in_sync_replicas(-1)
+        self._require_min_isr(-1)
         offset = self._log.end_offset
         try:
             duplicate = not self._log.producers.validate_marker_and_check_if_new(
                 producer_id, producer_epoch, coordinator_epoch, transaction_version
             )
         except KafkaError:
-            self._report_request_from_earlier_epoch("transaction marker of another epoch")
+            self._report_stale_epoch("transaction marker of another epoch")
             raise
         if duplicate:
-            self._report_request_from_earlier_epoch("repeated transaction marker")
+            self._report_stale_epoch("repeated transaction marker")
             offset -= 1
         else:
-            self.verifying.cancel_verification_of_ended_transaction(producer_id, producer_epoch)
+            self.verifying.cancel_verification(producer_id, producer_epoch)
             self._append_batch(
                 build_control_batch(
                     producer_id=producer_id,
@@ -144,7 +144,7 @@ class Producing(InSync):
                     timestamp_ms=self._get_wall_clock_ms(),
                 )
             )
-            self._advance_watermark_and_wake_fetches()
+            self._advance_and_wake()
         appended = AppendResult(offset, offset, self._get_wall_clock_ms(), self._log.start_offset, duplicate)
         await self.wait_for_acks(appended, acks=-1, timeout_ms=timeout_ms)
         return appended
@@ -156,7 +156,7 @@ class Producing(InSync):
         ISR is still large enough. A `KafkaError` means that the outcome is unknown.
         """
         if not self._log.are_all_records_durable:
-            await self._fsync_log_and_advance_high_watermark()
+            await self._flush_and_advance()
         if acks != -1:
             return
         required = appended.last_offset + 1
@@ -181,7 +181,7 @@ class Producing(InSync):
                 f"{self.name} ISR {self.isr.committed}, min.insync.replicas {self.min_isr}",
             )
 
-    def _reject_write_if_too_few_in_sync_replicas(self, acks: int) -> None:
+    def _require_min_isr(self, acks: int) -> None:
         """Reject an acks=all write, before it is appended, if the ISR is below min.insync.replicas."""
         if acks == -1 and len(self.isr.committed) < self.min_isr:
             raise KafkaError(
@@ -225,9 +225,7 @@ class Producing(InSync):
     def _append_batch(self, batch: bytes) -> int:
         if self._partition.config.log_append_time:
             batch = copy_with_log_append_time(batch, self._get_wall_clock_ms())
-        batch = copy_with_base_offset_and_leader_epoch(
-            batch, base_offset=self._log.end_offset, leader_epoch=self.leader_epoch
-        )
+        batch = with_offset_and_epoch(batch, base_offset=self._log.end_offset, leader_epoch=self.leader_epoch)
         header = parse_batch_header(batch, check_crc=False)
         try:
             self._log.append(header, batch)
@@ -235,7 +233,7 @@ class Producing(InSync):
             raise KafkaError(ErrorCode.kafka_storage_error, f"{self.name}: {error}") from error
         return header.last_offset
 
-    def _advance_watermark_and_wake_fetches(self) -> None:
+    def _advance_and_wake(self) -> None:
         self._advance_high_watermark()
         self._partition.appended.wake_waiting_fetches()
 
@@ -247,9 +245,9 @@ class Producing(InSync):
         """
         if max(self._partition.high_watermark, self._log.durable_end_offset) < self.epoch_start:
             with contextlib.suppress(KafkaError):
-                await self._fsync_log_and_advance_high_watermark()
+                await self._flush_and_advance()
 
-    async def _fsync_log_and_advance_high_watermark(self) -> None:
+    async def _flush_and_advance(self) -> None:
         """Fsync the log and advance the high watermark. With `log.flush.interval.messages=1`, only fsynced
         records count.
         """
@@ -276,7 +274,7 @@ class Producing(InSync):
         entry = self._log.producers.get_producer_state(header.producer_id)
         return entry is None or entry.open_since < 0 or entry.epoch != header.producer_epoch
 
-    def _report_if_new_transaction_reuses_producer_epoch(self, header: BatchHeader) -> None:
+    def _report_epoch_reuse(self, header: BatchHeader) -> None:
         """Emit an event if the batch starts a new transaction with the same producer epoch as the
         producer's previous transaction.
 

@@ -83,7 +83,7 @@ class ReplicaFetcher:
     def remove(self, name: str) -> None:
         follower = self._followers.pop(name, None)
         if follower is not None:
-            self._remove_partition_from_fetch_session(follower)
+            self._remove_from_session(follower)
             self._backing_off.pop(name, None)
 
     async def run(self) -> None:
@@ -96,7 +96,7 @@ class ReplicaFetcher:
                 response = await self._channel.call(
                     self._build_fetch_request(),
                     timeout_ms=self._limits.timeout_ms,
-                    follow=self._try_apply_response_synchronously,
+                    follow=self._try_apply_now,
                 )
             except (OSError, TimeoutError):
                 await self._restart_fetch_session()
@@ -104,7 +104,7 @@ class ReplicaFetcher:
             if response is not self._seen_to:
                 await self._handle_fetch_response(response)
 
-    def _try_apply_response_synchronously(self, response: FollowerFetchResponse) -> Any:
+    def _try_apply_now(self, response: FollowerFetchResponse) -> Any:
         """Try to apply the leader's fetch response without awaiting anything, and return the next fetch
         request. Most responses can be applied in this way.
 
@@ -115,14 +115,12 @@ class ReplicaFetcher:
             return None
         for data in response.partitions:
             known = told.get(data.key)
-            if data.error_code or (
-                known is not None and known.follower.partition.log.requires_fsync_before_acknowledging
-            ):
+            if data.error_code or (known is not None and known.follower.partition.log.needs_fsync_to_ack):
                 return None
-        for known, data in self._advance_session_epoch_and_match_responses(response):
+        for known, data in self._match_responses(response):
             if known is not None:
                 self._apply_partition_response(known.follower, known.position, data)
-                self._queue_partition_if_fetch_position_changed(known)
+                self._queue_if_changed(known)
         if self._backing_off:
             self._seen_to = response
             return None
@@ -189,7 +187,7 @@ class ReplicaFetcher:
             # The leader has restarted, or missed a request of ours.
             await self._restart_fetch_session()
             return
-        answered = self._advance_session_epoch_and_match_responses(response)
+        answered = self._match_responses(response)
         if not response.session_id:
             # Without a session, the next request must list all partitions again.
             self._session = _Session()
@@ -197,9 +195,9 @@ class ReplicaFetcher:
         for told, data in answered:
             if told is not None:
                 await self._handle_partition_response(told.follower, told.position, data)
-                self._queue_partition_if_fetch_position_changed(told)
+                self._queue_if_changed(told)
 
-    def _advance_session_epoch_and_match_responses(
+    def _match_responses(
         self, response: FollowerFetchResponse
     ) -> list[tuple[_SessionEntry | None, PartitionResponse]]:
         """Advance the fetch session's epoch, and pair each partition in the leader's response with the
@@ -210,7 +208,7 @@ class ReplicaFetcher:
         session.epoch += 1
         return [(session.told.get(data.key), data) for data in response.partitions]
 
-    def _queue_partition_if_fetch_position_changed(self, told: _SessionEntry) -> None:
+    def _queue_if_changed(self, told: _SessionEntry) -> None:
         name = told.follower.partition.name
         present = self._followers.get(name) is told.follower and name not in self._backing_off
         moved = (
@@ -220,7 +218,7 @@ class ReplicaFetcher:
         if present and moved:
             self._news[name] = told.follower
 
-    def _remove_partition_from_fetch_session(self, follower: Follower) -> None:
+    def _remove_from_session(self, follower: Follower) -> None:
         """Remove a partition from the fetch session. The next Fetch request tells the leader to stop
         sending that partition.
         """
@@ -275,7 +273,7 @@ class ReplicaFetcher:
             return
         start = await self._query_leader_offset(follower, asked, EARLIEST) if end is not None else None
         if start is not None:
-            follower.restart_log_at_leader_start_offset(asked, start)
+            follower.restart_at_leader_start(asked, start)
         else:
             self._pause_partition_for_backoff(follower)
 
@@ -311,7 +309,7 @@ class ReplicaFetcher:
         name = follower.partition.name
         if self._followers.get(name) is follower:
             follower.not_before = asyncio.get_running_loop().time() + self._limits.backoff_s
-            self._remove_partition_from_fetch_session(follower)
+            self._remove_from_session(follower)
             self._backing_off[name] = follower
 
 

@@ -12,7 +12,7 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.node import NodeEnvironment
 from ..control_plane.metadata import BrokerState, MetadataImage
-from ..control_plane.topic_config import merge_topic_config_with_broker_defaults
+from ..control_plane.topic_config import merge_topic_config
 from ..interfaces import Broker, KafkaError, LeaderPartition
 from ..log.batch import CorruptBatch
 from ..log.compression import BadCompression
@@ -113,7 +113,7 @@ class ReplicaManager:
             return
         if not self.caught_up.is_set():
             self.caught_up.set()
-            self._remove_directories_of_deleted_topics(image)
+            self._remove_deleted_topics(image)
         self._remove_deleted_partitions(image)
         for name, topic in image.topics.items():
             self._topic_names[topic.id] = name
@@ -127,13 +127,11 @@ class ReplicaManager:
                         name,
                         topic.id,
                         index,
-                        merge_topic_config_with_broker_defaults(topic.config, self.env.config),
+                        merge_topic_config(topic.config, self.env.config),
                         checkpointed_high_watermark=self._checkpoint.get(f"{name}/{index}", 0),
                     )
                 elif topic.config != self._configs.get(name):
-                    partition.configure(
-                        merge_topic_config_with_broker_defaults(topic.config, self.env.config)
-                    )
+                    partition.configure(merge_topic_config(topic.config, self.env.config))
                 led_before = partition.leader is not None
                 if partition.apply_state_from_controller(state):
                     self._on_replica_role_change(partition, led_before)
@@ -156,7 +154,7 @@ class ReplicaManager:
             self._checkpoint.pop(partition.name, None)
             partition.delete()
 
-    def _remove_directories_of_deleted_topics(self, image: MetadataImage) -> None:
+    def _remove_deleted_topics(self, image: MetadataImage) -> None:
         """Delete the files of topics that were deleted while this broker was down."""
         known = {
             format_partition_directory(name, index, topic.id)
@@ -226,7 +224,7 @@ class ReplicaManager:
                     # As in Kafka: a log that cannot be compacted grows, and the others go on.
                     CompactionFailed(partition=partition.name, error=str(error)).emit(self.env)
 
-    async def run_high_watermark_checkpoint_loop(self) -> None:
+    async def run_checkpoint_loop(self) -> None:
         """Periodically write the high watermarks to disk. As in Kafka, a restarted replica may start with
         a lower value.
         """

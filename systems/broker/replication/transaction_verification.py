@@ -46,7 +46,7 @@ class Verifications:
             known.lowest_sequence = min(known.lowest_sequence, header.base_sequence)
         return known
 
-    def cancel_verification_of_ended_transaction(self, producer_id: int, marker_epoch: int) -> None:
+    def cancel_verification(self, producer_id: int, marker_epoch: int) -> None:
         """Invalidate the producer's pending verification because a marker has ended its transaction.
 
         A transaction version 2 marker carries the epoch of the *next* transaction and may arrive while that
@@ -56,9 +56,7 @@ class Verifications:
         if known is not None and not (known.raises_epoch and known.producer_epoch >= marker_epoch):
             del self._of[producer_id]
 
-    def check_first_batch_of_transaction_is_verified(
-        self, header: BatchHeader, guard: object | None, known: ProducerEntry | None
-    ) -> None:
+    def check_verified(self, header: BatchHeader, guard: object | None, known: ProducerEntry | None) -> None:
         """Check that the first batch of a transaction may be appended, and end the producer's pending
         verification with the coordinator. `guard` must be the token that was returned when the
         verification began.

@@ -43,14 +43,12 @@ class DescribeQuotasService:
                 {
                     "entity": [
                         {"entity_type": kind, "entity_name": None if name == DEFAULT_ENTITY else name}
-                        for kind, name in _get_user_and_client_id_of_entity(each.entity).items()
+                        for kind, name in _entity_names(each.entity).items()
                     ],
                     "values": [{"key": key, "value": value} for key, value in sorted(each.values.items())],
                 }
                 for each in self._broker.image.quotas
-                if _entity_matches_quota_filter(
-                    _get_user_and_client_id_of_entity(each.entity), wanted, strict=request.strict
-                )
+                if _entity_matches_quota_filter(_entity_names(each.entity), wanted, strict=request.strict)
             ],
         )
 
@@ -71,7 +69,7 @@ def _parse_quota_filter(components: Any) -> dict[str, tuple[int, str | None]]:
     return wanted
 
 
-def _get_user_and_client_id_of_entity(entity: QuotaEntity) -> dict[str, str]:
+def _entity_names(entity: QuotaEntity) -> dict[str, str]:
     parts = {USER: entity.user, CLIENT_ID: entity.client_id}
     return {kind: name for kind, name in parts.items() if name is not None}
 

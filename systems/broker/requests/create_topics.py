@@ -54,9 +54,7 @@ class CreateTopicsService:
         except (OSError, TimeoutError) as error:
             return messages.build_response(
                 context,
-                topics=[
-                    _build_create_topic_timeout_result(topic.name, str(error)) for topic in request.topics
-                ],
+                topics=[_timeout_result(topic.name, str(error)) for topic in request.topics],
             )
         return messages.build_response(
             context,
@@ -100,7 +98,7 @@ async def create_topic(broker: Broker, name: str) -> None:
         return
 
 
-def _build_create_topic_timeout_result(name: str, detail: str) -> dict[str, Any]:
+def _timeout_result(name: str, detail: str) -> dict[str, Any]:
     return {
         "name": name,
         "topic_id": None,

@@ -142,9 +142,7 @@ class Fetch:
                 fetcher.replica,
                 fetcher.broker_epoch,
                 one.fetch_offset,
-                leader.choose_epoch_for_log_divergence_check(
-                    one.current_leader_epoch, one.last_fetched_epoch
-                ),
+                leader.divergence_epoch(one.current_leader_epoch, one.last_fetched_epoch),
                 budget,
                 one.log_start_offset,
             )
@@ -165,7 +163,7 @@ class Fetch:
             if fetcher.is_follower:
                 leader.wake_fetch_when_records_appended(moved)
             else:
-                leader.wake_fetch_when_records_become_visible(moved)
+                leader.wake_when_visible(moved)
         timer = loop.call_at(deadline, _complete_future_if_pending, moved)
         try:
             await moved

@@ -41,13 +41,11 @@ class FetchSession:
         self._deadline = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
-    def add_and_remove_session_partitions(
-        self, changed: Iterable[PartitionFetch], forgotten: Iterable[Key]
-    ) -> None:
+    def update_session_partitions(self, changed: Iterable[PartitionFetch], forgotten: Iterable[Key]) -> None:
         for key in forgotten:
             gone = self.partitions.pop(key, None)
             if gone is not None:
-                gone.unsubscribe_from_partition_changes()
+                gone.unsubscribe_partitions()
         for wanted in changed:
             key = wanted.key
             known = self.partitions.get(key)
@@ -61,7 +59,7 @@ class FetchSession:
         for partition in self.partitions.values():
             partition.mark_dirty()
 
-    def schedule_read_on_change_or_deadline(self, deadline: float, look: Callable[[], None]) -> None:
+    def schedule_next_read(self, deadline: float, look: Callable[[], None]) -> None:
         """Arrange for the callback `look` to be called once, as soon as a partition in the fetch session
         changes or the deadline passes.
         """
@@ -96,7 +94,7 @@ class FetchSession:
 
     def close(self) -> None:
         for partition in self.partitions.values():
-            partition.unsubscribe_from_partition_changes()
+            partition.unsubscribe_partitions()
         self.partitions.clear()
         self.stirred.clear()
 
@@ -133,7 +131,7 @@ class SessionPartition:
             self._partition = partition
             partition.appended.subscribe(self)
 
-    def unsubscribe_from_partition_changes(self) -> None:
+    def unsubscribe_partitions(self) -> None:
         self._session.stirred.pop(self.key, None)
         if self._partition is not None:
             self._partition.appended.remove_partition_subscriber(self)
@@ -174,7 +172,7 @@ class FetchSessions:
         self._by_owner[owner] = session
         return session
 
-    def get_session_and_advance_its_epoch(self, owner: int, session_id: int, epoch: int) -> FetchSession:
+    def advance_session(self, owner: int, session_id: int, epoch: int) -> FetchSession:
         """Return the session of an incremental fetch and advance its epoch.
 
         Raises `FETCH_SESSION_ID_NOT_FOUND` or `INVALID_FETCH_SESSION_EPOCH`, after which the follower starts

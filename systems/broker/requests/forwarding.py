@@ -51,9 +51,7 @@ class Forwarding:
             )
 
 
-def _build_delete_topics_timeout_response(
-    context: RequestContext, request: Any, detail: str
-) -> dict[str, Any]:
+def _delete_topics_timeout(context: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     if context.version >= 6:
         topics = [{"name": t.name, "topic_id": t.topic_id} for t in request.topics]
     else:
@@ -61,7 +59,7 @@ def _build_delete_topics_timeout_response(
     return {"responses": [t | {"error_code": _TIMED_OUT, "error_message": detail} for t in topics]}
 
 
-def _build_alter_configs_timeout_response(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
+def _alter_configs_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     return {
         "responses": [
             {
@@ -75,7 +73,7 @@ def _build_alter_configs_timeout_response(_: RequestContext, request: Any, detai
     }
 
 
-def _build_create_partitions_timeout_response(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
+def _create_partitions_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     return {
         "results": [
             {"name": topic.name, "error_code": _TIMED_OUT, "error_message": detail}
@@ -84,7 +82,7 @@ def _build_create_partitions_timeout_response(_: RequestContext, request: Any, d
     }
 
 
-def _build_elect_leaders_timeout_response(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
+def _elect_leaders_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     return {
         "error_code": _TIMED_OUT,
         "replica_election_results": [
@@ -100,7 +98,7 @@ def _build_elect_leaders_timeout_response(_: RequestContext, request: Any, detai
     }
 
 
-def _build_alter_quotas_timeout_response(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
+def _alter_quotas_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     return {
         "entries": [
             {
@@ -117,11 +115,11 @@ def _build_alter_quotas_timeout_response(_: RequestContext, request: Any, detail
 
 
 _TIMEOUT_RESPONSE_BUILDERS: Final[Mapping[int, Callable[[RequestContext, Any, str], dict[str, Any]]]] = {
-    DELETE_TOPICS: _build_delete_topics_timeout_response,
-    ALTER_CONFIGS: _build_alter_configs_timeout_response,
-    CREATE_PARTITIONS: _build_create_partitions_timeout_response,
-    ELECT_LEADERS: _build_elect_leaders_timeout_response,
-    INCREMENTAL_ALTER_CONFIGS: _build_alter_configs_timeout_response,
-    ALTER_CLIENT_QUOTAS: _build_alter_quotas_timeout_response,
+    DELETE_TOPICS: _delete_topics_timeout,
+    ALTER_CONFIGS: _alter_configs_timeout,
+    CREATE_PARTITIONS: _create_partitions_timeout,
+    ELECT_LEADERS: _elect_leaders_timeout,
+    INCREMENTAL_ALTER_CONFIGS: _alter_configs_timeout,
+    ALTER_CLIENT_QUOTAS: _alter_quotas_timeout,
 }
 """API key -> function that builds the response fields if no controller is reachable."""

@@ -13,7 +13,7 @@ from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
 from ..log.batch import parse_batch_header
-from ..log.records import find_first_record_at_or_after_timestamp
+from ..log.records import find_record_by_time
 from ..protocol import messages
 from ..replication.replicas import ReplicaManager
 
@@ -90,11 +90,11 @@ class ListOffsets:
                 wanted = part.timestamp
                 if wanted == MAX_TIMESTAMP:
                     wanted = leader.find_max_timestamp(end)
-                found = leader.find_first_batch_at_or_after_timestamp(wanted, end) if wanted >= 0 else None
+                found = leader.find_batch_by_time(wanted, end) if wanted >= 0 else None
                 offset, timestamp = (-1, -1)
                 if found is not None:
                     header = parse_batch_header(found[1], check_crc=False)
-                    offset, timestamp = find_first_record_at_or_after_timestamp(header, found[1], wanted)
+                    offset, timestamp = find_record_by_time(header, found[1], wanted)
                     offset = max(offset, leader.log_start_offset)
             epoch = -1
             if offset >= 0:

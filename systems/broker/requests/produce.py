@@ -19,7 +19,7 @@ from ..protocol.server import CloseConnection, Throttled
 from ..quotas.throttling import Quotas
 from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
-from ..transactions.verification import verify_partitions_with_transaction_coordinator
+from ..transactions.verification import verify_with_coordinator
 
 PRODUCE = 0
 VERSIONS = range(3, 13)
@@ -80,7 +80,7 @@ class Produce:
         """
         acks = request.acks
         timeout_ms = messages.to_milliseconds(request.timeout)
-        guards = await self._verify_partitions_belong_to_transaction(context, request)
+        guards = await self._verify_partitions(context, request)
         written = [
             (
                 topic.name,
@@ -103,7 +103,7 @@ class Produce:
             if failed:
                 # An acks=0 producer gets no response. Closing the connection makes it refresh its metadata.
                 raise CloseConnection("an acks=0 produce failed")
-            return Throttled(None, self._quotas.record_produce_and_get_throttle_ms(context))
+            return Throttled(None, self._quotas.throttle_produce_ms(context))
         answer = messages.build_response(
             context,
             responses=[
@@ -117,7 +117,7 @@ class Produce:
                 for name, parts in written
             ],
         )
-        return Throttled(answer, self._quotas.record_produce_and_get_throttle_ms(context))
+        return Throttled(answer, self._quotas.throttle_produce_ms(context))
 
     def _append_to_partition(
         self, topic: str, part: Any, acks: int, guards: dict[tuple[str, int], object | KafkaError]
@@ -129,7 +129,7 @@ class Produce:
             if acks not in (-1, 0, 1):
                 raise KafkaError(ErrorCode.invalid_required_acks, str(acks))
             leader = self._replicas.get_leader(topic, part.index)
-            appended = leader.append_without_waiting_for_replication(
+            appended = leader.append_without_waiting(
                 part.records or b"", acks=acks, from_client=True, verified=self._verifies, guard=guard
             )
             return _PartitionWrite(part.index, leader, appended)
@@ -174,7 +174,7 @@ class Produce:
 
     # ── KIP-890 ──────────────────────────────────────────────────────────────────────────────────────
 
-    async def _verify_partitions_belong_to_transaction(
+    async def _verify_partitions(
         self, context: RequestContext, request: Any
     ) -> dict[tuple[str, int], object | KafkaError]:
         """Ask the coordinator to verify each partition in which the request starts a transaction. Map each
@@ -219,7 +219,7 @@ class Produce:
     ) -> KafkaError | None:
         for attempt in range(CONCURRENT_RETRIES + 1):
             try:
-                await verify_partitions_with_transaction_coordinator(
+                await verify_with_coordinator(
                     self._broker,
                     transactional_id=transactional_id,
                     producer_id=producer_id,

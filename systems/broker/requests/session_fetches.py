@@ -61,7 +61,7 @@ class SessionFetches:
             if begins:
                 session = self._sessions.create_session(request.replica)
             else:
-                session = self._sessions.get_session_and_advance_its_epoch(
+                session = self._sessions.advance_session(
                     request.replica, request.session_id, request.session_epoch
                 )
         except KafkaError as error:
@@ -69,7 +69,7 @@ class SessionFetches:
                 fetch_encoding.encode_fetch_response(version, error.code.value, NO_SESSION, {})
             )
             return
-        session.add_and_remove_session_partitions(request.changed, request.forgotten)
+        session.update_session_partitions(request.changed, request.forgotten)
         loop = asyncio.get_running_loop()
         deadline = loop.time() + request.max_wait_ms / 1000
 
@@ -78,7 +78,7 @@ class SessionFetches:
                 return
             try:
                 now = loop.time()
-                self._mark_partitions_changed_if_follower_restarted(session, request)
+                self._refresh_after_restart(session, request)
                 session.last_fetch = now
                 found, size, urgent = self._read_changed_partitions(session, request)
                 if size >= request.min_bytes or urgent or now >= deadline:
@@ -86,7 +86,7 @@ class SessionFetches:
                         self._build_fetch_response(version, request, session, found, begins=begins)
                     )
                 else:
-                    session.schedule_read_on_change_or_deadline(deadline, respond_or_wait_for_data)
+                    session.schedule_next_read(deadline, respond_or_wait_for_data)
             except Exception as error:
                 awaited.set_exception(error)
 
@@ -108,7 +108,7 @@ class SessionFetches:
                 quiet = not fetched.records and fetched.diverging is None
                 if quiet and leader is not None:
                     # Skip a caught-up partition until it changes.
-                    progress = leader.get_progress_if_follower_caught_up(request.replica)
+                    progress = leader.caught_up_progress(request.replica)
                     if progress is not None:
                         partition.mark_follower_caught_up(progress)
                 if quiet and not begins and partition.told == told:
@@ -118,9 +118,7 @@ class SessionFetches:
             answers.setdefault(topic, []).append((index, code, fetched))
         return fetch_encoding.encode_fetch_response(version, _NO_ERROR, session.id, answers)
 
-    def _mark_partitions_changed_if_follower_restarted(
-        self, session: FetchSession, request: FollowerFetch
-    ) -> None:
+    def _refresh_after_restart(self, session: FetchSession, request: FollowerFetch) -> None:
         """Mark all partitions of the fetch session as changed if the follower has restarted. A restart
         shows as a broker epoch that differs from the session's or is older than the registered one.
         """
@@ -153,7 +151,7 @@ class SessionFetches:
                     replica,
                     broker_epoch,
                     wanted.fetch_offset,
-                    leader.choose_epoch_for_log_divergence_check(epoch, wanted.last_fetched_epoch),
+                    leader.divergence_epoch(epoch, wanted.last_fetched_epoch),
                     budget,
                     wanted.log_start_offset,
                 )

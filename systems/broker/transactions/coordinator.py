@@ -121,13 +121,13 @@ class TransactionCoordinator:
         for transactional_id, txn in sorted(shard.state.by_id.items()):
             if txn.state in PREPARED:
                 resumed.append(transactional_id)
-                self._log.spawn(shard, self._send_markers_and_complete_transaction(shard, txn))
+                self._log.spawn(shard, self._finish_transaction(shard, txn))
             elif txn.state is State.ONGOING:
                 self._deadlines.set_deadline(shard, txn)
         return resumed
 
     def on_shard_unloaded(self, shard: TransactionShard) -> None:
-        self._deadlines.remove_deadlines_of_log_partition(shard)
+        self._deadlines.remove_partition_deadlines(shard)
 
     # InitProducerId.
 
@@ -163,18 +163,18 @@ class TransactionCoordinator:
                 joined = msgspec.structs.replace(txn, producer_epoch=txn.producer_epoch + 1)
                 await self._persist_new_transaction_state(shard, transactional_id, lambda: joined)
                 return joined.producer_id, joined.producer_epoch
-            await self._abort_transaction_and_fence_producer(shard, txn, reason="fence")
+            await self._abort_and_fence(shard, txn, reason="fence")
             raise KafkaError(ErrorCode.concurrent_transactions, "the previous transaction is being aborted")
         fresh = await self._producer_ids.allocate_id() if txn.is_producer_epoch_exhausted else state.NONE
 
-        def build_state_with_next_producer_epoch() -> Transaction:
+        def with_next_epoch() -> Transaction:
             current = shard.state.by_id.get(transactional_id, txn)
             if (
                 current.state is State.ONGOING
                 or current.is_producer_epoch_exhausted != txn.is_producer_epoch_exhausted
             ):
                 raise KafkaError(ErrorCode.concurrent_transactions)
-            return state.assign_next_producer_id_and_epoch(
+            return state.assign_next_producer(
                 current,
                 timeout_ms=timeout_ms,
                 expected=expected,
@@ -182,9 +182,7 @@ class TransactionCoordinator:
                 now_ms=self._now_ms(),
             )
 
-        after = await self._persist_new_transaction_state(
-            shard, transactional_id, build_state_with_next_producer_epoch
-        )
+        after = await self._persist_new_transaction_state(shard, transactional_id, with_next_epoch)
         return after.producer_id, after.producer_epoch
 
     # Adding and verifying partitions.
@@ -211,7 +209,7 @@ class TransactionCoordinator:
             for topic, index in partitions:
                 TxnReached(f"{topic}/{index}", transactional_id, added.producer_epoch).emit(self._broker.env)
 
-    async def add_group_offsets_partition_to_transaction(
+    async def add_offsets_partition(
         self, transactional_id: str, producer_id: int, producer_epoch: int, group_id: str
     ) -> None:
         """Add the `__consumer_offsets` partition that stores the consumer group's offsets to the
@@ -222,7 +220,7 @@ class TransactionCoordinator:
         home = (OFFSETS, compute_coordinator_partition(group_id, partitions))
         await self.add_partitions(transactional_id, producer_id, producer_epoch, [home])
 
-    def verify_partition_is_in_transaction(
+    def verify_in_transaction(
         self, transactional_id: str, producer_id: int, producer_epoch: int, partition: Partition
     ) -> None:
         """Raise `KafkaError` if the producer may not write to the partition now. Partition leaders request
@@ -230,7 +228,7 @@ class TransactionCoordinator:
         """
         shard, txn = self._get_existing_transaction(transactional_id)
         with self._report_if_producer_fenced(txn, producer_epoch, "verification"):
-            state.verify_partition_is_in_transaction(
+            state.verify_in_transaction(
                 txn, producer_id, self._get_producer_epoch_to_validate(txn, producer_epoch), partition
             )
         self._rules.on_producer_request_accepted(shard, txn, producer_epoch)
@@ -277,7 +275,7 @@ class TransactionCoordinator:
                 return txn.producer_id, txn.producer_epoch
             self._rules.on_producer_request_accepted(shard, txn, producer_epoch)
             await self._persist_new_transaction_state(shard, transactional_id, lambda: decided)
-            self._emit_decision_events_and_start_sending_markers(shard, decided, reason="client")
+            self._announce_decision(shard, decided, reason="client")
             return state.get_next_producer_id_and_epoch(decided)
 
     @contextlib.contextmanager
@@ -296,9 +294,7 @@ class TransactionCoordinator:
                     self._rules.on_end_txn_rejected(shard, txn, who, commit=commit, bump_epoch=bump_epoch)
             raise
 
-    async def _abort_transaction_and_fence_producer(
-        self, shard: TransactionShard, txn: Transaction, *, reason: str
-    ) -> None:
+    async def _abort_and_fence(self, shard: TransactionShard, txn: Transaction, *, reason: str) -> None:
         """Abort an ongoing transaction without a request from its producer, and fence the producer's epoch.
 
         Raises CONCURRENT_TRANSACTIONS if the transaction has ended since `txn` was read.
@@ -309,18 +305,16 @@ class TransactionCoordinator:
                 raise KafkaError(ErrorCode.concurrent_transactions)
             now = shard.state.by_id[txn.transactional_id]
             last = now.is_producer_epoch_exhausted and "epoch-exhaustion-stuck" not in self._broker.env.bugs
-            return state.fence_producer_and_abort_transaction(
+            return state.fence_and_abort(
                 now, resumable=reason == "timeout" and not last, now_ms=self._now_ms()
             )
 
         decided = await self._persist_new_transaction_state(
             shard, txn.transactional_id, build_state_with_producer_fenced
         )
-        self._emit_decision_events_and_start_sending_markers(shard, decided, reason=reason)
+        self._announce_decision(shard, decided, reason=reason)
 
-    def _emit_decision_events_and_start_sending_markers(
-        self, shard: TransactionShard, decided: Transaction, *, reason: str
-    ) -> None:
+    def _announce_decision(self, shard: TransactionShard, decided: Transaction, *, reason: str) -> None:
         """Emit events for a commit or abort decision that is now durable, and start sending the
         transaction's markers.
         """
@@ -332,11 +326,9 @@ class TransactionCoordinator:
         else:
             env.step("coordinator.prepare_abort.written")
             TxnAborted(transactional_id=decided.transactional_id, reason=reason).emit(env)
-        self._log.spawn(shard, self._send_markers_and_complete_transaction(shard, decided))
+        self._log.spawn(shard, self._finish_transaction(shard, decided))
 
-    async def _send_markers_and_complete_transaction(
-        self, shard: TransactionShard, decided: Transaction
-    ) -> None:
+    async def _finish_transaction(self, shard: TransactionShard, decided: Transaction) -> None:
         """Send markers until every partition acknowledges, then record the transaction as complete."""
         await self._markers.deliver(decided, shard.epoch)
         self._broker.env.step("coordinator.markers.acknowledged")
@@ -366,7 +358,7 @@ class TransactionCoordinator:
 
     async def _abort_expired_transaction(self, shard: TransactionShard, txn: Transaction) -> None:
         try:
-            await self._abort_transaction_and_fence_producer(shard, txn, reason="timeout")
+            await self._abort_and_fence(shard, txn, reason="timeout")
         except KafkaError:
             if not shard.lost and _is_transaction_still_ongoing(shard, txn):
                 self._deadlines.set_deadline(shard, txn, soon=True)

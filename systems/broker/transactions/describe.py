@@ -41,17 +41,17 @@ class TransactionDescriptions:
 
     def _describe_transaction(self, transactional_id: str) -> dict[str, Any]:
         if not transactional_id:
-            return _build_describe_transaction_error(transactional_id, ErrorCode.invalid_request)
+            return _describe_error(transactional_id, ErrorCode.invalid_request)
         try:
             txn = self._coordinator.get_transaction(transactional_id)
         except KafkaError as error:
-            return _build_describe_transaction_error(transactional_id, error.code)
+            return _describe_error(transactional_id, error.code)
         if txn is None:
-            return _build_describe_transaction_error(transactional_id, ErrorCode.transactional_id_not_found)
+            return _describe_error(transactional_id, ErrorCode.transactional_id_not_found)
         topics: dict[str, list[int]] = {}
         for topic, index in txn.partitions:
             topics.setdefault(topic, []).append(index)
-        return _build_describe_transaction_error(transactional_id, ErrorCode.none) | {
+        return _describe_error(transactional_id, ErrorCode.none) | {
             "transaction_state": str(txn.state),
             "transaction_timeout": messages.to_kio_duration(txn.timeout_ms),
             "transaction_start_time": messages.to_kio_timestamp(txn.started_ms)
@@ -66,7 +66,7 @@ class TransactionDescriptions:
         known = {str(state) for state in State}
         now_ms = self._broker.env.wall_clock.time_ns() // 1_000_000
 
-        def transaction_matches_request_filters(txn: Transaction) -> bool:
+        def matches_filters(txn: Transaction) -> bool:
             states, producers = request.state_filters, request.producer_id_filters
             longer = getattr(request, "duration_filter", -1)
             return (
@@ -86,12 +86,12 @@ class TransactionDescriptions:
                     "transaction_state": str(txn.state),
                 }
                 for txn in self._coordinator.list_transactions()
-                if transaction_matches_request_filters(txn)
+                if matches_filters(txn)
             ],
         )
 
 
-def _build_describe_transaction_error(transactional_id: str, code: ErrorCode) -> dict[str, Any]:
+def _describe_error(transactional_id: str, code: ErrorCode) -> dict[str, Any]:
     return {
         "error_code": code,
         "transactional_id": transactional_id,

@@ -59,7 +59,7 @@ class Deadlines:
             deadline is not None and abs(deadline - asyncio.get_running_loop().time()) <= 2 * self._interval_s
         )
 
-    def remove_deadlines_of_log_partition(self, shard: Shard[Any]) -> None:
+    def remove_partition_deadlines(self, shard: Shard[Any]) -> None:
         self._deadlines.pop(shard, None)
 
     def stop(self) -> None:

@@ -76,22 +76,18 @@ class TransactionRequests:
                 ),
                 _flatten_partitions(request.v3_and_below_topics),
             )
-            return messages.build_response(
-                context, results_by_topic_v3_and_below=_group_partition_error_codes_by_topic(codes)
-            )
+            return messages.build_response(context, results_by_topic_v3_and_below=_errors_by_topic(codes))
         results = [
             {
                 "transactional_id": wanted.transactional_id,
-                "topic_results": _group_partition_error_codes_by_topic(
-                    await self._verify_or_add_partitions_for_leader(context, wanted)
-                ),
+                "topic_results": _errors_by_topic(await self._verify_or_add(context, wanted)),
             }
             for wanted in request.transactions
         ]
         return messages.build_response(context, error_code=ErrorCode.none, results_by_transaction=results)
 
     async def on_add_offsets_to_txn(self, context: RequestContext, request: Any) -> Any:
-        adding = self._coordinator.add_group_offsets_partition_to_transaction(
+        adding = self._coordinator.add_offsets_partition(
             request.transactional_id, request.producer_id, request.producer_epoch, request.group_id
         )
         return messages.build_response(
@@ -115,9 +111,7 @@ class TransactionRequests:
                 context, error_code=_translate_error_for_api_version(context, error)
             )
 
-    async def _verify_or_add_partitions_for_leader(
-        self, context: RequestContext, wanted: Any
-    ) -> dict[Partition, ErrorCode]:
+    async def _verify_or_add(self, context: RequestContext, wanted: Any) -> dict[Partition, ErrorCode]:
         """Handle a partition leader's request to confirm that partitions belong to a transaction, which
         the leader sends before it appends the transaction's first batch (KIP-890). With transaction
         version 2, add the partitions to the transaction instead.
@@ -129,7 +123,7 @@ class TransactionRequests:
         codes = dict.fromkeys(partitions, ErrorCode.none)
         for partition in partitions:
             try:
-                self._coordinator.verify_partition_is_in_transaction(*who, partition)
+                self._coordinator.verify_in_transaction(*who, partition)
             except KafkaError as error:
                 codes[partition] = _translate_error_for_api_version(context, error)
         return codes
@@ -171,7 +165,7 @@ def _flatten_partitions(topics: Sequence[Any]) -> list[Partition]:
     return [(topic.name, index) for topic in topics for index in topic.partitions]
 
 
-def _group_partition_error_codes_by_topic(codes: Mapping[Partition, ErrorCode]) -> list[dict[str, Any]]:
+def _errors_by_topic(codes: Mapping[Partition, ErrorCode]) -> list[dict[str, Any]]:
     by_topic: dict[str, list[dict[str, Any]]] = {}
     for (topic, index), code in codes.items():
         by_topic.setdefault(topic, []).append({"partition_index": index, "partition_error_code": code})

@@ -114,7 +114,7 @@ def check_producer(txn: Transaction, producer_id: int, producer_epoch: int) -> N
         raise KafkaError(ErrorCode.producer_fenced)
 
 
-def assign_next_producer_id_and_epoch(
+def assign_next_producer(
     txn: Transaction,
     *,
     timeout_ms: int,
@@ -167,7 +167,7 @@ def check_client_is_newest_producer(txn: Transaction, expected: tuple[int, int] 
         raise KafkaError(ErrorCode.producer_fenced)
 
 
-def fence_producer_and_abort_transaction(txn: Transaction, *, resumable: bool, now_ms: int) -> Transaction:
+def fence_and_abort(txn: Transaction, *, resumable: bool, now_ms: int) -> Transaction:
     """Abort an ongoing transaction because of a newer producer or a timeout.
 
     The epoch is bumped together with the decision, so the old producer cannot add to the transaction. If
@@ -216,7 +216,7 @@ def add_partitions_to_transaction(
     )
 
 
-def verify_partition_is_in_transaction(
+def verify_in_transaction(
     txn: Transaction, producer_id: int, producer_epoch: int, partition: Partition
 ) -> None:
     """Raise `KafkaError` if the producer may not write to the partition now."""
@@ -254,16 +254,16 @@ def end_transaction(
         raise KafkaError(ErrorCode.producer_fenced)
 
     if txn.state is State.ONGOING:
-        return _transition_to_prepare_commit_or_abort(txn, commit, bump_epoch, next_producer_id, now_ms)
+        return _prepare_end(txn, commit, bump_epoch, next_producer_id, now_ms)
     if txn.state in COMPLETED and (retry or not bump_epoch):
         if txn.is_outcome_commit == commit:
             return None
     elif bump_epoch and not commit:
-        return _transition_to_prepare_commit_or_abort(txn, commit, bump_epoch, next_producer_id, now_ms)
+        return _prepare_end(txn, commit, bump_epoch, next_producer_id, now_ms)
     raise KafkaError(ErrorCode.invalid_txn_state, f"EndTxn(commit={commit}) in {txn.state}")
 
 
-def _transition_to_prepare_commit_or_abort(
+def _prepare_end(
     txn: Transaction, commit: bool, bump_epoch: bool, next_producer_id: int, now_ms: int
 ) -> Transaction:
     changes: dict[str, Any] = {"updated_ms": now_ms, "transaction_version": 2 if bump_epoch else 1}

@@ -19,7 +19,7 @@ _VERSION = 5
 _TIMEOUT_MS = 1000
 
 
-async def verify_partitions_with_transaction_coordinator(
+async def verify_with_coordinator(
     broker: Broker,
     *,
     transactional_id: str,

@@ -19,7 +19,7 @@ from cassandra import protocol as cql
 
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.cluster import Cluster
-from ..session import Session, get_node_addresses, parse_number_from_client_host_name
+from ..session import Session, client_host_number, get_node_addresses
 
 VERSION, HEADER = 4, struct.Struct("!BBhBi")
 COPIES = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
@@ -150,7 +150,7 @@ class CqlClient(CqlSession):
         )
         self.lightweight, self._retries = config["cassandra.lightweight"], config["cassandra.retries"]
         apart_ms = config["cassandra.clocks.apart.ms"]
-        self._ahead_s = parse_number_from_client_host_name(host) % 2 * apart_ms / 1000 if apart_ms else None
+        self._ahead_s = client_host_number(host) % 2 * apart_ms / 1000 if apart_ms else None
 
     async def read(self, text: str, key: str, *, level: int | None = None) -> Any:
         return await self.query(text, key.encode(), level=level or self._reads)

@@ -38,7 +38,7 @@ async def find_consumer_groups_reading_topics(
             offsets = await client.list_consumer_group_offsets(name)
             members = await _get_group_members(client, name)
             if any(place.topic in topics and at.offset >= 0 for place, at in offsets.items()) or any(
-                _member_metadata_mentions_any_topic(member, topics) for member in members or ()
+                _subscribes_to_any(member, topics) for member in members or ()
             ):
                 found[name] = members is None or bool(members)
         return [name for name, has_members in found.items() if has_members] or list(found)
@@ -55,7 +55,7 @@ async def _get_group_members(client: Any, group: str) -> Sequence[Any] | None:
     return None
 
 
-def _member_metadata_mentions_any_topic(member: Any, topics: Collection[str]) -> bool:
+def _subscribes_to_any(member: Any, topics: Collection[str]) -> bool:
     """Return True if the member's subscription or assignment bytes contain one of the topic names."""
     told = b"".join(part for part in member if isinstance(part, bytes))
     return any(len(topic).to_bytes(2) + topic.encode() in told for topic in topics)

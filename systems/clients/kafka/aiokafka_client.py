@@ -20,7 +20,7 @@ from ....harness.api.capabilities import Consumer, GroupMember, Producer
 from ....harness.api.node import Address
 from . import kip890
 from .admin import find_consumer_groups_reading_topics
-from .compiled_schemas import install_generated_encoders_and_decoders
+from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
@@ -40,7 +40,7 @@ class AiokafkaLog:
     def __init__(self, brokers: Sequence[Address], host: str, config: Mapping[str, Any]) -> None:
         """Create the client. `brokers` lists the address at which this host reaches each broker."""
         make_broker_order_deterministic()
-        install_generated_encoders_and_decoders()
+        install_codecs()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
         self._host = host
         self._config = _DEFAULTS | dict(config)

@@ -54,7 +54,7 @@ class StickyAssignor:
         holders = _resolve_partition_owners(claims)
         given = compute_balanced_assignment(every, topics, holders)
         if self.name == COOPERATIVE:
-            given = withhold_partitions_owned_by_others(given, holders)
+            given = withhold_owned(given, holders)
         return {
             member: ConsumerProtocolMemberAssignment(
                 self.version, _group_partitions_by_topic(partitions), b""
@@ -96,7 +96,7 @@ def compute_balanced_assignment(
     return {member: sorted(of_member) for member, of_member in given.items()}
 
 
-def withhold_partitions_owned_by_others(
+def withhold_owned(
     given: Mapping[str, list[TopicPartition]], holders: Mapping[TopicPartition, str]
 ) -> dict[str, list[TopicPartition]]:
     """Remove from each member's new assignment the partitions that another member still owns. They stay

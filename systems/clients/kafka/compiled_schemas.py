@@ -235,7 +235,7 @@ def _decode_message(cls: Any, data: BytesIO | bytes) -> Any:
     return _read_plainly(cls, data)
 
 
-def install_generated_encoders_and_decoders() -> None:
+def install_codecs() -> None:
     """Install the generated encoders and decoders for every aiokafka client in this process. Idempotent."""
     Struct.encode = _encode_message
     Struct.decode = classmethod(_decode_message)

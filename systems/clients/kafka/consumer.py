@@ -18,7 +18,7 @@ from .consumer_membership import ConsumerMembership
 from .end_offsets import fetch_end_offsets_with_epochs
 from .kip890 import Member
 from .membership import Membership
-from .outcomes import translate_aiokafka_errors, wrap_to_record_attempts_with_unknown_outcome
+from .outcomes import track_unknown_attempts, translate_aiokafka_errors
 
 CLOSE_TIMEOUT_S = 2.0
 _POLL_MARGIN_S = 1.0
@@ -213,9 +213,7 @@ class AiokafkaConsumer:
         """
         if self.group is not None:
             coordinator = self._consumer._coordinator
-            coordinator._do_commit_offsets = wrap_to_record_attempts_with_unknown_outcome(
-                coordinator._do_commit_offsets
-            )
+            coordinator._do_commit_offsets = track_unknown_attempts(coordinator._do_commit_offsets)
 
     def _get_owned_partitions(self) -> tuple[Sequence[TopicPartition], int]:
         return (

@@ -85,7 +85,7 @@ class Membership:
         if not self._cooperative or before is None:
             # aiokafka's method assigns in its first line, and nothing else runs before its first await.
             joining = self._complete(generation, member_id, protocol, told)
-            await self._join_group_and_record_generation(joining, (generation, member_id))
+            await self._join_and_record(joining, (generation, member_id))
             return
         subscription.assign_from_subscribed(assigned)
         after = self._current_partition_assignment
@@ -103,18 +103,18 @@ class Membership:
         coordinator.start_commit_offsets_refresh_task(after)
         subscription.listener.on_partitions_assigned(after.tps - before.tps)
 
-    async def _join_group_and_record_generation(self, joining: Any, membership: Member) -> None:
+    async def _join_and_record(self, joining: Any, membership: Member) -> None:
         """Wait for the group join to finish, and store the generation and member ID on the resulting
         partition assignment before other code can see it.
         """
         subscription = self._coordinator._subscription
         assign = subscription.assign_from_subscribed
 
-        def assign_partitions_and_record_generation(partitions: Any) -> None:
+        def assign_and_record(partitions: Any) -> None:
             assign(partitions)
             self._current_partition_assignment.membership = membership
 
-        subscription.assign_from_subscribed = assign_partitions_and_record_generation
+        subscription.assign_from_subscribed = assign_and_record
         try:
             await joining
         finally:

@@ -46,7 +46,7 @@ _UNTRIED = (kafka.GroupLoadInProgressError,)
 _open: ContextVar[list[Exception] | None] = ContextVar("attempts of unknown outcome", default=None)
 
 
-def wrap_to_record_attempts_with_unknown_outcome(
+def track_unknown_attempts(
     once: Callable[..., Awaitable[Any]],
 ) -> Callable[..., Awaitable[Any]]:
     """Wrap a function that aiokafka retries internally, such as an offset commit, so that each failed

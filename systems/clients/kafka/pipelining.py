@@ -72,9 +72,7 @@ class Accumulator(MessageAccumulator):
         self._batches[batch.tp] = collections.deque((*again, *fresh))
 
     def drain_by_nodes(self, ignore_nodes: Any, muted_partitions: Any = frozenset()) -> Any:
-        waiting = {
-            partition for partition in self._batches if self._must_wait_for_batches_of_old_epoch(partition)
-        }
+        waiting = {partition for partition in self._batches if self._awaits_old_epoch(partition)}
         return super().drain_by_nodes(ignore_nodes, muted_partitions | waiting)
 
     def wake_sender(self) -> None:
@@ -118,7 +116,7 @@ class Accumulator(MessageAccumulator):
             and self._identities[batch] != present
         )
 
-    def _must_wait_for_batches_of_old_epoch(self, partition: TopicPartition) -> bool:
+    def _awaits_old_epoch(self, partition: TopicPartition) -> bool:
         if self._txn_manager is None or self._batches[partition][0] in self._places:
             return False
         return any(

@@ -40,16 +40,16 @@ def _create_sorted_set_type(kind: type) -> Any:
     """
     members: dict[str, Any] = {"__iter__": _iterate_set_in_sorted_order}
     for name in _SAME_KIND.split():
-        members[name] = _wrap_set_operation_to_keep_subclass(getattr(kind, name))
+        members[name] = _keep_subclass(getattr(kind, name))
     return _BuiltinSetMeta(kind.__name__, (kind,), members)
 
 
-def _wrap_set_operation_to_keep_subclass(operation: Any) -> Any:
-    def apply_set_operation_keeping_subclass(self: Any, *others: Any) -> Any:
+def _keep_subclass(operation: Any) -> Any:
+    def apply_as_subclass(self: Any, *others: Any) -> Any:
         result = operation(self, *others)
         return result if result is NotImplemented else type(self)(result)
 
-    return apply_set_operation_keeping_subclass
+    return apply_as_subclass
 
 
 _SETS = {

@@ -4,7 +4,7 @@ grouped by component.
 
 from __future__ import annotations
 
-from ....harness.api.catalogue import Entry, attach_fault_schedules_to_bug_entries
+from ....harness.api.catalogue import Entry, attach_schedules
 from . import (
     directed,
     directed_registers,
@@ -16,7 +16,7 @@ from . import (
     ring,
 )
 
-CATALOGUE: tuple[Entry, ...] = attach_fault_schedules_to_bug_entries(
+CATALOGUE: tuple[Entry, ...] = attach_schedules(
     (
         *registers.ENTRIES,
         *merging.ENTRIES,

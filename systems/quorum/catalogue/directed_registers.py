@@ -63,7 +63,7 @@ _REPLICAS_APART = Schedule(
 )
 
 
-def _make_faults_that_cause_duplicate_write_versions(at_ms: int) -> tuple[Fault, ...]:
+def _duplicate_version_faults(at_ms: int) -> tuple[Fault, ...]:
     """Return faults that make node `n4`, which coordinates writes but stores no replica, give two
     different writes the same version number in the ABD (Attiya, Bar-Noy, Dolev) register protocol.
 
@@ -124,9 +124,7 @@ def _make_unsynced_write_loss_faults(at_ms: int) -> tuple[Fault, ...]:
     )
 
 
-def _make_concurrent_values_bug_scenario(
-    schedule: Schedule, settings: dict[str, Any] | None = None
-) -> DirectedTest:
+def _siblings_scenario(schedule: Schedule, settings: dict[str, Any] | None = None) -> DirectedTest:
     return DirectedTest(
         workload="siblings",
         schedule=schedule,
@@ -158,14 +156,14 @@ SCHEDULES: dict[str, DirectedTest] = {
     "pn-nonatomic-local-inc": DirectedTest(
         workload="counter", schedule=_QUIET, rate=200.0, nodes=NODES, time_limit_ms=10_000
     ),
-    "put-without-context-overwrites": _make_concurrent_values_bug_scenario(_QUIET),
-    "stomp-ignores-context": _make_concurrent_values_bug_scenario(_QUIET),
-    "vclock-pruning": _make_concurrent_values_bug_scenario(_QUIET),
-    "vclock-prune-newest": _make_concurrent_values_bug_scenario(_QUIET),
-    "context-dropped-on-read-merge": _make_concurrent_values_bug_scenario(
+    "put-without-context-overwrites": _siblings_scenario(_QUIET),
+    "stomp-ignores-context": _siblings_scenario(_QUIET),
+    "vclock-pruning": _siblings_scenario(_QUIET),
+    "vclock-prune-newest": _siblings_scenario(_QUIET),
+    "context-dropped-on-read-merge": _siblings_scenario(
         Schedule((_make_message_delay_fault(["store"], "replicas(x0)-n1", 400.0),))
     ),
-    "actor-reuse-after-amnesia": _make_concurrent_values_bug_scenario(
+    "actor-reuse-after-amnesia": _siblings_scenario(
         Schedule(
             tuple(fault for n in range(3) for fault in _make_unsynced_write_loss_faults(3_000 + 4_000 * n))
         ),
@@ -177,13 +175,7 @@ SCHEDULES: dict[str, DirectedTest] = {
         },
     ),
     "abd-tag-reuse-after-restart": _make_register_bug_scenario(
-        Schedule(
-            tuple(
-                fault
-                for n in range(3)
-                for fault in _make_faults_that_cause_duplicate_write_versions(2_000 + 6_000 * n)
-            )
-        ),
+        Schedule(tuple(fault for n in range(3) for fault in _duplicate_version_faults(2_000 + 6_000 * n))),
         {"register.read.share": 0.96, "anti.entropy.interval.ms": 0},
         rate=200.0,
         time_limit_ms=20_000,

@@ -60,7 +60,7 @@ class Consensus:
     def get_range_of_key(self, key: str) -> int:
         return get_range_of_key(key, self._ranges)
 
-    def get_intended_voters_for_key_range(self, number: int) -> tuple[str, ...]:
+    def intended_voters(self, number: int) -> tuple[str, ...]:
         """Return the nodes that should be the Raft voters of a key range. They are found by hashing the
         range's name onto the ring, like a key.
         """
@@ -76,7 +76,7 @@ class Consensus:
         return tuple(sorted(number for number, group in self._groups.items() if group.is_leader))
 
     @property
-    def led_key_ranges_needing_no_voter_change(self) -> tuple[int, ...]:
+    def settled_led_ranges(self) -> tuple[int, ...]:
         """The key ranges that this node leads and that need no reconfiguration, because their Raft voters
         already match the hash ring.
         """
@@ -87,7 +87,7 @@ class Consensus:
 
     @property
     def is_reconfiguring(self) -> bool:
-        return len(self.led_key_ranges_needing_no_voter_change) < len(self.key_ranges_led_by_this_node)
+        return len(self.settled_led_ranges) < len(self.key_ranges_led_by_this_node)
 
     # ── life ─────────────────────────────────────────────────────────────────────────────────────────
 
@@ -106,7 +106,7 @@ class Consensus:
             elif self._env.disk.list(f"range-{number:03}/"):
                 self._start_raft_group(number, ())
         try:
-            await asyncio.gather(self._reconfigure_raft_groups_periodically(), self._failed)
+            await asyncio.gather(self._reconfigure_loop(), self._failed)
         finally:
             for group in self._groups.values():
                 group.raft.stop()
@@ -146,7 +146,7 @@ class Consensus:
             assert error is not None
             self._failed.set_exception(error)
 
-    async def _reconfigure_raft_groups_periodically(self) -> None:
+    async def _reconfigure_loop(self) -> None:
         """Periodically add or remove one voter in each Raft group that this node leads, until the voters
         are the nodes that the hash ring assigns to the group's key range.
         """
@@ -164,7 +164,7 @@ class Consensus:
         is assumed to be current.
         """
         epoch = self._membership.epoch
-        preferred = self.get_intended_voters_for_key_range(group.number)
+        preferred = self.intended_voters(group.number)
         said = {node: await self._query_voter_id(node) for node in preferred}
         if not group.is_leader or epoch != self._membership.epoch:
             return
@@ -175,11 +175,9 @@ class Consensus:
         if len(present) == len(preferred) and {*wanted, *kept} == set(present):
             group.settled_at = epoch
         elif not silent:
-            group.add_or_remove_one_voter(
-                tuple(wanted), gone=lambda voter: self._is_voter_down_or_missing_its_disk(voter, said)
-            )
+            group.add_or_remove_one_voter(tuple(wanted), gone=lambda voter: self._is_voter_lost(voter, said))
 
-    def _is_voter_down_or_missing_its_disk(self, voter: int, said: Mapping[str, int | None]) -> bool:
+    def _is_voter_lost(self, voter: int, said: Mapping[str, int | None]) -> bool:
         """Return True if a Raft voter cannot respond, because its node is down or has lost the disk that
         held the voter's state.
         """
@@ -226,9 +224,9 @@ class Consensus:
         deadline = loop.time() + self._timeout_s
         turn = 0
         while loop.time() < deadline:
-            nodes = [
-                n for n in self.get_intended_voters_for_key_range(number) if self._alive(n)
-            ] or self.get_intended_voters_for_key_range(number)
+            nodes = [n for n in self.intended_voters(number) if self._alive(n)] or self.intended_voters(
+                number
+            )
             node = self._leaders.pop(number, "") or nodes[turn % len(nodes)]
             turn += 1
             try:

@@ -22,7 +22,7 @@ from ..settings import parse_node_weights
 from ..storage import Storage
 from .agreement import Agreement
 from .messages import AskRing, Begin, Progress, RingKnown
-from .placement import get_replica_count_that_overlaps_all_quorums
+from .placement import overlap_count
 from .service import Membership
 from .state import (
     Change,
@@ -65,7 +65,7 @@ class Driver:
         self._consensus = consensus
         self._call = call
         self._n = int(env.config["replication.factor"])
-        self._need = get_replica_count_that_overlaps_all_quorums(env.config)
+        self._need = overlap_count(env.config)
         self._weights = parse_node_weights(str(env.config["ring.weights"]))
         held = storage.notes.get(INTENT)
         self._intent = None if not held else _change(held)
@@ -98,10 +98,8 @@ class Driver:
         node cannot safely fail. A leaving node must have no hints left.
         """
         state = self._membership.state
-        known = await self._query_status_of_nodes_with_current_ring(state)
-        if not self._is_quorum_impossible_in_previous_epoch(
-            state, known
-        ) or self._has_raft_groups_to_reconfigure(known):
+        known = await self._poll_current_nodes(state)
+        if not self._lacks_previous_quorum(state, known) or self._has_raft_groups_to_reconfigure(known):
             return False
         return change.kind != "leave" or not self._pending_hint_count
 
@@ -113,7 +111,7 @@ class Driver:
             self._membership.disk,
             self._streaming.has_fetched_all_new_key_ranges,
             self._pending_hint_count,
-            self._consensus.led_key_ranges_needing_no_voter_change,
+            self._consensus.settled_led_ranges,
         )
 
     @property
@@ -143,17 +141,17 @@ class Driver:
         name, disk = self._env.name, self._membership.disk
         if state.stage == "streaming" and name in state.coming and state.coming[name].disk != disk:
             await self._recover_from_disk_loss(state)
-        elif self._is_responsible_for_membership_change_of_node(state.change.node):
+        elif self._drives_change(state.change.node):
             await self._propose_next_ring_if_ready(state)
 
     async def _start_pending_membership_change(self, state: RingState) -> None:
         change = self._get_pending_membership_change(state)
         if change is None:
             return
-        known = await self._query_status_of_nodes_with_current_ring(state)
+        known = await self._poll_current_nodes(state)
         # A node that is being replaced never responds again.
         gone = change.node if change.kind == "rebuild" else change.replaced
-        if not self._is_quorum_impossible_in_previous_epoch(state, known, gone):
+        if not self._lacks_previous_quorum(state, known, gone):
             return
         disk = self._membership.disk
         try:
@@ -180,13 +178,13 @@ class Driver:
         elif self._env.name in self._membership.placement.get_nodes_that_gain_key_ranges():
             ChangeAborted(change=state.change.kind, subject=state.change.node).emit(self._env)
             await self._agreement.propose_next_ring(state, abort_membership_change(state))
-        elif self._is_responsible_for_membership_change_of_node(state.change.node):
+        elif self._drives_change(state.change.node):
             await self._propose_next_ring_if_ready(state)
 
     async def _propose_next_ring_if_ready(self, state: RingState) -> None:
         placement = self._membership.placement
-        known = await self._query_status_of_nodes_with_current_ring(state)
-        if not self._is_quorum_impossible_in_previous_epoch(state, known):
+        known = await self._poll_current_nodes(state)
+        if not self._lacks_previous_quorum(state, known):
             return
         if state.stage == "handing-over":
             self._env.step("store.ring.finishing")
@@ -204,7 +202,7 @@ class Driver:
         self._env.step("store.ring.handing-over")
         await self._agreement.propose_next_ring(state, begin_key_range_handover(state))
 
-    def _is_responsible_for_membership_change_of_node(self, subject: str) -> bool:
+    def _drives_change(self, subject: str) -> bool:
         if subject == self._env.name or self._liveness.is_alive(subject):
             return subject == self._env.name
         alive = [name for name in self._membership.state.members if self._liveness.is_alive(name)]
@@ -225,7 +223,7 @@ class Driver:
         self._intent = change
         self._storage.write_node_metadata(INTENT, b"" if change is None else _encode(change))
 
-    async def _query_status_of_nodes_with_current_ring(self, state: RingState) -> dict[str, RingKnown]:
+    async def _poll_current_nodes(self, state: RingState) -> dict[str, RingKnown]:
         """Ask all current and future ring members for their status. Return the responses of the nodes that
         have stored the same ring version (epoch) as `state`.
         """
@@ -251,9 +249,7 @@ class Driver:
         settled = {number for there in known.values() for number in there.settled}
         return len(settled) < self._consensus.key_range_count
 
-    def _is_quorum_impossible_in_previous_epoch(
-        self, state: RingState, known: dict[str, RingKnown], gone: str = ""
-    ) -> bool:
+    def _lacks_previous_quorum(self, state: RingState, known: dict[str, RingKnown], gone: str = "") -> bool:
         """Return True if so many nodes have the current version of the hash ring that a request based on
         the previous version cannot reach a quorum. The membership change may proceed only then.
         """
@@ -264,6 +260,4 @@ class Driver:
             there = known.get(name)
             return name == gone or (there is not None and there.disk == state.members[name].disk)
 
-        return self._membership.placement.is_quorum_impossible_in_previous_epoch(
-            node_has_current_ring_version, self._need
-        )
+        return self._membership.placement.previous_quorum_is_lost(node_has_current_ring_version, self._need)

@@ -53,7 +53,7 @@ class Placement:
             return self.ring.get_replica_nodes_for_key(key, self.n)
         return self._exclude_lost_nodes(self._old.get_replica_nodes_for_key(key, self.n))
 
-    def get_replica_groups_that_need_write_quorum(self, key: str) -> tuple[Owners, ...]:
+    def write_quorum_groups(self, key: str) -> tuple[Owners, ...]:
         """Return the groups of replicas that must each acknowledge a write of `key` with a quorum. These
         are the key's current owners and, during a membership change, its new owners.
         """
@@ -65,7 +65,7 @@ class Placement:
             return (old,) if self.state.stage == "streaming" else (new,)
         return (old,) if old == new else (old, new)
 
-    def describe_replicas_missed_by_writes(self, key: str) -> str:
+    def describe_missed_replicas(self, key: str) -> str:
         """Describe how writes of `key` would miss a required replica, or return an empty string if they
         would not.
         """
@@ -91,11 +91,7 @@ class Placement:
 
     def get_write_replicas(self, key: str) -> Owners:
         """Return all nodes that a write of `key` is sent to."""
-        return tuple(
-            dict.fromkeys(
-                name for owners in self.get_replica_groups_that_need_write_quorum(key) for name in owners
-            )
-        )
+        return tuple(dict.fromkeys(name for owners in self.write_quorum_groups(key) for name in owners))
 
     def get_fallback_nodes(self, key: str) -> Owners:
         """Return the nodes that can accept a write on behalf of a replica that is down. Leaving nodes are
@@ -118,52 +114,42 @@ class Placement:
             and name in self.ring.get_replica_nodes_for_key(key, self.n)
         )
 
-    def iter_old_and_new_owners_of_key_ranges(self) -> Iterator[tuple[Owners, Owners]]:
+    def iter_range_owners(self) -> Iterator[tuple[Owners, Owners]]:
         """Yield the old and the new owners of every token range."""
         for place in sorted({*self._old.tokens, *self.ring.tokens}):
             yield (
-                self._exclude_lost_nodes(self._old.get_replica_nodes_at_ring_position(place, self.n)),
-                self.ring.get_replica_nodes_at_ring_position(place, self.n),
+                self._exclude_lost_nodes(self._old.replicas_at_position(place, self.n)),
+                self.ring.replicas_at_position(place, self.n),
             )
 
     def get_nodes_that_gain_key_ranges(self) -> tuple[str, ...]:
         """Return the sorted names of the nodes that must fetch at least one range in the current change."""
         if self.state.stage == "stable":
             return ()
-        found = {
-            name
-            for old, new in self.iter_old_and_new_owners_of_key_ranges()
-            for name in new
-            if name not in old
-        }
+        found = {name for old, new in self.iter_range_owners() for name in new if name not in old}
         return tuple(sorted(found))
 
-    def has_enough_nodes_to_copy_key_ranges_from(
-        self, name: str, sources: Callable[[str], bool], need: int
-    ) -> bool:
+    def has_enough_sources(self, name: str, sources: Callable[[str], bool], need: int) -> bool:
         """Return True if node `name` can copy each key range that it takes over from enough previous
         owners. Enough means `need` owners, or all of them if there are fewer. The predicate `sources`
         selects the owners that count.
         """
         return all(
             sum(map(sources, old)) >= min(need, len(old))
-            for old, new in self.iter_old_and_new_owners_of_key_ranges()
+            for old, new in self.iter_range_owners()
             if name in new and name not in old
         )
 
-    def is_quorum_impossible_in_previous_epoch(self, knows: Callable[[str], bool], need: int) -> bool:
+    def previous_quorum_is_lost(self, knows: Callable[[str], bool], need: int) -> bool:
         """Return True if so many owners of every key range have this version of the hash ring that a
         request based on an older version cannot reach a quorum.
 
         Lost nodes count as well, because they never respond.
         """
-        return all(
-            sum(map(knows, old)) + self.n - len(old) >= need
-            for old, _ in self.iter_old_and_new_owners_of_key_ranges()
-        )
+        return all(sum(map(knows, old)) + self.n - len(old) >= need for old, _ in self.iter_range_owners())
 
 
-def get_replica_count_that_overlaps_all_quorums(config: Mapping[str, Any]) -> int:
+def overlap_count(config: Mapping[str, Any]) -> int:
     """Return how many replicas must be contacted to be sure of overlapping every read quorum and every
     write quorum. The result is at least the read quorum size.
     """

@@ -176,7 +176,7 @@ class Membership:
             RingRefused(epoch=epoch, known=self.epoch).emit(self._env)
         return OtherRing(self.state)
 
-    def report_request_served_in_wrong_ring_epoch(self, epoch: int, key: str) -> None:
+    def report_wrong_epoch(self, epoch: int, key: str) -> None:
         """Report the protocol violation of serving a request from a different ring epoch."""
         did = f"serves a request for {key or 'its keys'} from ring epoch {epoch} although it is at epoch {self.epoch}: the two rings may use different replicas"
         report_violation(self._env, key, did)

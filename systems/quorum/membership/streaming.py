@@ -20,7 +20,7 @@ from ..replica import Replica
 from ..storage import Storage
 from ..violations import ALL_KEYS, report_violation
 from .messages import Fetch, Fetched
-from .placement import Placement, get_replica_count_that_overlaps_all_quorums
+from .placement import Placement, overlap_count
 from .service import Membership
 
 PAGE = 64
@@ -41,7 +41,7 @@ class Streaming:
         self._storage = storage
         self._replica = replica
         self._liveness = liveness
-        self._need = get_replica_count_that_overlaps_all_quorums(env.config)
+        self._need = overlap_count(env.config)
         if "stream-from-wrong-replica" in env.bugs:
             self._need = 1
         self._fetched_epoch = 0
@@ -73,22 +73,18 @@ class Streaming:
             for source in state.members:
                 if source in (*completed, *state.lost, self._env.name) or not self._liveness.is_alive(source):
                     continue
-                if placement.has_enough_nodes_to_copy_key_ranges_from(
-                    self._env.name, completed.__contains__, self._need
-                ):
+                if placement.has_enough_sources(self._env.name, completed.__contains__, self._need):
                     break
                 fetched = await self._fetch_all_pages_from_node(source, placement)
                 if fetched is not None:
                     completed.append(source)
                     cells += fetched
-            if placement.has_enough_nodes_to_copy_key_ranges_from(
-                self._env.name, completed.__contains__, self._need
-            ):
+            if placement.has_enough_sources(self._env.name, completed.__contains__, self._need):
                 RangesFetched(epoch=placement.epoch, sources=completed, cells=cells).emit(self._env)
-                if not placement.has_enough_nodes_to_copy_key_ranges_from(
+                if not placement.has_enough_sources(
                     self._env.name,
                     completed.__contains__,
-                    get_replica_count_that_overlaps_all_quorums(self._env.config),
+                    overlap_count(self._env.config),
                 ):
                     did = (
                         f"takes over ranges after streaming only from {join_names_as_english_list(completed)}: that is too few replicas to be sure of getting the "

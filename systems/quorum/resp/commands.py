@@ -93,8 +93,8 @@ class Commands:
             "QSETROW": (self._handle_write_row_command, 3, -1),
             "QSIBLINGS": (self._handle_read_siblings_command, 1, 1),
             "QPUTSIBLING": (self._handle_put_sibling_command, 3, 3),
-            "QREPLICAS": (self._handle_list_replica_values_command, 1, 1),
-            "QRING": (self._handle_list_replica_nodes_command, 1, 1),
+            "QREPLICAS": (self._on_replica_values, 1, 1),
+            "QRING": (self._on_replica_nodes, 1, 1),
             "QSTATE": (self._handle_node_state_command, 0, 0),
             "PING": (self._handle_ping_command, 0, 1),
             "ECHO": (self._handle_echo_command, 1, 1),
@@ -234,35 +234,31 @@ class Commands:
         if not self._consensus.on:
             raise Error("ERR compare-and-set needs consensus: start the cluster with --set conflict=raft")
         work = self._consensus.execute_command("swap", key.decode(), value.decode(), expected)
-        decided = await self._await_and_convert_errors_to_resp(work)
+        decided = await self._with_resp_errors(work)
         return [decided.version] if decided.swapped else None
 
     async def _read_key(self, key: bytes, level: str | None = None) -> Cell | None:
         if self._consensus.on:
-            decided = await self._await_and_convert_errors_to_resp(
-                self._consensus.execute_command("read", key.decode())
-            )
+            decided = await self._with_resp_errors(self._consensus.execute_command("read", key.decode()))
             if decided.version:
                 return Lww(decided.version, "", decided.value, decided.value is None)
             # Not in the Raft log: the key may hold a counter or a set, which do not use consensus.
-        cell: Cell | None = await self._await_and_convert_errors_to_resp(
-            self._coordinator.read(key.decode(), level)
-        )
+        cell: Cell | None = await self._with_resp_errors(self._coordinator.read(key.decode(), level))
         return cell
 
     async def _write_register(
         self, key: str, value: Any, *, deleted: bool = False, level: str | None = None
     ) -> Cell:
         if self._consensus.on:
-            agreed = await self._await_and_convert_errors_to_resp(
+            agreed = await self._with_resp_errors(
                 self._consensus.execute_command("delete" if deleted else "put", key, value)
             )
             return Lww(agreed.version, "", value, deleted)
         work = self._coordinator.write(key, value, deleted=deleted, level=level)
-        cell: Cell = await self._await_and_convert_errors_to_resp(work, key)
+        cell: Cell = await self._with_resp_errors(work, key)
         return cell
 
-    async def _await_and_convert_errors_to_resp(self, work: Awaitable[Any], written: str = "") -> Any:
+    async def _with_resp_errors(self, work: Awaitable[Any], written: str = "") -> Any:
         """Await the store operation `work`, and convert quorum failures to Redis protocol errors.
         `written` is the key that the operation modifies, if any.
         """
@@ -292,9 +288,7 @@ class Commands:
         return await self._add_to_counter(words[0], -_parse_integer(words[1]))
 
     async def _add_to_counter(self, key: bytes, delta: int) -> int:
-        cell = await self._await_and_convert_errors_to_resp(
-            self._coordinator.update(Update(key.decode(), "count", delta))
-        )
+        cell = await self._with_resp_errors(self._coordinator.update(Update(key.decode(), "count", delta)))
         return int(cell.value)
 
     async def _handle_read_counter_command(self, words: list[bytes]) -> Any:
@@ -305,7 +299,7 @@ class Commands:
 
     async def _handle_sadd_command(self, words: list[bytes]) -> Any:
         for element in words[1:]:
-            await self._await_and_convert_errors_to_resp(
+            await self._with_resp_errors(
                 self._coordinator.update(Update(words[0].decode(), "add", element.decode()))
             )
         return len(words) - 1
@@ -316,12 +310,12 @@ class Commands:
         """
         key, gone = words[0].decode(), 0
         for word in words[1:]:
-            seen = await self._await_and_convert_errors_to_resp(self._coordinator.read(key))
+            seen = await self._with_resp_errors(self._coordinator.read(key))
             if not isinstance(seen, OrSet | None):
                 raise WrongType
             if seen is None or word.decode() not in seen.elements:
                 continue
-            await self._await_and_convert_errors_to_resp(
+            await self._with_resp_errors(
                 self._coordinator.update(Update(key, "remove", word.decode(), base=seen))
             )
             gone += 1
@@ -367,7 +361,7 @@ class Commands:
         if len(names) != len(values):
             raise Error(f"ERR wrong number of arguments for '{command}' command")
         columns = {name.decode(): value.decode() for name, value in zip(names, values, strict=True)}
-        await self._await_and_convert_errors_to_resp(self._coordinator.write_row(words[0].decode(), columns))
+        await self._with_resp_errors(self._coordinator.write_row(words[0].decode(), columns))
         return len(columns)
 
     async def _read_columns(self, key: bytes) -> dict[str, Any]:
@@ -385,19 +379,15 @@ class Commands:
     async def _handle_put_sibling_command(self, words: list[bytes]) -> Any:
         context = _parse_causal_context(words[1])
         update = Update(words[0].decode(), "put", words[2].decode(), context)
-        return _encode_siblings(
-            await self._await_and_convert_errors_to_resp(self._coordinator.update(update))
-        )
+        return _encode_siblings(await self._with_resp_errors(self._coordinator.update(update)))
 
     # ── the cluster, and the rest ────────────────────────────────────────────────────────────────────
 
-    async def _handle_list_replica_values_command(self, words: list[bytes]) -> Any:
+    async def _on_replica_values(self, words: list[bytes]) -> Any:
         key = words[0].decode()
         answer: list[Any] = []
         if self._consensus.on:
-            for node in self._consensus.get_intended_voters_for_key_range(
-                self._consensus.get_range_of_key(key)
-            ):
+            for node in self._consensus.intended_voters(self._consensus.get_range_of_key(key)):
                 try:
                     there = await self._consensus.read_key_from_node(node, key)
                 except (OSError, TimeoutError):
@@ -414,7 +404,7 @@ class Commands:
             answer += [node, held]
         return answer
 
-    async def _handle_list_replica_nodes_command(self, words: list[bytes]) -> Any:
+    async def _on_replica_nodes(self, words: list[bytes]) -> Any:
         return list(self._membership.placement.get_read_replicas(words[0].decode()))
 
     async def _handle_node_state_command(self, words: list[bytes]) -> Any:

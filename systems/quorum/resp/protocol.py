@@ -28,7 +28,7 @@ class Parser:
     def __init__(self) -> None:
         self._received = bytearray()
 
-    def parse_requests_from_received_bytes(self, data: bytes) -> list[list[bytes]]:
+    def feed_requests(self, data: bytes) -> list[list[bytes]]:
         """Append `data` to the buffer and return the requests that are now complete. Raises
         `ProtocolError`.
         """

@@ -35,7 +35,7 @@ class RespConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         assert self._transport is not None
         try:
-            self._waiting += self._parser.parse_requests_from_received_bytes(data)
+            self._waiting += self._parser.feed_requests(data)
         except ProtocolError as error:
             self._transport.write(encode_response(Error(f"ERR Protocol error: {error}")))
             self._transport.close()

@@ -38,7 +38,7 @@ def format_value_with_version(cell: Cell | None) -> str:
             return _format_truncated_list(sorted(cell.elements, key=lambda element: (len(element), element)))
 
 
-def get_writer_sequence_and_timestamp(cell: Cell) -> tuple[str, int, int] | None:
+def writer_stamp(cell: Cell) -> tuple[str, int, int] | None:
     """Return what identifies the write of a last-write-wins value: the coordinator process, that process's
     write sequence number and the timestamp. Return None for other types of value.
     """
@@ -48,7 +48,7 @@ def get_writer_sequence_and_timestamp(cell: Cell) -> tuple[str, int, int] | None
     return (run, int(number), cell.timestamp) if number.isdigit() else None
 
 
-def map_write_ids_to_concurrent_values(cell: Cell) -> dict[str, str]:
+def siblings_by_write_id(cell: Cell) -> dict[str, str]:
     """Return a mapping from write ID (`actor:counter`) to formatted value for each of a key's concurrent
     values (siblings). The mapping is empty if the key holds another type of value.
     """

@@ -31,7 +31,7 @@ class Siblings(msgspec.Struct, frozen=True, tag="siblings"):
 EMPTY = Siblings({}, ())
 
 
-def put_value_keeping_concurrent_values(
+def put_keeping_siblings(
     held: Siblings, context: Mapping[str, int], value: Any, actor: str, *, deleted: bool = False
 ) -> Siblings:
     number = max(held.clock.get(actor, 0), context.get(actor, 0)) + 1

@@ -6,10 +6,10 @@ import pytest
 
 from chaos_harness.checkers.app.explain.client_settings import (
     ClientMisconfiguration,
-    get_name_of_partitions_revoked_callback,
-    get_setting_that_fixes_misconfiguration,
+    fixing_setting,
+    revoke_callback_name,
 )
-from chaos_harness.checkers.app.explain.diagnosis import diagnose_offset_commit_before_output
+from chaos_harness.checkers.app.explain.diagnosis import diagnose_early_commit
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.app.client_activity import ClientActivity
 
@@ -26,11 +26,11 @@ from chaos_harness.harness.app.client_activity import ClientActivity
     ],
 )
 def test_advice_is_complete(mistake: ClientMisconfiguration, library: str, needed: str) -> None:
-    assert needed in get_setting_that_fixes_misconfiguration(mistake, library)
+    assert needed in fixing_setting(mistake, library)
 
 
 def test_kafkajs_is_not_told_to_flush_in_a_listener() -> None:
-    assert "REBALANCING" not in get_name_of_partitions_revoked_callback("kafkajs")
+    assert "REBALANCING" not in revoke_callback_name("kafkajs")
 
 
 @pytest.mark.parametrize(("client", "expected"), [("sarama", True), ("aiokafka", False)])
@@ -42,7 +42,5 @@ def test_a_commit_every_second_may_be_the_auto_commit_of_sarama(client: str, exp
             for second in range(1, 9)
         ]
     )
-    advice = diagnose_offset_commit_before_output(
-        program.effective_offset_commits[0][1], program, "", "", ()
-    ).advice
+    advice = diagnose_early_commit(program.effective_offset_commits[0][1], program, "", "", ()).advice
     assert ("1 s apart, which is the default auto-commit interval" in advice) is expected

@@ -134,7 +134,7 @@ def test_what_was_never_counted_had_been_committed() -> None:
 def test_right_totals_are_told_apart_from_luck(reads: list[tuple[int, int]], told: str, luck: bool) -> None:
     found = count_redelivered_inputs(known([0, 1, 2, 3, 4, 5], ALL), program(*reads))
     assert found.summary == told
-    assert (found.reason_duplicates_were_not_tested is not None) == luck
+    assert (found.why_untested is not None) == luck
 
 
 def test_a_copy_that_is_dealt_a_partition_again_begins_at_what_is_committed() -> None:

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.checkers.app.explain.context import DiagnosisContext
-from chaos_harness.checkers.app.explain.external_duplicates import diagnose_duplicate_output_outside_kafka
+from chaos_harness.checkers.app.explain.external_duplicates import diagnose_external_duplicate
 from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inputs
 from chaos_harness.checkers.app.final_reads import Observations
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.app.client_activity import ClientActivity
 from chaos_harness.harness.app.comparison import Finding, Input, Output
-from chaos_harness.harness.app.matching import build_extractor_of_distinct_input_ids
+from chaos_harness.harness.app.matching import distinct_id_extractor
 from chaos_harness.workloads.app.output_readers.sources import SqliteOutputReader
 
 S = 1_000_000_000
@@ -58,16 +58,11 @@ def test_repeats_are_told_apart_from_luck(
     found = count_redelivered_inputs(known(**more), program(*reads))
     assert told in found.summary
     assert bool(found.summary) == bool(told)
-    assert (
-        found.reason_duplicates_were_not_tested is not None
-        and "were not tested" in found.reason_duplicates_were_not_tested
-    ) == luck
+    assert (found.why_untested is not None and "were not tested" in found.why_untested) == luck
 
 
 def test_without_what_brokers_tell_it_is_unknown() -> None:
-    assert "it is unknown whether" in str(
-        count_redelivered_inputs(known(), program()).reason_duplicates_were_not_tested
-    )
+    assert "it is unknown whether" in str(count_redelivered_inputs(known(), program()).why_untested)
 
 
 @pytest.mark.parametrize(
@@ -87,12 +82,7 @@ def test_a_unique_key_is_one_that_tells_the_input(table: str, match: str, apart:
         form = "{}" if match else "chaos-{}"
         rows = [(n, form.format(order)) for n, order in enumerate((7, 5, 9), 1)]
         database.executemany("INSERT INTO bills (id, order_id) VALUES (?, ?)", rows)
-    assert (
-        SqliteOutputReader(str(file), "")._find_unique_key_containing_input_id(
-            build_extractor_of_distinct_input_ids(match)
-        )
-        == apart
-    )
+    assert SqliteOutputReader(str(file), "")._find_unique_key(distinct_id_extractor(match)) == apart
 
 
 @pytest.mark.parametrize(
@@ -108,7 +98,7 @@ def test_a_doubled_row_came_of_an_input_that_was_read_again(
     told.deeds += seen.deeds
     rows = tuple(Output(("chaos-3",), "invoices", at) for at in (4, 9))
     finding = Finding("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
-    because = diagnose_duplicate_output_outside_kafka(finding, DiagnosisContext(told, told))
+    because = diagnose_external_duplicate(finding, DiagnosisContext(told, told))
     assert (because is not None) == caused
     assert because is None or (because.cause, len(because.beats)) == ("no-key", 2)
 
@@ -119,5 +109,5 @@ def test_calls_that_were_made_twice_need_the_same_key(reads: tuple[tuple[int, in
     for place, advice in (("recorder", "Idempotency-Key"), ("the table", "unique key")):
         rows = tuple(Output(("chaos-3",), place, at) for at in (4, 9))
         finding = Finding("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
-        because = diagnose_duplicate_output_outside_kafka(finding, DiagnosisContext(told, told))
+        because = diagnose_external_duplicate(finding, DiagnosisContext(told, told))
         assert because is not None and advice in because.advice

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from chaos_harness.checkers.app.owners import find_longest_unassigned_time_per_partition
+from chaos_harness.checkers.app.owners import longest_unassigned
 from chaos_harness.harness.api.node import NodeEvent
 
 S = 1_000_000_000
@@ -53,10 +53,10 @@ BOTH = [owns(1, "a", 0), owns(1, "b", 1)]
 def test_a_partition_has_no_owner_from_the_last_word_of_one_to_the_next(
     events: list[NodeEvent], longest: dict[int, int]
 ) -> None:
-    assert find_longest_unassigned_time_per_partition(events, ["orders"], 100 * S) == {
+    assert longest_unassigned(events, ["orders"], 100 * S) == {
         f"orders/{n}": s * S for n, s in longest.items()
     }
 
 
 def test_other_topics_do_not_count() -> None:
-    assert find_longest_unassigned_time_per_partition(BOTH, ["clicks"], 100 * S) == {}
+    assert longest_unassigned(BOTH, ["clicks"], 100 * S) == {}

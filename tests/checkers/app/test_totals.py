@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos_harness.checkers.app.aggregates.totals import Total, compare_final_totals_with_input_sums
+from chaos_harness.checkers.app.aggregates.totals import Total, compare_final_totals
 from chaos_harness.harness.app.comparison import DeliveryGuarantee
 
 
@@ -27,11 +27,11 @@ def totals(*values: float, key: str = "a", place: str = "sums/0") -> list[Total]
     ],
 )
 def test_the_last_total_is_what_the_inputs_add_up_to(said: list[Total], wrong: list[str]) -> None:
-    assert [finding.name for finding in compare_final_totals_with_input_sums({"a": 6}, said)] == wrong
+    assert [finding.name for finding in compare_final_totals({"a": 6}, said)] == wrong
 
 
 def test_a_promise_permits() -> None:
-    [finding] = compare_final_totals_with_input_sums({"a": 6}, totals(7), DeliveryGuarantee.AT_LEAST_ONCE)
+    [finding] = compare_final_totals({"a": 6}, totals(7), DeliveryGuarantee.AT_LEAST_ONCE)
     assert finding.allowed
 
 
@@ -42,18 +42,14 @@ def test_a_program_that_adds_up_is_silent_and_one_that_skips_is_not(records: lis
     for offset, (key, amount) in enumerate(records):
         sums[key] = sums.get(key, 0) + amount
         said.append(Total(key, sums[key], "sums/0", offset))
-    assert compare_final_totals_with_input_sums(sums, said) == []
+    assert compare_final_totals(sums, said) == []
     if records:
         without = [total for total in said if total is not said[-1]]
-        assert [finding.id for finding in compare_final_totals_with_input_sums(sums, without)] == [
-            records[-1][0]
-        ]
+        assert [finding.id for finding in compare_final_totals(sums, without)] == [records[-1][0]]
 
 
 def test_many_inputs_that_may_have_counted_take_no_time() -> None:
     several = {"k": [1.5 + n / 64 for n in range(40)]}
     for value, right in ((10, True), (50.5, True), (9, False), (100, False)):
-        found = compare_final_totals_with_input_sums(
-            {"k": 10}, [Total("k", value, "totals/0", 0)], open=several
-        )
+        found = compare_final_totals({"k": 10}, [Total("k", value, "totals/0", 0)], open=several)
         assert bool(found) != right

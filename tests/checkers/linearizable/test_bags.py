@@ -26,7 +26,7 @@ def test_every_bag_that_there_may_be(steps: list[tuple[str, int]]) -> None:
             bag = bags.add_element(bag, element)
             possible = frozenset(tuple(sorted((*one, element))) for one in possible)
         elif f == "take_any":
-            bag = bags.record_removal_of_unknown_element(bag)
+            bag = bags.remove_unknown(bag)
             possible = frozenset(left for one in possible for left in [without(one, e) for e in one] or [one])
         else:
             left = bags.remove_element(bag, element)
@@ -39,11 +39,7 @@ def test_every_bag_that_there_may_be(steps: list[tuple[str, int]]) -> None:
 
 
 def test_bags_that_mean_the_same_are_the_same() -> None:
-    one = bags.add_element(
-        bags.record_removal_of_unknown_element(bags.add_element(bags.add_element((), 1), 2)), 3
-    )
-    other = bags.add_element(
-        bags.record_removal_of_unknown_element(bags.add_element(bags.add_element((), 2), 1)), 3
-    )
+    one = bags.add_element(bags.remove_unknown(bags.add_element(bags.add_element((), 1), 2)), 3)
+    other = bags.add_element(bags.remove_unknown(bags.add_element(bags.add_element((), 2), 1)), 3)
     assert one == other != bags.add_element(bags.add_element((), 3), 1)
     assert bags.remove_element(one, 1) == bags.add_element((), 3)

@@ -18,7 +18,7 @@ from chaos_harness.checkers.linearizable.key_checker import KeyChecker, SearchBu
 from chaos_harness.checkers.linearizable.models import ILLEGAL, MODELS, Call
 from chaos_harness.checkers.linearizable.partition import (
     convert_columns_to_call_objects,
-    extract_operations_supported_by_model,
+    extract_supported,
 )
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History, build_history
@@ -97,10 +97,8 @@ def drawn(rng: random.Random, name: str, most: int = 7) -> History:
 def agreed(name: str, history: History) -> bool | None:
     """What is told without a search, held against every order."""
     columns, model = convert_history_to_columns(history), MODELS[name]
-    calls, _ = extract_operations_supported_by_model(columns, model)
-    legal = KeyChecker(calls, columns, None, model, SearchBudget(1))._check_key_with_model_specific_algorithm(
-        calls
-    )
+    calls, _ = extract_supported(columns, model)
+    legal = KeyChecker(calls, columns, None, model, SearchBudget(1))._check_specialized(calls)
     assert legal in (None, not impossible(convert_columns_to_call_objects(calls, columns), model))
     return legal
 
@@ -230,9 +228,7 @@ def test_values_of_a_stack_are_nested_in_c_as_in_python(seed: int, count: int, w
     events = np.argsort(np.argsort(moments, axis=None)).reshape(moments.shape)
     events = events[events[:, 1] < events[:, 2]]
     columns = events[np.argsort(events[:, 1])].T
-    assert stacks.are_pushes_and_pops_in_lifo_order_using_c(
-        *columns
-    ) is stacks.are_pushes_and_pops_in_lifo_order(*columns)
+    assert stacks.is_lifo_in_c(*columns) is stacks.is_lifo_order(*columns)
 
 
 @pytest.mark.native

@@ -14,7 +14,7 @@ from small_histories import model_calls
 import chaos_harness
 from chaos_harness.checkers.linearizable import kernel, min_cost_order, native_kernel
 from chaos_harness.checkers.linearizable.models import MODELS
-from chaos_harness.checkers.linearizable.relaxation import check_linearizability_by_lagrangian_relaxation
+from chaos_harness.checkers.linearizable.relaxation import check_by_relaxation
 from chaos_harness.checkers.linearizable.search import encode_history_as_integers
 from tests.seeds import examples
 
@@ -27,7 +27,7 @@ def settled(seed: int, most: int) -> bool | None:
     name = rng.choice(FEW_STATES)
     calls, model = model_calls(rng, name, most=most), MODELS[name]
     history, rows, states = encode_history_as_integers(calls, model)
-    found = check_linearizability_by_lagrangian_relaxation(history, states, 100_000, lambda: False)
+    found = check_by_relaxation(history, states, 100_000, lambda: False)
     if found.legal is not None:
         searched = kernel.search(history, states, 100_000, lambda: False).legal
         assert searched in (None, found.legal)
@@ -74,7 +74,7 @@ def test_c_and_python_answer_the_same(name: str, seed: int, most: int) -> None:
         history, _, states = encode_history_as_integers(
             model_calls(random.Random(seed), name, most=most), MODELS[name]
         )
-        check_linearizability_by_lagrangian_relaxation(history, states, 300, lambda: False)
+        check_by_relaxation(history, states, 300, lambda: False)
     assert all(np.all(priced.price >= 1) for priced in asked)
 
 

@@ -16,7 +16,7 @@ from chaos_harness.checkers.linearizable.fast_paths import queues
 from chaos_harness.checkers.linearizable.models import MODELS
 from chaos_harness.checkers.linearizable.partition import (
     convert_columns_to_call_objects,
-    extract_operations_supported_by_model,
+    extract_supported,
 )
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History, build_history
@@ -27,7 +27,7 @@ QUEUE = MODELS["queue"]
 
 def agreed(history: History) -> bool:
     columns = convert_history_to_columns(history)
-    calls, _ = extract_operations_supported_by_model(columns, QUEUE)
+    calls, _ = extract_supported(columns, QUEUE)
     legal = queues.check_fifo_queue_linearizability(calls, ())
     assert legal is not impossible(convert_columns_to_call_objects(calls, columns), QUEUE)
     return bool(legal)

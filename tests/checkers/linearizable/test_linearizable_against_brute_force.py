@@ -14,11 +14,11 @@ from chaos_harness.checkers.linearizable.counterexamples import PHANTOM, find_ea
 from chaos_harness.checkers.linearizable.models import MODELS, Call
 from chaos_harness.checkers.linearizable.partition import (
     convert_columns_to_call_objects,
-    extract_operations_supported_by_model,
+    extract_supported,
     truncate_calls_at_history_index,
 )
 from chaos_harness.checkers.linearizable.search import search
-from chaos_harness.checkers.linearizable.zones import compute_time_interval_of_each_written_value
+from chaos_harness.checkers.linearizable.zones import compute_zones
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
 from chaos_harness.harness.api.history.history import History
 from tests.seeds import examples
@@ -28,7 +28,7 @@ REGISTER = MODELS["cas-register"]
 
 def check_register(history: History) -> str:
     columns = convert_history_to_columns(history)
-    calls, _ = extract_operations_supported_by_model(columns, REGISTER)
+    calls, _ = extract_supported(columns, REGISTER)
     initial = calls.values.index(None)
     every = convert_columns_to_call_objects(calls, columns)
     illegal = impossible(every, REGISTER)
@@ -36,7 +36,7 @@ def check_register(history: History) -> str:
     assert found.legal is not illegal
     if found.legal:
         assert legal_order(found.order, every, REGISTER)
-    judged = compute_time_interval_of_each_written_value(calls, initial)
+    judged = compute_zones(calls, initial)
     broken = bool(len(judged.get_nonlinearizable_keys()))
     if len(judged.found.ambiguous):
         assert illegal or not broken

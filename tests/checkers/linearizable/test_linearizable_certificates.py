@@ -16,10 +16,10 @@ from chaos_harness.checkers.linearizable.checker import LinearizableChecker
 from chaos_harness.checkers.linearizable.models import MODELS
 from chaos_harness.checkers.linearizable.partition import (
     convert_columns_to_call_objects,
-    extract_operations_supported_by_model,
+    extract_supported,
 )
 from chaos_harness.checkers.linearizable.search import search
-from chaos_harness.checkers.linearizable.zones import compute_time_interval_of_each_written_value
+from chaos_harness.checkers.linearizable.zones import compute_zones
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.columns import convert_history_to_columns
@@ -36,9 +36,9 @@ REGISTER = MODELS["cas-register"]
 def test_long_histories(seed: int, cas: bool, lie: float) -> None:
     history = register_history(random.Random(seed), most=150, cas=cas, lie=lie)
     columns = convert_history_to_columns(history)
-    calls, _ = extract_operations_supported_by_model(columns, REGISTER)
+    calls, _ = extract_supported(columns, REGISTER)
     every = convert_columns_to_call_objects(calls, columns)
-    found = compute_time_interval_of_each_written_value(calls, calls.values.index(None))
+    found = compute_zones(calls, calls.values.index(None))
     searched = search(every, REGISTER)
     broken = bool(len(found.get_nonlinearizable_keys()))
     assert searched.legal is not broken

@@ -19,14 +19,12 @@ from chaos_harness.checkers.transactions.parsing.loading import (
     read_history_file_line_by_line,
     read_transactions,
 )
-from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
+from chaos_harness.checkers.transactions.parsing.native_parser import load_parser_libraries
 from chaos_harness.harness.api.errors import UserError
 
 pytestmark = [
     pytest.mark.native,
-    pytest.mark.skipif(
-        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-    ),
+    pytest.mark.skipif(load_parser_libraries() is None, reason="no C compiler, or CHAOS_KERNEL=python"),
 ]
 
 NAMES = st.integers(-3, 12) | st.sampled_from(

@@ -15,10 +15,10 @@ from chaos_harness.checkers.transactions.verification.cycles import (
 )
 from chaos_harness.checkers.transactions.verification.replay import (
     InvalidOrderError,
-    verify_commit_order_by_replaying_transactions,
+    verify_commit_order,
 )
 from chaos_harness.checkers.transactions.verification.verify_core import (
-    verify_every_write_order_produces_cycle,
+    verify_unavoidable,
 )
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import read_history
@@ -80,11 +80,9 @@ def test_a_search_that_is_given_up_leaves_the_verdict_open(monkeypatch: pytest.M
 def test_an_order_that_does_not_explain_it_is_refused(
     course: list[DecodedTransaction], level: str, wrong: str
 ) -> None:
-    verify_commit_order_by_replaying_transactions(
-        [LOADED, LOADED, FIRST, SECOND, FIRST, SECOND], 3, "strong-snapshot-isolation"
-    )
+    verify_commit_order([LOADED, LOADED, FIRST, SECOND, FIRST, SECOND], 3, "strong-snapshot-isolation")
     with pytest.raises(InvalidOrderError, match=wrong):
-        verify_commit_order_by_replaying_transactions(course, 3, level)
+        verify_commit_order(course, 3, level)
 
 
 def test_two_that_write_the_same_key_do_not_overlap() -> None:
@@ -92,7 +90,7 @@ def test_two_that_write_the_same_key_do_not_overlap() -> None:
         DecodedTransaction(name, 0, 0, 9, [("w", "x", value)]) for name, value in (("T1", 1), ("T2", 2))
     )
     with pytest.raises(InvalidOrderError, match="which had changed since it began"):
-        verify_commit_order_by_replaying_transactions([one, other, one, other], 2, "snapshot-isolation")
+        verify_commit_order([one, other, one, other], 2, "snapshot-isolation")
 
 
 def test_real_time_is_kept() -> None:
@@ -100,17 +98,13 @@ def test_real_time_is_kept() -> None:
         DecodedTransaction("T1", 0, 0, 1, [("w", "x", 1)]),
         DecodedTransaction("T2", 1, 2, 3, [("w", "x", 2)]),
     )
-    verify_commit_order_by_replaying_transactions(
-        [after, after, before, before], 2, "strong-session-serializable"
-    )
+    verify_commit_order([after, after, before, before], 2, "strong-session-serializable")
     with pytest.raises(InvalidOrderError, match="T1 is ordered after"):
-        verify_commit_order_by_replaying_transactions(
-            [after, after, before, before], 2, "strict-serializable"
-        )
+        verify_commit_order([after, after, before, before], 2, "strict-serializable")
 
 
 def test_cycles_that_leave_an_order_are_refused() -> None:
     one, other = (CycleEdge("ww", FIRST, SECOND, "x", *pair, assumed=True) for pair in ((0, 1), (1, 0)))
-    verify_every_write_order_produces_cycle([[one], [other]])
+    verify_unavoidable([[one], [other]])
     with pytest.raises(InvalidCycleError, match="cycles are all avoided by the version order"):
-        verify_every_write_order_produces_cycle([[one]])
+        verify_unavoidable([[one]])

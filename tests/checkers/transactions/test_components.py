@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.transactions.anomalies import components
-from chaos_harness.checkers.transactions.anomalies.components import label_strongly_connected_components
+from chaos_harness.checkers.transactions.anomalies.components import label_strong_components
 from chaos_harness.checkers.transactions.micro_operations import NEVER
 from chaos_harness.checkers.transactions.ordering.realtime import (
-    label_graph_components_including_real_time_edges,
+    label_with_real_time,
 )
 
 EDGES = st.lists(
@@ -36,9 +36,7 @@ def expected(edges):
 def test_components_are_those_of_networkx(edges, when, patience):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(components, "MAX_VISITS_PER_EDGE", patience)
-        assert groups(label_strongly_connected_components(12, *columns(edges), np.array(when))) == expected(
-            edges
-        )
+        assert groups(label_strong_components(12, *columns(edges), np.array(when))) == expected(edges)
 
 
 @given(
@@ -57,7 +55,5 @@ def test_real_time_is_an_edge_from_every_end_to_every_later_beginning(edges, spa
         for form in range(early, nodes, 6)
         if completed[early] != NEVER and completed[early] < invoked[later]
     ]
-    found = label_graph_components_including_real_time_edges(
-        nodes, *columns(edges), invoked, completed, (6,) if twins else ()
-    )
+    found = label_with_real_time(nodes, *columns(edges), invoked, completed, (6,) if twins else ())
     assert groups(found) == expected(edges + real)

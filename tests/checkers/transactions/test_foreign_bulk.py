@@ -17,15 +17,13 @@ from chaos_harness.checkers.transactions.parsing.loading import (
     extract_transactions,
     read_imported_transactions,
 )
-from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
-from chaos_harness.checkers.transactions.parsing.normalize import rename_transaction_operations_to_txn
+from chaos_harness.checkers.transactions.parsing.native_parser import load_parser_libraries
+from chaos_harness.checkers.transactions.parsing.normalize import rename_to_txn
 from chaos_harness.harness.histories import reading
 
 pytestmark = [
     pytest.mark.native,
-    pytest.mark.skipif(
-        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-    ),
+    pytest.mark.skipif(load_parser_libraries() is None, reason="no C compiler, or CHAOS_KERNEL=python"),
 ]
 
 
@@ -129,7 +127,7 @@ def test_columns_are_those_of_the_events(
     if found is None:
         return
     history = reading.read(path)
-    txns = extract_transactions(rename_transaction_operations_to_txn(history), model)
+    txns = extract_transactions(rename_to_txn(history), model)
     assert columns_of(found.transactions) == columns_of(txns)
     assert (found.outcome_counts, found.faults, found.end_ns, found.warnings) == (
         *(history.outcome_counts, history.faults, history.end_ns, history.warnings),

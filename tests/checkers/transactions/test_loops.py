@@ -72,8 +72,8 @@ def test_own_writes_of_long_transactions(programs: list[list[tuple[str, int]]]) 
         ]
     txns = extract_transactions(build_history(events), "list-append")
     fast, slow = (
-        own_writes.link_accesses_to_earlier_writes_in_c(txns),
-        own_writes.link_accesses_to_earlier_writes_in_numpy(txns),
+        own_writes.link_in_c(txns),
+        own_writes.link_in_numpy(txns),
     )
     for name in ("before", "previous", "previous_write", "final"):
         assert np.array_equal(getattr(fast, name), getattr(slow, name)), name

@@ -12,11 +12,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.transactions import ElleChecker, checker
-from chaos_harness.checkers.transactions.graph import WW, build_graph_with_edges_of_one_kind
+from chaos_harness.checkers.transactions.graph import WW, single_kind_graph
 from chaos_harness.checkers.transactions.micro_operations import NEVER
 from chaos_harness.checkers.transactions.ordering import level_search, topological_order
 from chaos_harness.checkers.transactions.ordering.realtime import (
-    label_graph_components_including_real_time_edges,
+    label_with_real_time,
 )
 from chaos_harness.checkers.transactions.ordering.topological_order import is_order_consistent_with_reads
 from chaos_harness.checkers.transactions.parsing.loading import extract_transactions
@@ -44,12 +44,9 @@ def test_there_is_an_order_where_there_is_no_cycle(
     invoked = np.array([2 * begin for begin, _ in spans])
     completed = np.array([NEVER if length == 9 else 2 * (begin + length) + 1 for begin, length in spans])
     source, target = np.array(pairs, dtype=np.int64).reshape(-1, 2).T
-    graph = build_graph_with_edges_of_one_kind(WW, 8, source, target, source, target)
+    graph = single_kind_graph(WW, 8, source, target, source, target)
     place = topological_order.find_topological_positions(graph, invoked, completed)
-    cycles = (
-        label_graph_components_including_real_time_edges(8, graph.source, graph.target, invoked, completed)
-        >= 0
-    )
+    cycles = label_with_real_time(8, graph.source, graph.target, invoked, completed) >= 0
     assert (place is None) == cycles.any()
     if place is not None:
         assert sorted(place.tolist()) == list(range(8))

@@ -19,13 +19,11 @@ import pytest
 from chaos_harness.checkers.transactions.micro_operations import Model, Transactions
 from chaos_harness.checkers.transactions.parsing import bulk_loading, imported
 from chaos_harness.checkers.transactions.parsing.loading import read_history_file_line_by_line
-from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
+from chaos_harness.checkers.transactions.parsing.native_parser import load_parser_libraries
 
 pytestmark = [
     pytest.mark.native,
-    pytest.mark.skipif(
-        load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-    ),
+    pytest.mark.skipif(load_parser_libraries() is None, reason="no C compiler, or CHAOS_KERNEL=python"),
 ]
 
 MUTANTS = 500
@@ -109,7 +107,7 @@ def test_damaged_histories(
         result = (
             bulk_loading.read_history_file_with_c_parser(path, model)
             if syntax == "standard"
-            else imported.read_imported_history_with_c_parser(path, model)
+            else imported.read_with_c_parser(path, model)
         )
         if result is None:
             continue

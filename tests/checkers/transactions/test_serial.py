@@ -34,10 +34,7 @@ def explained(history: History) -> bool:
         fast = ElleChecker().check(history, context)
         patch.setattr(module, "library", lambda source: None)
         assert ElleChecker().check(history, context) == fast
-    return (
-        module.try_explaining_history_by_serial_execution(extract_transactions(history, "list-append"))
-        is not None
-    )
+    return module.try_serial_execution(extract_transactions(history, "list-append")) is not None
 
 
 @examples(200)

@@ -18,9 +18,9 @@ from chaos_harness.checkers.transactions.models import (
     MODELS,
     SYNONYMS,
     get_forbidden_anomalies,
-    list_strongest_models_not_ruled_out,
     list_violated_models,
     parse_consistency_model,
+    strongest_remaining,
 )
 from chaos_harness.checkers.transactions.parsing.loading import read_transactions
 from chaos_harness.harness.api.checker import CheckContext
@@ -84,7 +84,7 @@ def test_history_is_judged_as_its_name_says(path: Path) -> None:
         assert names == {anomaly} | ALSO.get(path.name.split(".")[0], set())
         assert result.measures["ruled_out"] == list_violated_models(names)
         alone = result.measures["consistency_model"] == CAUSAL.name
-        assert result.measures["strongest"] == ([] if alone else list_strongest_models_not_ruled_out(names))
+        assert result.measures["strongest"] == ([] if alone else strongest_remaining(names))
         assert ("checked only for causal" in result.measures["told"]) == alone
     else:
         assert not names
@@ -153,7 +153,7 @@ def test_the_lattice_grows_upwards() -> None:
     ],
 )
 def test_what_still_stands(anomalies: set[str], standing: list[str]) -> None:
-    assert list_strongest_models_not_ruled_out(anomalies) == standing
+    assert strongest_remaining(anomalies) == standing
 
 
 def test_processes_of_a_picture_go_by_their_names_in_the_history() -> None:

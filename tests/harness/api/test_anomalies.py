@@ -11,8 +11,8 @@ from chaos_harness.harness.api.anomalies import (
     TABLE,
     Row,
     Severity,
+    checker_anomalies,
     get_anomaly_definition,
-    get_anomaly_descriptions_of_checker,
     severity_sort_key,
 )
 
@@ -43,7 +43,7 @@ def test_the_checker_of_a_plug_in_declares_rows_of_its_own(
     checker = type(registry.load("checkers", "bag-set"))
     monkeypatch.setattr(checker, "anomalies", {"bag-shrank": own, "bag-torn": "half of it is gone"})
     assert get_anomaly_definition("bag-shrank") == own
-    assert get_anomaly_descriptions_of_checker(checker()) == {
+    assert checker_anomalies(checker()) == {
         "bag-shrank": own.meaning,
         "bag-torn": "half of it is gone",
     }

@@ -9,7 +9,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.events import Event, Holds, Meaning, describe_events
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.roles import RoleTracker
-from chaos_harness.reports.lanes import build_timeline_rows_from_node_events
+from chaos_harness.reports.lanes import build_lanes
 
 
 class Promoted(Event, tag="promoted"):
@@ -67,7 +67,7 @@ def test_it_is_told_in_the_words_of_its_system_and_otherwise_by_its_fields() -> 
 
 
 def test_the_report_has_a_lane_for_what_somebody_leads() -> None:
-    (lane,) = build_timeline_rows_from_node_events(describe_events("shards", RECORDED), (), (), 9_000)
+    (lane,) = build_lanes(describe_events("shards", RECORDED), (), (), 9_000)
     assert (lane.name, [(s.start, s.end, s.text) for s in lane.segments]) == (
         "users",
         [(1_000, 3_000, "n1 e1"), (3_000, 9_000, "n2 e3")],

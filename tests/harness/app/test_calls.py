@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.app.calls import Call, drop_repeated_and_superseded_http_requests
+from chaos_harness.harness.app.calls import Call, drop_superseded_calls
 
 KEY = (("Idempotency-Key", "chaos-1"),)
 
@@ -26,4 +26,4 @@ KEY = (("Idempotency-Key", "chaos-1"),)
     ],
 )
 def test_what_is_left(calls: list[Call], left: int) -> None:
-    assert len(drop_repeated_and_superseded_http_requests(calls)) == left
+    assert len(drop_superseded_calls(calls)) == left

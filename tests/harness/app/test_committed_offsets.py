@@ -39,9 +39,9 @@ def test_a_group_that_was_given_up_is_not_waited_for() -> None:
         return NodeEvent(0, "b1", "group-generation", {"group": group, "generation": 1, "members": names})
 
     both = [members("a", "x"), committed("a"), members("b", "y"), committed("b")]
-    assert ClientActivity(both).list_groups_that_committed_offsets() == ["a", "b"]
-    assert ClientActivity([*both, members("a")]).list_groups_that_committed_offsets() == ["b"]
-    assert ClientActivity([*both, members("a"), members("b")]).list_groups_that_committed_offsets() == [
+    assert ClientActivity(both).committing_groups() == ["a", "b"]
+    assert ClientActivity([*both, members("a")]).committing_groups() == ["b"]
+    assert ClientActivity([*both, members("a"), members("b")]).committing_groups() == [
         "a",
         "b",
     ]

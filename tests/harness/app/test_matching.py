@@ -6,7 +6,7 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.app.input_ids import format_input_id
-from chaos_harness.harness.app.matching import OutputRecord, build_extractor_of_distinct_input_ids
+from chaos_harness.harness.app.matching import OutputRecord, distinct_id_extractor
 
 
 @pytest.mark.parametrize(
@@ -42,11 +42,11 @@ from chaos_harness.harness.app.matching import OutputRecord, build_extractor_of_
     ],
 )
 def test_ids_of_a_record(expression: str, record: OutputRecord, ids: tuple[str, ...]) -> None:
-    assert build_extractor_of_distinct_input_ids(expression)(record) == ids
+    assert distinct_id_extractor(expression)(record) == ids
 
 
 def test_a_mark_is_found() -> None:
-    assert build_extractor_of_distinct_input_ids("")(OutputRecord(f'"{format_input_id(5)}"')) == ("chaos-5",)
+    assert distinct_id_extractor("")(OutputRecord(f'"{format_input_id(5)}"')) == ("chaos-5",)
 
 
 @pytest.mark.parametrize(
@@ -60,4 +60,4 @@ def test_a_mark_is_found() -> None:
 )
 def test_an_expression_that_says_nothing_is_refused(expression: str, told: str) -> None:
     with pytest.raises(UserError, match=told):
-        build_extractor_of_distinct_input_ids(expression)
+        distinct_id_extractor(expression)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.app.options import convert_app_options_to_test_options
+from chaos_harness.harness.app.options import to_test_options
 from chaos_harness.harness.campaign.ci import suite
 
 APP = """
@@ -56,8 +56,6 @@ def test_what_is_missing_is_told(line: str, sentence: str, tmp_path: Path) -> No
 
 
 def test_known_anomalies_are_no_promise() -> None:
-    asked = convert_app_options_to_test_options(
-        "cat", {"input": "a", "output": "b", "expect": ["lost-output"]}
-    )
+    asked = to_test_options("cat", {"input": "a", "output": "b", "expect": ["lost-output"]})
     assert asked["expect"] == ["lost-output"]
     assert "app.promise" not in asked["settings"]

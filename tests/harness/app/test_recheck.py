@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.app.options import convert_app_options_to_test_options
+from chaos_harness.harness.app.options import to_test_options
 from chaos_harness.harness.app.records import RecordGenerator
-from chaos_harness.harness.app.settings import convert_recheck_options_to_settings
+from chaos_harness.harness.app.settings import recheck_settings
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run import store
 from chaos_harness.harness.run.plan import resolve_plan
@@ -23,9 +23,7 @@ ROW = '{"customer":"k1","referred_by":"k1","total":3}'
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
     """One input of worth 2, and a row that says 3."""
-    asked = convert_app_options_to_test_options(
-        "true", {"input": "orders", "output": "sqlite:SELECT * FROM t", "sum": "$.sum"}
-    )
+    asked = to_test_options("true", {"input": "orders", "output": "sqlite:SELECT * FROM t", "sum": "$.sum"})
     start = {name: asked[name] for name in ("system", "workload", "settings")}
     spec = resolve_plan(Spec(backend="local", nemesis="none", **start)).spec
     found = store.create_run_directory(
@@ -81,5 +79,5 @@ def test_a_file_alone_is_no_run_of_a_program(folder: Path, tmp_path: Path) -> No
 
 
 def test_promises_are_told_from_anomalies_and_a_sum_takes_the_place_of_a_count() -> None:
-    told = convert_recheck_options_to_settings({"sum": "$.n", "match": None}, ["at-most-once", "lost-output"])
+    told = recheck_settings({"sum": "$.n", "match": None}, ["at-most-once", "lost-output"])
     assert told == ({"app.sum": "$.n", "app.count": "", "app.promise": "at-most-once"}, ("lost-output",))

@@ -16,7 +16,7 @@ from chaos_harness.harness.api.catalogue import (
     Entry,
     Kind,
     make_run_spec_with_random_faults,
-    make_run_spec_with_scripted_faults,
+    make_scripted_spec,
 )
 from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.spec import Spec
@@ -28,7 +28,7 @@ from chaos_harness.harness.campaign.verify_bugs import VerificationOptions, run_
 from chaos_harness.harness.cli.bugs import _verify_that_bugs_are_detected
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.plan import resolve_plan
-from chaos_harness.harness.run.random_settings import mark_unset_settings_for_random_choice
+from chaos_harness.harness.run.random_settings import mark_random_settings
 from chaos_harness.systems.broker.catalogue import CATALOGUE
 
 T = TypeVar("T")
@@ -54,7 +54,7 @@ def test_an_entry_can_be_run_and_its_names_exist(system: str, entry: Entry) -> N
     assert entry.remedy
     for wrong in (True, False):
         resolve_plan(make_run_spec_with_random_faults(entry, system, 0, wrong=wrong))
-        spec = make_run_spec_with_scripted_faults(entry, system, 0, wrong=wrong)
+        spec = make_scripted_spec(entry, system, 0, wrong=wrong)
         if spec is not None:
             resolve_plan(spec)
     assert make_run_spec_with_random_faults(entry, system, 0) != make_run_spec_with_random_faults(
@@ -79,7 +79,7 @@ def test_a_mistake_is_caught_and_its_twin_is_silent() -> None:
     )
     assert proof.random.outcome == "caught"
     assert proof.random.caught == proof.random.runs == proof.twins == 2
-    assert proof.random.median_operations_until_detection is not None
+    assert proof.random.median_detection_ops is not None
     assert proof.random.median_seconds_until_detection is not None
     assert proof.alarms == {}
 
@@ -229,7 +229,7 @@ def test_the_list_and_one_entry() -> None:
     entry = next(e for e in CATALOGUE if e.name == "truncate-to-hw")
     given = "".join(
         f" --set {key}={value}"
-        for key, value in mark_unset_settings_for_random_choice(
+        for key, value in mark_random_settings(
             make_run_spec_with_random_faults(entry, "broker", 0)
         ).settings.items()
     )

@@ -12,7 +12,7 @@ from junitparser import JUnitXml
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import suite
-from chaos_harness.harness.campaign.ci.corpus import Entry, build_spec_to_replay_recorded_failure
+from chaos_harness.harness.campaign.ci.corpus import Entry, replay_spec
 from chaos_harness.harness.campaign.ci.run import select_tests_for_shard
 from chaos_harness.harness.cli.group import chaos
 
@@ -111,17 +111,11 @@ def test_a_replay_takes_over_what_has_changed_in_its_test_and_nothing_else() -> 
     shrunk = Spec(settings={"acks": "1", "ops.limit": 9}, bugs=("one",), nodes=2)
     entry = Entry(anomaly="lost-write", test="orders", summary="", spec=shrunk, asked=then)
     today = Spec(settings={"linger.ms": 5, "retries": 3}, bugs=("two", "three"))
-    assert build_spec_to_replay_recorded_failure(entry, today) == msgspec.structs.replace(
+    assert replay_spec(entry, today) == msgspec.structs.replace(
         shrunk, settings={"ops.limit": 9, "retries": 3}, bugs=("three",)
     )
-    assert (
-        build_spec_to_replay_recorded_failure(entry, then)
-        == build_spec_to_replay_recorded_failure(entry, None)
-        == shrunk
-    )
-    assert (
-        build_spec_to_replay_recorded_failure(entry, msgspec.structs.replace(today, workload="txn")) == shrunk
-    )
+    assert replay_spec(entry, then) == replay_spec(entry, None) == shrunk
+    assert replay_spec(entry, msgspec.structs.replace(today, workload="txn")) == shrunk
 
 
 def test_what_proves_nothing_is_unknown(repository: Path) -> None:

@@ -25,7 +25,7 @@ from chaos_harness.harness.campaign.nearby_runs import NEARBY_RUNS, list_seed_an
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.campaign.shrink.pytest_export import render_test_file
 from chaos_harness.harness.cli.group import chaos
-from chaos_harness.harness.run.build_id import hash_chaos_source_and_python_version
+from chaos_harness.harness.run.build_id import hash_build
 from chaos_harness.harness.run.node_data import KEEP_VARIABLE, remove_node_data
 from chaos_harness.harness.run.plan import get_chaos_version
 from chaos_harness.harness.testing.pytest_plugin import Chaos
@@ -68,7 +68,7 @@ def run_gate(
     results = [
         *gate.replay_regression_corpus([("entry", entry)]),
         *gate.run(),
-        *gate.resume_searches_for_recorded_failures(),
+        *gate.resume_searches(),
     ]
     return {result.name.removeprefix("corpus: "): result for result in results}
 
@@ -84,7 +84,7 @@ def test_an_entry_from_any_other_build_is_searched(version: str, build: str) -> 
 
 
 def test_an_entry_from_this_build_is_replayed_once() -> None:
-    result = run_gate(get_chaos_version(), hash_chaos_source_and_python_version(), failing=(7,))["entry"]
+    result = run_gate(get_chaos_version(), hash_build(), failing=(7,))["entry"]
     assert (result.outcome, result.runs, result.notes) == (run.PASSED, 1, ())
 
 

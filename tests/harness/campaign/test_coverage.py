@@ -16,8 +16,8 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.coverage import (
     MIN_RUNS_FOR_COVERAGE,
     describe_unreached_system_states,
-    downgrade_verdict_if_required_states_unreached,
-    get_system_states_that_runs_must_reach,
+    downgrade_if_unreached,
+    required_situations,
 )
 from chaos_harness.harness.campaign.engine import run_spec_with_each_seed
 from chaos_harness.harness.campaign.runs import RunLine
@@ -49,21 +49,19 @@ def run(seed: int, verdict: Verdict = Verdict.VALID, **situations: int) -> RunLi
 
 
 def test_a_long_campaign_must_reach_what_its_nemesis_is_for() -> None:
-    assert get_system_states_that_runs_must_reach(Fake(), "partition+kill", MIN_RUNS_FOR_COVERAGE) == (
-        "leader-change",
-    )
-    assert get_system_states_that_runs_must_reach(Fake(), "partition+kill", MIN_RUNS_FOR_COVERAGE - 1) == ()
-    assert get_system_states_that_runs_must_reach(Fake(), "clock", MIN_RUNS_FOR_COVERAGE) == ()
-    assert get_system_states_that_runs_must_reach(Fake(), "none", 1, ["split"]) == ("split",)
+    assert required_situations(Fake(), "partition+kill", MIN_RUNS_FOR_COVERAGE) == ("leader-change",)
+    assert required_situations(Fake(), "partition+kill", MIN_RUNS_FOR_COVERAGE - 1) == ()
+    assert required_situations(Fake(), "clock", MIN_RUNS_FOR_COVERAGE) == ()
+    assert required_situations(Fake(), "none", 1, ["split"]) == ("split",)
 
 
 def test_an_unknown_situation_is_bad_input() -> None:
     with pytest.raises(UserError, match="leader-change"):
-        get_system_states_that_runs_must_reach(Fake(), "none", 1, ["leader-chang"])
+        required_situations(Fake(), "none", 1, ["leader-chang"])
 
 
 def test_silence_that_reached_nothing_is_unknown_and_names_the_nemesis() -> None:
-    summary = downgrade_verdict_if_required_states_unreached(
+    summary = downgrade_if_unreached(
         summarize_runs([run(0), run(1, leader_change=0)]), Fake(), ["leader-change"]
     )
     assert summary.verdict is Verdict.UNKNOWN
@@ -80,14 +78,12 @@ def test_what_no_nemesis_always_reaches_names_a_test_that_does() -> None:
 
 def test_one_run_that_reached_it_is_enough_and_an_anomaly_stays_one() -> None:
     assert (
-        downgrade_verdict_if_required_states_unreached(
+        downgrade_if_unreached(
             summarize_runs([run(0), run(1, leader_change=2)]), Fake(), ["leader-change"]
         ).verdict
         is Verdict.VALID
     )
-    found = downgrade_verdict_if_required_states_unreached(
-        summarize_runs([run(0, Verdict.INVALID)]), Fake(), ["leader-change"]
-    )
+    found = downgrade_if_unreached(summarize_runs([run(0, Verdict.INVALID)]), Fake(), ["leader-change"])
     assert found.verdict is Verdict.INVALID
 
 

@@ -106,7 +106,7 @@ def test_files_take_all_of_them_and_a_schedule_beside_them(tmp_path: Path) -> No
     schedule = Schedule((Fault(at_ms=1, kind="kill", selector="b1"),))
     assert test.schedule == asked.schedule == schedule
     assert (test.time_limit_ms, asked.time_limit_ms, asked.nemeses) == (5_000, 5_000, ("schedule",))
-    spec = matrix.build_run_spec_for_configuration_and_nemesis(asked, asked.rows[0], "schedule", 3)
+    spec = matrix.cell_spec(asked, asked.rows[0], "schedule", 3)
     assert (spec.profile, spec.time_limit_ms, spec.nemesis, spec.seed) == ("p", 7, "none", 3)
 
 

@@ -15,11 +15,11 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget, Engine
 from chaos_harness.harness.campaign.explore.mutations import mutate_schedule
-from chaos_harness.harness.campaign.explore.points import get_coverage_points_reached_by_run
+from chaos_harness.harness.campaign.explore.points import reached_points
 from chaos_harness.harness.campaign.explore.search import Search
 from chaos_harness.harness.campaign.journal import Journal
 from chaos_harness.harness.campaign.process_pool import ProcessPool
-from chaos_harness.harness.campaign.sweep.study import compute_upper_bound_on_anomaly_rate
+from chaos_harness.harness.campaign.sweep.study import anomaly_rate_bound
 from chaos_harness.harness.cli.group import chaos
 
 schedules = st.lists(
@@ -121,11 +121,7 @@ def test_more_of_the_same_is_no_news(toy: None) -> None:
     run = summarize_run(execute_spec(Spec(system="toy-bag", workload="bag", time_limit_ms=2_000), root=None))
     more = msgspec.structs.replace(run, situations={"node-served": 5})
     even = msgspec.structs.replace(run, situations={"node-served": 6})
-    assert (
-        get_coverage_points_reached_by_run(run)
-        < get_coverage_points_reached_by_run(more)
-        == get_coverage_points_reached_by_run(even)
-    )
+    assert reached_points(run) < reached_points(more) == reached_points(even)
 
 
 # ── studies ──────────────────────────────────────────────────────────────────────────────────────────────
@@ -160,4 +156,4 @@ bugs = ["amnesia"]
 
 @pytest.mark.parametrize(("runs", "share"), [(0, 1.0), (1, 0.95), (59, 0.0495), (300, 0.00994)])
 def test_silence_is_worth_what_its_runs_are(runs: int, share: float) -> None:
-    assert compute_upper_bound_on_anomaly_rate(runs) == pytest.approx(share, rel=0.01)
+    assert anomaly_rate_bound(runs) == pytest.approx(share, rel=0.01)

@@ -20,7 +20,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.resolution import (
-    build_application_test_from_user_options,
+    build_app_test,
     build_test_from_user_options,
 )
 from chaos_harness.harness.cli import app as app_command
@@ -163,7 +163,7 @@ def test_an_app_has_two_instances_by_default(folder: Path) -> None:
 
 
 def test_an_app_with_episodes_or_from_an_old_suite_is_reproduced() -> None:
-    spec = build_application_test_from_user_options("cat", APP, Test()).test.to_run_spec()
+    spec = build_app_test("cat", APP, Test()).test.to_run_spec()
     assert_same_run([msgspec.structs.replace(spec, episodes="3.0")])
     del spec.settings["app.instances"]
     assert "--instances 1" in format_repro_command(spec)

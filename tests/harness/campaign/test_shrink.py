@@ -19,12 +19,12 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.process_pool import ProcessPool
-from chaos_harness.harness.campaign.shrink.case import Case, get_workload_probability_settings
+from chaos_harness.harness.campaign.shrink.case import Case, probability_settings
 from chaos_harness.harness.campaign.shrink.passes import (
     PASSES,
-    propose_runs_with_fewer_partitions_or_keys,
-    propose_runs_with_probabilities_zero_or_one,
-    propose_short_runs_with_few_faults,
+    propose_extreme_chances,
+    propose_fewer_keys,
+    propose_tiny_runs,
 )
 from chaos_harness.harness.campaign.shrink.search import Search
 from chaos_harness.harness.cli.group import chaos
@@ -120,19 +120,17 @@ def test_faults_that_had_a_part_in_it_are_tried_first() -> None:
         Fault(at_ms=at, kind="kill", selector="all", duration_ms=500) for at in (5_000, 9_000, 30_000)
     )
     case = Case(Spec(workload="produce", schedule=Schedule(faults)), 9, named=(0, 2))
-    first = next(propose_short_runs_with_few_faults(case))
+    first = next(propose_tiny_runs(case))
     assert first.schedule is not None
     assert [fault.at_ms for fault in first.schedule.faults] == [1_000, 26_000]
     assert first.time_limit_ms == 28_000
-    none = next(propose_short_runs_with_few_faults(msgspec.structs.replace(case, named=())))
+    none = next(propose_tiny_runs(msgspec.structs.replace(case, named=())))
     assert none.schedule == Schedule()
 
 
 def test_faults_follow_to_the_partition_that_is_left() -> None:
     fault = Fault(at_ms=0, kind="kill", selector="leader(orders/2)+one-of(isr(orders/1))")
-    spec, two = propose_runs_with_fewer_partitions_or_keys(
-        Case(Spec(workload="produce", schedule=Schedule((fault,))), 9)
-    )
+    spec, two = propose_fewer_keys(Case(Spec(workload="produce", schedule=Schedule((fault,))), 9))
     assert [s.settings for s in (spec, two)] == [{"produce.partitions": 1}, {"produce.partitions": 2}]
     assert spec.schedule is not None
     assert spec.schedule.faults[0].selector == "leader(orders/0)+one-of(isr(orders/0))"
@@ -140,10 +138,7 @@ def test_faults_follow_to_the_partition_that_is_left() -> None:
 
 def test_an_accident_of_the_workload_happens_never_or_always() -> None:
     case = Case(Spec(workload="eos", settings={"eos.abort.probability": 0}), 9)
-    tried = [
-        tuple(get_workload_probability_settings(spec).values())
-        for spec in propose_runs_with_probabilities_zero_or_one(case)
-    ]
+    tried = [tuple(probability_settings(spec).values()) for spec in propose_extreme_chances(case)]
     assert tried == [(0, 0, 0), (0, 1, 0), (0, 0, 1)]
 
 

@@ -46,7 +46,7 @@ def answered(spec: Spec) -> RunLine:
 def campaign(cores: int, rng: random.Random, *, guided: bool = True) -> list[Spec]:
     """Asked for while there is room, and answered in any order."""
     steering = Steering(Spec(seed=0), RUNS, guided=guided)
-    asked, under_way, specs = steering.generate_coverage_guided_run_specs(), {}, {}
+    asked, under_way, specs = steering.generate_guided_specs(), {}, {}
     while True:
         while len(under_way) < cores and (one := next(asked, None)) is not None:
             under_way[one[0]] = specs[one[0]] = one[1]

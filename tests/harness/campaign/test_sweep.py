@@ -20,7 +20,7 @@ from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.campaign import executors
 from chaos_harness.harness.campaign.executors import create_executor
 from chaos_harness.harness.campaign.expect import (
-    describe_missing_and_unexpected_anomalies,
+    describe_mismatch,
     parse_expected_anomalies,
 )
 from chaos_harness.harness.campaign.process_pool import ProcessPool
@@ -28,8 +28,8 @@ from chaos_harness.harness.campaign.runs import RunLine
 from chaos_harness.harness.campaign.sweep import folder as sweeps
 from chaos_harness.harness.campaign.sweep import matrix
 from chaos_harness.harness.campaign.sweep.cells import (
-    estimate_proportion_with_confidence_interval,
-    summarize_runs_by_configuration_and_nemesis,
+    estimate_proportion,
+    summarize_cells,
 )
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row
 from chaos_harness.harness.campaign.sweep.table import Table
@@ -66,7 +66,7 @@ def sweep(*words: str) -> tuple[int, str]:
     ],
 )
 def test_a_prediction_agrees_or_says_why_not(text: str, found: tuple[str, ...], told: list[str]) -> None:
-    assert describe_missing_and_unexpected_anomalies(parse_expected_anomalies(text, KNOWN), found, 3) == told
+    assert describe_mismatch(parse_expected_anomalies(text, KNOWN), found, 3) == told
 
 
 @pytest.mark.parametrize(
@@ -391,7 +391,7 @@ def test_the_share_of_lost_writes_lies_within_its_interval(runs: list[tuple[int,
         line("n", seed, {"lost-write": lost} if lost else {}, acknowledged)
         for seed, (lost, acknowledged) in enumerate(runs)
     ]
-    [cell] = summarize_runs_by_configuration_and_nemesis(asked, lines)
+    [cell] = summarize_cells(asked, lines)
     assert cell.lost is not None
     assert cell.lost.low <= cell.lost.value + 1e-9
     assert cell.lost.value <= cell.lost.high + 1e-9
@@ -402,8 +402,8 @@ def test_the_share_of_lost_writes_lies_within_its_interval(runs: list[tuple[int,
 def test_a_share_of_few_runs_is_told_with_what_it_may_be() -> None:
     """The score interval, against published figures (Newcombe 1998, table I: 1 of 29; 0 of 20)."""
     some, none = (
-        estimate_proportion_with_confidence_interval(1, 29),
-        estimate_proportion_with_confidence_interval(0, 20),
+        estimate_proportion(1, 29),
+        estimate_proportion(0, 20),
     )
     assert (round(some.low, 4), round(some.high, 4)) == (0.0061, 0.1718)
     assert (round(none.low, 4), round(none.high, 4)) == (0.0, 0.1611)
@@ -418,11 +418,7 @@ def test_a_table_for_a_spreadsheet_has_a_line_for_every_finding_and_every_silent
     ]
     table = list(
         csv.DictReader(
-            io.StringIO(
-                render_sweep_results_as_csv(
-                    msgspec.to_builtins(summarize_runs_by_configuration_and_nemesis(asked, runs))
-                )
-            )
+            io.StringIO(render_sweep_results_as_csv(msgspec.to_builtins(summarize_cells(asked, runs))))
         )
     )
     assert [(r["nemesis"], r["runs"], r["anomaly"], r["found"]) for r in table] == [

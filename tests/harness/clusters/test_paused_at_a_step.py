@@ -108,7 +108,7 @@ def test_a_node_stands_until_the_fault_has_struck() -> None:
     async def scenario() -> None:
         node: Any = Standing()
         news = NodeEventMonitor({"n1": node}, lambda: 0)
-        news.set_whether_node_should_be_running("n1", up=True)
+        news.set_expected_running("n1", up=True)
         struck = asyncio.get_running_loop().create_future()
         news.steps.arm("n1", "commit", lambda name: struck)
         news.read_and_publish_new_node_events()

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from chaos_harness.harness.clusters.ssh.leftovers import SCAN_SCRIPT, build_netem_and_clock_reset_commands
+from chaos_harness.harness.clusters.ssh.leftovers import SCAN_SCRIPT, reset_commands
 
 CLOCK = '{"ahead_ns": 5000000000, "services": ["chronyd"], "offline": false}'
 
@@ -23,7 +23,7 @@ def test_the_notes_of_a_dead_agent_are_found_and_say_what_to_do(tmp_path: Path) 
     )
     notes = {run: notes for run, _, _, notes in json.loads(looked.stdout)}["run-1"]
     assert notes == {"queues": "eth7", "true-time": CLOCK}
-    queues, clock, service = build_netem_and_clock_reset_commands(notes, ("sudo", "-n"), "python3")
+    queues, clock, service = reset_commands(notes, ("sudo", "-n"), "python3")
     assert queues == "sudo -n tc qdisc del dev eth7 root || true"
     assert clock.startswith('sudo -n date -u -s "@$(python3 -c ')
     assert service == "sudo -n systemctl start chronyd"

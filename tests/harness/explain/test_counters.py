@@ -9,7 +9,7 @@ from chaos_harness.harness.api.events import ClientHost, Event
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Anomaly, Result, TimelineEntry, Verdict
-from chaos_harness.harness.explain.timeline import add_server_events_to_anomaly_timelines
+from chaos_harness.harness.explain.timeline import add_server_events
 from chaos_harness.systems.quorum.events import (
     AdditionCounted,
     AdditionForwarded,
@@ -48,12 +48,7 @@ def told(name: str, *events: tuple[int, str, Event], about: int = 4) -> list[str
         system="quorum", events=[*said, *(e.to_node_event(ms * MS, node) for ms, node, e in events)]
     )
     result = Result(checker="counter", verdict=Verdict.INVALID, anomalies=(found,))
-    return [
-        moment.text
-        for moment in add_server_events_to_anomaly_timelines([result], HISTORY, context, 2)[0]
-        .anomalies[0]
-        .story
-    ]
+    return [moment.text for moment in add_server_events([result], HISTORY, context, 2)[0].anomalies[0].story]
 
 
 def read(client: int, has: str) -> Event:

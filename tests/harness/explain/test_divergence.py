@@ -9,7 +9,7 @@ from chaos_harness.harness.api.events import Event
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Anomaly, Result, TimelineEntry, Verdict
-from chaos_harness.harness.explain.timeline import add_server_events_to_anomaly_timelines
+from chaos_harness.harness.explain.timeline import add_server_events
 from chaos_harness.systems.quorum.events import (
     CellKept,
     HintRefused,
@@ -44,12 +44,7 @@ def told(*events: tuple[int, str, Event], name: str = "divergence") -> list[str]
     )
     context = CheckContext(system="quorum", events=[e.to_node_event(ms * MS, node) for ms, node, e in events])
     result = Result(checker="divergence", verdict=Verdict.INVALID, anomalies=(found,))
-    return [
-        m.text
-        for m in add_server_events_to_anomaly_timelines([result], History(ops), context, 2)[0]
-        .anomalies[0]
-        .story
-    ]
+    return [m.text for m in add_server_events([result], History(ops), context, 2)[0].anomalies[0].story]
 
 
 def test_who_missed_the_newer_version_and_who_took_it() -> None:

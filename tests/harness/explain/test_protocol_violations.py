@@ -15,7 +15,7 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Anomaly, Blame, Result, TimelineEntry, UnsafeSetting, Verdict
-from chaos_harness.harness.explain.timeline import add_server_events_to_anomaly_timelines
+from chaos_harness.harness.explain.timeline import add_server_events
 
 MS = 1_000_000
 
@@ -44,7 +44,7 @@ def broke(ms: int, did: str, *places: str, brings: Sequence[str] = (Cause.GONE,)
 def told(anomaly: Anomaly, *events: NodeEvent) -> Anomaly:
     result = Result(checker="log", verdict=Verdict.INVALID, anomalies=(anomaly,))
     context = CheckContext(system="broker", events=events)
-    return add_server_events_to_anomaly_timelines([result], History([]), context, 2)[0].anomalies[0]
+    return add_server_events([result], History([]), context, 2)[0].anomalies[0]
 
 
 def test_a_broken_rule_is_told_and_no_setting_is_blamed() -> None:
@@ -107,11 +107,7 @@ def test_a_rule_that_was_broken_afterwards_did_not_lead_to_it() -> None:
 
     def proof(*events: NodeEvent) -> object:
         context = CheckContext(system="broker", events=events)
-        return (
-            add_server_events_to_anomaly_timelines([result], History([sent, read]), context, 2)[0]
-            .anomalies[0]
-            .proof
-        )
+        return add_server_events([result], History([sent, read]), context, 2)[0].anomalies[0].proof
 
     dealt = [
         broke(ms, f"deals out generation {number}") for number, ms in ((3, 5), (4, 10), (5, 30), (6, 60))
@@ -135,7 +131,7 @@ def test_a_place_is_asked_about_once() -> None:
     )
     result = Result(checker="log", verdict=Verdict.INVALID, anomalies=(lost(), silent, silent))
     context = CheckContext(system="broker", events=[broke(30, "did it elsewhere", "orders/1")])
-    add_server_events_to_anomaly_timelines([result], History([]), context, 2, unpermitted)
+    add_server_events([result], History([]), context, 2, unpermitted)
     assert asked == {"orders/0": 1}
 
 
@@ -152,7 +148,4 @@ def test_what_a_transaction_took_is_explained_by_where_it_wrote() -> None:
     wrote = NodeEvent(0, "b1", "follower", {"partition": "output/2"})
     for place, proof in (("output/2", "b1 did it"), ("output/3", msgspec.UNSET)):
         context = CheckContext(system="broker", events=[wrote, broke(25, "did it", place)])
-        assert (
-            add_server_events_to_anomaly_timelines([result], history, context, 2)[0].anomalies[0].proof
-            == proof
-        )
+        assert add_server_events([result], history, context, 2)[0].anomalies[0].proof == proof

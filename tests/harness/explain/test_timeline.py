@@ -12,7 +12,7 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Anomaly, Blame, Result, TimelineEntry, UnsafeSetting, Verdict
-from chaos_harness.harness.explain.timeline import add_server_events_to_anomaly_timelines
+from chaos_harness.harness.explain.timeline import add_server_events
 from chaos_harness.systems.app.events import AppStarted
 from chaos_harness.systems.broker.observation.events import (
     ClientCommitted,
@@ -67,7 +67,7 @@ def told(
     found = Anomaly(name=name, summary="", ops=(0, 1, 2, 3), where="key x", story=story)
     result = Result(checker="set", verdict=Verdict.INVALID, anomalies=(found,))
     context = CheckContext(system=system, events=sorted(events, key=lambda e: e.time))
-    return add_server_events_to_anomaly_timelines([result], history, context, 2)[0].anomalies[0]
+    return add_server_events([result], history, context, 2)[0].anomalies[0]
 
 
 def texts(anomaly: Anomaly) -> list[str]:
@@ -280,7 +280,7 @@ def test_whom_nodes_prove_is_blamed_instead_of_a_setting() -> None:
     )
     events = [NodeEvent(0, "b1", "follower", {"partition": f"output/{n}"}) for n in range(2)]
     result = Result(checker="eos", verdict=Verdict.INVALID, anomalies=anomalies)
-    [told] = add_server_events_to_anomaly_timelines(
+    [told] = add_server_events(
         [result],
         History([]),
         CheckContext(system="broker", events=events),
@@ -308,9 +308,9 @@ def test_a_story_that_its_checker_told_shows_what_proves_it() -> None:
 
     def after(proof: ProtocolViolation | None) -> Anomaly:
         result = Result(checker="log", verdict=Verdict.INVALID, anomalies=(found,))
-        return add_server_events_to_anomaly_timelines(
-            [result], History([]), context, 2, lambda events: lambda place: proof
-        )[0].anomalies[0]
+        return add_server_events([result], History([]), context, 2, lambda events: lambda place: proof)[
+            0
+        ].anomalies[0]
 
     assert after(None) == found
     told = after(ProtocolViolation("c3 voted wrongly", (vote,)))

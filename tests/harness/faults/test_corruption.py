@@ -115,7 +115,7 @@ def test_a_node_that_exits_later_is_repaired_at_the_end_and_keeps_what_it_wrote(
         await asyncio.sleep(5)
         scene.cluster.disk.append("wal/1", b"acknowledged")
         await scene.cluster.kill("n1")
-        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
+        assert scene.injector.site.record_caused_exit("n1")
 
     cluster, (_, end, repair) = play(fault("bit-flip", "n1"), meanwhile=write_then_exit)
     assert "the damage stays" in end["detail"]
@@ -133,7 +133,7 @@ def test_the_repair_of_a_truncated_file_keeps_what_the_node_wrote_since(written:
         scene.cluster.disk.append(written, b"acknowledged")
         expected[written] = scene.cluster.disk.read(written)
         await scene.cluster.kill("n1")
-        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
+        assert scene.injector.site.record_caused_exit("n1")
 
     cluster, _ = play(fault("truncate", "n1", files="wal/*"), meanwhile=write_then_exit)
     assert cluster.read_all() == expected

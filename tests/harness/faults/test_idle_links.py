@@ -14,7 +14,7 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.clusters.network import Network
-from chaos_harness.harness.run.fault_windows import find_time_spans_of_effective_faults
+from chaos_harness.harness.run.fault_windows import effective_spans
 
 LINK = ("a", "b")
 
@@ -85,4 +85,4 @@ def test_a_degradation_by_nothing_does_not_count(name: str, params: dict[str, fl
     value = {"fault": 0, "params": params, "targets": ["n1"], "verified": True}
     events: list[Any] = ["invoke", "ok"]
     ops = [Op(index=at, time=at, process=NEMESIS, type=t, f=name, value=value) for at, t in enumerate(events)]
-    assert len(find_time_spans_of_effective_faults(History(ops))) == count
+    assert len(effective_spans(History(ops))) == count

@@ -105,8 +105,8 @@ def test_a_node_that_stopped_on_a_full_disk_is_started_again() -> None:
     async def stops(scene: Scene) -> None:
         await until(lambda: scene.cluster.calls == ["fill n1"])
         scene.cluster.up.discard("n1")
-        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
-        assert not scene.injector.site.record_node_exit_if_caused_by_fault("n2"), "no fault explains it"
+        assert scene.injector.site.record_caused_exit("n1")
+        assert not scene.injector.site.record_caused_exit("n2"), "no fault explains it"
 
     scene = Scene().play(fault("disk-full", "n1", duration_ms=None), meanwhile=stops)
     assert scene.cluster.calls == ["fill n1", "empty n1", "restart n1"]
@@ -117,7 +117,7 @@ def test_a_stopped_node_that_another_fault_holds_down_is_left_to_it() -> None:
     async def stops(scene: Scene) -> None:
         await until(lambda: scene.cluster.calls == ["fill n1"])
         scene.cluster.up.discard("n1")
-        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
+        assert scene.injector.site.record_caused_exit("n1")
         await until(lambda: scene.injector.active == ())
 
     scene = Scene().play(
@@ -139,7 +139,7 @@ def test_a_node_that_was_killed_for_the_lack_of_memory_is_started_again() -> Non
     async def killed(scene: Scene) -> None:
         await until(lambda: scene.cluster.calls == ["memory n1 4.0"])
         scene.cluster.up.discard("n1")
-        assert scene.injector.site.record_node_exit_if_caused_by_fault("n1")
+        assert scene.injector.site.record_caused_exit("n1")
 
     scene = Scene().play(fault("memory", "n1", duration_ms=None, more_mb=4), meanwhile=killed)
     assert scene.cluster.calls == ["memory n1 4.0", "memory n1 None", "restart n1"]

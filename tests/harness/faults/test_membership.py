@@ -58,7 +58,7 @@ def test_the_exit_of_a_removed_node_is_excused_only_if_the_system_expects_it(exp
     async def exit_during_and_after_removal(played: Scene) -> None:
         for _ in range(2):
             await asyncio.sleep(0.3)
-            excused.append(played.injector.site.record_node_exit_if_caused_by_fault("n2"))
+            excused.append(played.injector.site.record_caused_exit("n2"))
 
     played = scene(ring).play(
         fault("leave", "n2", duration_ms=1_000), meanwhile=exit_during_and_after_removal

@@ -18,7 +18,7 @@ from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.cli.convert import FORMATS
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.histories.normalize.events import is_transaction
-from chaos_harness.harness.histories.reading import read, read_history_from_file_or_directory
+from chaos_harness.harness.histories.reading import read, read_history_path
 
 TEXTS = st.text(max_size=5) | st.sampled_from(
     ["nil", ":a", "a b", "0", "\r\n", '"', "\\u0041", "true", "\ufeff"]
@@ -133,7 +133,7 @@ def test_what_people_have_gets_the_same_verdict_in_each_format(tmp_path: Path, n
         path = tmp_path / format
         done = CliRunner().invoke(chaos, ["convert", str(FILES / name), "--to", format, "-o", str(path)])
         assert done.exit_code == 0, done.output
-        assert read(path).ops == read_history_from_file_or_directory(FILES / name).ops
+        assert read(path).ops == read_history_path(FILES / name).ops
         again = check(path, **options)
         assert (again.verdict, again.anomalies) == (first.verdict, first.anomalies)
 

@@ -21,7 +21,7 @@ from chaos_harness.harness.histories.timeline import (
     MOST_MOMENTS,
     TELLING,
     RankedEntry,
-    build_timeline_from_most_important_entries,
+    build_short_timeline,
 )
 
 
@@ -135,6 +135,6 @@ def test_a_fault_that_surely_did_nothing_is_none() -> None:
 
 def test_of_many_moments_those_near_the_proof_are_told() -> None:
     beats = [RankedEntry(TimelineEntry(n, str(n)), ESSENTIAL if n in (0, 50) else TELLING) for n in range(51)]
-    told = build_timeline_from_most_important_entries(beats)
+    told = build_short_timeline(beats)
     assert len(told) == MOST_MOMENTS
     assert [m.text for m in told[-6:]] == ["45", "46", "47", "48", "49", "50"]

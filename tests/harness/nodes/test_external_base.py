@@ -49,7 +49,7 @@ def test_properties_are_written_as_java_reads_them(tmp_path: Path) -> None:
 def test_only_what_changed_is_new(tmp_path: Path) -> None:
     node = ServerNode(_file(tmp_path))
     said = [("q0", 1), ("q0", 1), ("q1", 1), ("q0", 2), ("q0", 1)]
-    assert [node.remember_value_and_check_if_changed(*each) for each in said] == [
+    assert [node.update_if_changed(*each) for each in said] == [
         True,
         False,
         True,

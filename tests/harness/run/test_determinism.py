@@ -24,7 +24,7 @@ def files(tmp_path: Path, first: str, second: str) -> tuple[Path, Path]:
 
 
 def test_equal_files_do_not_differ(tmp_path: Path) -> None:
-    assert determinism.find_first_differing_line_of_files(*files(tmp_path, "1\n2\n", "1\n2\n")) is None
+    assert determinism.first_differing_line(*files(tmp_path, "1\n2\n", "1\n2\n")) is None
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_equal_files_do_not_differ(tmp_path: Path) -> None:
     ],
 )
 def test_the_first_differing_line_is_named(tmp_path: Path, first: str, second: str, sentence: str) -> None:
-    difference = determinism.find_first_differing_line_of_files(*files(tmp_path, first, second))
+    difference = determinism.first_differing_line(*files(tmp_path, first, second))
     assert difference is not None
     assert difference.description == sentence
 

@@ -13,8 +13,8 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.run.episodes import (
     QUIET_MS,
     build_schedule_from_fault_groups,
-    find_last_fault_group_started_by_time,
-    split_faults_into_groups_at_quiet_periods,
+    episode_at,
+    split_into_episodes,
 )
 
 
@@ -51,10 +51,10 @@ def test_those_of_others_come_first_and_one_after_the_other(seed: int, others: l
     assert times == sorted(times)
     for one, later in zip(made.episodes, made.episodes[1:], strict=False):
         assert one.end_ms <= later.begins_ms
-    assert [find_last_fault_group_started_by_time(made.episodes, one.begins_ms) for one in made.episodes] == [
+    assert [episode_at(made.episodes, one.begins_ms) for one in made.episodes] == [
         e.name for e in made.episodes
     ]
-    assert not find_last_fault_group_started_by_time(made.episodes, 0)
+    assert not episode_at(made.episodes, 0)
 
 
 def test_a_fault_that_stays_ends_the_last_episode() -> None:
@@ -62,7 +62,7 @@ def test_a_fault_that_stays_ends_the_last_episode() -> None:
         Fault(at_ms=1_000, kind="kill", selector="b1", duration_ms=None),
         Fault(at_ms=30_000, kind="kill", selector="b2", duration_ms=10),
     )
-    [whole] = split_faults_into_groups_at_quiet_periods(3, faults)
+    [whole] = split_into_episodes(3, faults)
     assert whole.faults == faults
 
 

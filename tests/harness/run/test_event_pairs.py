@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.run.event_pairs import AT_ONCE_NS, SOON_NS, find_node_event_pairs_close_in_time
+from chaos_harness.harness.run.event_pairs import AT_ONCE_NS, SOON_NS, find_event_pairs
 from chaos_harness.systems.broker.system import BrokerSystem
 
 
@@ -17,7 +17,7 @@ def test_pairs_of_events() -> None:
         NodeEvent(2 * second, "b1", "exited", {}),
         NodeEvent(second + SOON_NS + 1, "b1", "late-request", {"partition": "orders/1", "what": "a marker"}),
     ]
-    assert find_node_event_pairs_close_in_time(BrokerSystem(), events) == {
+    assert find_event_pairs(BrokerSystem(), events) == {
         "truncated > leader-elected": AT_ONCE_NS,
         "truncated > leader-elected!": AT_ONCE_NS,
         "truncated >> late-request": second,

@@ -13,7 +13,7 @@ from chaos_harness.harness.run.execute import Outcome
 from chaos_harness.harness.run.failure_conditions import AblationResult, find_faults_required_for_failure
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.harness.run.verdict import RunResult
-from chaos_harness.reports.needs import describe_faults_needed_to_reproduce_anomaly
+from chaos_harness.reports.needs import describe_needed_faults
 
 KILLS = tuple(
     Fault(at_ms=at, duration_ms=500, kind="kill", selector=node) for at, node in ((900, "n1"), (1500, "n2"))
@@ -49,7 +49,7 @@ def test_what_a_failure_needs(monkeypatch: pytest.MonkeyPatch, crucial: set[str]
     monkeypatch.setattr(failure_conditions, "execute_spec", run)
     result = find_faults_required_for_failure(plan, asked, outcome(plan.spec, fails=True)).result
     assert isinstance(result.needs, AblationResult)
-    assert describe_faults_needed_to_reproduce_anomaly(msgspec.to_builtins(result, str_keys=True)) == [
+    assert describe_needed_faults(msgspec.to_builtins(result, str_keys=True)) == [
         "lost-write in 5 of 10 seeds",
         sentence,
     ]

@@ -14,8 +14,8 @@ from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.campaign import definition
 from chaos_harness.harness.campaign.ineffective_options import describe_ineffective_options
 from chaos_harness.harness.run.fault_frequency import (
-    generate_schedule_at_configured_frequency,
     needs_time_to_restore_replicas,
+    schedule_at_frequency,
 )
 from chaos_harness.harness.run.plan import resolve_plan
 
@@ -27,9 +27,7 @@ LIMIT_MS = 300_000
 
 def draw(name: str, frequency: float) -> tuple[Fault, ...]:
     config = {"fault.frequency": frequency}
-    return generate_schedule_at_configured_frequency(
-        load("nemeses", name), TOPOLOGY, LIMIT_MS, random.Random(1), config
-    ).faults
+    return schedule_at_frequency(load("nemeses", name), TOPOLOGY, LIMIT_MS, random.Random(1), config).faults
 
 
 @pytest.mark.parametrize(

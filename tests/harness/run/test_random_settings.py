@@ -10,11 +10,11 @@ from chaos_harness.harness.api.permitted_anomalies import Strain
 from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.plan import resolve_plan
-from chaos_harness.harness.run.random_settings import mark_unset_settings_for_random_choice
+from chaos_harness.harness.run.random_settings import mark_random_settings
 
 
 def test_the_seed_chooses_what_nobody_fixed() -> None:
-    asked = mark_unset_settings_for_random_choice(Spec(workload="eos", settings={"eos.batch.records": "7"}))
+    asked = mark_random_settings(Spec(workload="eos", settings={"eos.batch.records": "7"}))
     assert asked.settings["eos.assignment"] == ANY
     plans = [resolve_plan(Spec(workload="eos", settings=asked.settings, seed=seed)) for seed in range(40)]
     assert {plan.spec.config["eos.assignment"] for plan in plans} == {"manual", "subscribe"}
@@ -42,7 +42,7 @@ def test_whatever_varies_costs_nothing(system: str) -> None:
     for name, workload in registry.load_available("workloads"):
         if not workload.requires <= chosen.capabilities:
             continue
-        plan = resolve_plan(mark_unset_settings_for_random_choice(Spec(system=system, workload=name)))
+        plan = resolve_plan(mark_random_settings(Spec(system=system, workload=name)))
         costs = [*workload.costs(plan.spec.config, Strain()), *chosen.costs(plan.spec.config, Strain())]
         assert not {cost.setting for cost in costs} & plan.drawn.keys(), name
 

@@ -15,7 +15,7 @@ from chaos_harness.harness.run import setting_ablation, store
 from chaos_harness.harness.run.execute import Outcome, execute_spec, load_stored_run_outcome
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.harness.run.verdict import RunResult
-from chaos_harness.reports.blame import describe_component_responsible_for_anomaly
+from chaos_harness.reports.blame import describe_blame
 
 pytestmark = pytest.mark.usefixtures("toy")
 
@@ -48,9 +48,7 @@ def weigh(monkeypatch: pytest.MonkeyPatch) -> Any:
 
         monkeypatch.setattr(setting_ablation, "execute_spec", execute)
         plan = resolve_plan(Spec(system="toy-bag", workload="bag", nemesis="toy-kill", seed=7, **asked))
-        [left] = setting_ablation.check_whether_settings_caused_anomalies(
-            plan, outcome(first)
-        ).result.anomalies
+        [left] = setting_ablation.test_suspected_settings(plan, outcome(first)).result.anomalies
         return left, ran
 
     return weighed
@@ -60,7 +58,7 @@ def test_a_setting_without_which_the_seed_is_silent_is_to_blame(weigh: Any) -> N
     left, ran = weigh(lost(SIZE), {"bag.size=3": None})
     assert (left.blame, left.permitted_by) == (Blame.CONFIGURATION, SIZE)
     assert left.weighed == AblationResult({"bag.size": 3}, silent=True)
-    assert describe_component_responsible_for_anomaly(msgspec.to_builtins(left)).endswith(
+    assert describe_blame(msgspec.to_builtins(left)).endswith(
         "bag.size=1; with bag.size=3 the same seed shows no anomaly"
     )
     assert len(ran) == 1
@@ -69,9 +67,7 @@ def test_a_setting_without_which_the_seed_is_silent_is_to_blame(weigh: Any) -> N
 def test_what_comes_back_with_the_safe_value_is_the_servers(weigh: Any) -> None:
     left, _ = weigh(lost(SIZE), {"bag.size=3": lost()})
     assert (left.blame, left.permitted_by) == (Blame.SERVER, None)
-    assert describe_component_responsible_for_anomaly(msgspec.to_builtins(left)).endswith(
-        "; with bag.size=3 the same seed shows it too"
-    )
+    assert describe_blame(msgspec.to_builtins(left)).endswith("; with bag.size=3 the same seed shows it too")
 
 
 def test_settings_that_permit_it_one_beside_the_other_are_made_safe_together(weigh: Any) -> None:
@@ -84,9 +80,7 @@ def test_settings_that_permit_it_one_beside_the_other_are_made_safe_together(wei
 def test_nothing_runs_where_no_value_is_safe_or_no_setting_is_named(weigh: Any) -> None:
     for anomaly in (lost(), lost(UnsafeSetting("bag.size", 1, None))):
         assert weigh(anomaly, {}) == (anomaly, [])
-    assert describe_component_responsible_for_anomaly(msgspec.to_builtins(anomaly)).endswith(
-        "bag.size=1, and no other value prevents it"
-    )
+    assert describe_blame(msgspec.to_builtins(anomaly)).endswith("bag.size=1, and no other value prevents it")
 
 
 def test_a_safe_value_that_the_rest_does_not_allow_leaves_it_as_it_is(
@@ -97,9 +91,7 @@ def test_a_safe_value_that_the_rest_does_not_allow_leaves_it_as_it_is(
 
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
     monkeypatch.setattr(setting_ablation, "execute_spec", refuse)
-    [left] = setting_ablation.check_whether_settings_caused_anomalies(
-        plan, outcome(lost(SIZE))
-    ).result.anomalies
+    [left] = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result.anomalies
     assert left == lost(SIZE)
 
 
@@ -108,9 +100,7 @@ def test_a_run_that_proves_nothing_is_not_silent(verdict: Verdict, monkeypatch: 
     twin = Outcome(Spec(), RunResult(verdict=verdict), None)
     monkeypatch.setattr(setting_ablation, "execute_spec", lambda spec, root: twin)
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
-    [left] = setting_ablation.check_whether_settings_caused_anomalies(
-        plan, outcome(lost(SIZE))
-    ).result.anomalies
+    [left] = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result.anomalies
     assert left.weighed == (
         AblationResult({"bag.size": 3}, silent=True) if verdict is Verdict.VALID else None
     )
@@ -127,12 +117,12 @@ def test_one_of_many_runs_is_asked_by_its_folder(tmp_path: Path, monkeypatch: py
 
     def left() -> Anomaly:
         later = load_stored_run_outcome(run.folder)
-        [anomaly] = setting_ablation.verify_suspected_settings_of_stored_run(later).result.anomalies
+        [anomaly] = setting_ablation.verify_stored_suspects(later).result.anomalies
         return anomaly
 
     assert (left().blame, left().weighed) == (Blame.SERVER, AblationResult({"bag.size": 3}, silent=False))
     run.result.python = "2.7.18"
-    assert setting_ablation.verify_suspected_settings_of_stored_run(run).result.anomalies == [suspected]
+    assert setting_ablation.verify_stored_suspects(run).result.anomalies == [suspected]
 
 
 def test_nobody_is_asked_twice(weigh: Any) -> None:

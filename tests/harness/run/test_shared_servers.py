@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from chaos_harness.harness.run.shared_servers import lock_external_servers_against_other_runs
+from chaos_harness.harness.run.shared_servers import lock_shared_servers
 
 
 def test_only_a_run_on_the_same_database_waits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -19,11 +19,11 @@ def test_only_a_run_on_the_same_database_waits(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=lambda text: waiting.set()))
 
     def run(output: str) -> None:
-        with lock_external_servers_against_other_runs({"app.output": output}):
+        with lock_shared_servers({"app.output": output}):
             order.append(output)
 
     second = threading.Thread(target=run, args=["redis://:other@db/9?keys=a*"])
-    with lock_external_servers_against_other_runs({"app.output": "redis://db/9"}):
+    with lock_shared_servers({"app.output": "redis://db/9"}):
         second.start()
         assert waiting.wait(60)
         run("redis://db/8")

@@ -94,8 +94,8 @@ def test_a_run_that_was_refused_leaves_no_folder_and_latest_stays(tmp_path: Path
     (kept / "history.jsonl").write_text("{}\n")
     refused = store.create_run_directory(tmp_path, Spec(seed=1), Schedule())
     (refused / "clients.log").touch()
-    store.remove_directory_of_unstarted_run(refused)
+    store.remove_unstarted_run(refused)
     assert not refused.exists()
     assert (tmp_path / "latest").resolve() == kept
-    store.remove_directory_of_unstarted_run(kept)
+    store.remove_unstarted_run(kept)
     assert kept.exists()

@@ -17,7 +17,7 @@ from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.campaign.tally import summarize_runs
 from chaos_harness.harness.cli.output import format_summary_json
 from chaos_harness.harness.run.execute import execute_spec
-from chaos_harness.harness.run.fault_windows import find_time_spans_of_effective_faults
+from chaos_harness.harness.run.fault_windows import effective_spans
 from chaos_harness.harness.run.nemesis_selection import list_requested_fault_kinds
 from chaos_harness.harness.run.tested import FaultTally, count_faults_by_kind, measure_achieved_operation_rate
 from chaos_harness.reports.campaign_text import format_campaign_summary
@@ -31,7 +31,7 @@ LINKS = [["n1", "n2"], ["n2", "n1"]]
 
 
 def list_effective(story: Story) -> list[int]:
-    return sorted(window.fault for window in find_time_spans_of_effective_faults(History(story.ops)))
+    return sorted(window.fault for window in effective_spans(History(story.ops)))
 
 
 def test_a_second_cut_of_unused_links_does_not_make_a_run_valid() -> None:

@@ -10,7 +10,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.run.runner import Problem
-from chaos_harness.harness.run.verdict import compute_verdict, find_time_spans_of_effective_faults
+from chaos_harness.harness.run.verdict import compute_verdict, effective_spans
 
 pytestmark = pytest.mark.usefixtures("toy")
 
@@ -104,7 +104,7 @@ def test_partitions_that_cut_nothing_are_unknown_whatever_else_was_broken(
 
 def test_windows_end_where_the_undoing_begins() -> None:
     story = Story().fault("kill", 7).adds(1).fault("restart", 7).fault("pause", 8)
-    first, second = find_time_spans_of_effective_faults(History(story.ops))
+    first, second = effective_spans(History(story.ops))
     assert (first.fault, first.start_ns, first.end_ns) == (7, 1_000_000, 4_000_000)
     assert (second.fault, second.end_ns) == (8, 7_000_000)
 

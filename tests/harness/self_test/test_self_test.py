@@ -19,7 +19,7 @@ from chaos_harness.harness.clusters.client_tasks import TaskHost
 from chaos_harness.harness.self_test import base
 from chaos_harness.harness.self_test.base import AdapterSelfTest
 from chaos_harness.harness.self_test.locks import LockSelfTest
-from chaos_harness.harness.self_test.roles import check_role_function_identifies_leader
+from chaos_harness.harness.self_test.roles import check_role_function
 
 NODES = ("n1", "n2", "n3")
 
@@ -318,9 +318,7 @@ def test_who_leads_is_asked_of_every_node(
     file = tmp_path / "ledger.py"
     calls = "def get(node, key): ...\ndef put(node, key, value): ...\n"
     file.write_text(f"start = 'true'\n{calls}def role(node):\n    {role}\n")
-    found = asyncio.run(
-        check_role_function_identifies_leader(load_adapter(file), cast(Cluster, Reached()), {})
-    )
+    found = asyncio.run(check_role_function(load_adapter(file), cast(Cluster, Reached()), {}))
     assert found is not None
     assert found.good is good
     assert sentence in found.what

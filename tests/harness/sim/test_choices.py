@@ -16,10 +16,10 @@ def test_the_seed_decides_and_the_names_are_recorded() -> None:
 
 def test_derived_generators_are_their_owner_s() -> None:
     choices = Choices(1)
-    first = choices.create_independent_random_generator("node/b1").random()
+    first = choices.independent_random("node/b1").random()
     choices.uniform(TIE)
     assert (
-        choices.create_independent_random_generator("node/b1").random()
+        choices.independent_random("node/b1").random()
         == first
-        != choices.create_independent_random_generator("node/b2").random()
+        != choices.independent_random("node/b2").random()
     )

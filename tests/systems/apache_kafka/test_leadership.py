@@ -7,7 +7,7 @@ from types import SimpleNamespace as Named
 from chaos_harness.systems.apache_kafka.leadership import (
     build_leader_election_request,
     build_reassignment_request,
-    reorder_replicas_to_move_leadership,
+    reorder_replicas,
 )
 
 
@@ -23,9 +23,7 @@ def topic(name: str, *partitions: tuple[int, list[int], list[int]]) -> Named:
 def test_others_in_sync_lead_in_turn_and_nobody_loses_a_copy() -> None:
     everybody = [1, 2, 3]
     orders = topic("orders", (1, everybody, everybody), (1, everybody, everybody), (2, everybody, everybody))
-    wanted = reorder_replicas_to_move_leadership(
-        1, Named(topics=[orders, topic("lagging", (1, everybody, [1, 3]))])
-    )
+    wanted = reorder_replicas(1, Named(topics=[orders, topic("lagging", (1, everybody, [1, 3]))]))
     assert wanted == {"orders": {0: [2, 3, 1], 1: [3, 2, 1]}, "lagging": {0: [3, 2, 1]}}
     assert build_reassignment_request(wanted).topics[0].partitions[1].replicas == (3, 2, 1)
     assert [each.partitions for each in build_leader_election_request(wanted).topic_partitions] == [
@@ -36,4 +34,4 @@ def test_others_in_sync_lead_in_turn_and_nobody_loses_a_copy() -> None:
 
 def test_what_nobody_else_could_lead_stays() -> None:
     alone = topic("alone", (1, [1], [1]), (1, [1, 2], [1]))
-    assert reorder_replicas_to_move_leadership(1, Named(topics=[alone])) == {}
+    assert reorder_replicas(1, Named(topics=[alone])) == {}

@@ -10,7 +10,7 @@ import pytest
 from chaos_harness.systems.app import broker_polling
 from chaos_harness.systems.app.broker_polling import (
     Progress,
-    trigger_scheduled_faults_during_writes_and_commits,
+    trigger_faults,
 )
 from chaos_harness.systems.app.fault_steps import COMMIT, OUTPUT
 
@@ -47,5 +47,5 @@ def test_what_a_program_does_shows_in_ends_and_offsets(
             raise ConnectionError from None
 
     with pytest.raises(ConnectionError):
-        asyncio.run(trigger_scheduled_faults_during_writes_and_commits(env, look))  # type: ignore[arg-type]
+        asyncio.run(trigger_faults(env, look))  # type: ignore[arg-type]
     assert env.steps == steps

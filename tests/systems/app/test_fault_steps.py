@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from chaos_harness.systems.app.fault_steps import wrap_environment_to_trigger_faults_on_app_writes
+from chaos_harness.systems.app.fault_steps import with_fault_triggers
 
 
 class Env:
@@ -23,7 +23,7 @@ def steps(*events: tuple[float, str, str, int]) -> list[tuple[float, str]]:
 
     async def told() -> list[tuple[float, str]]:
         env, taken = Env(), []
-        broker = wrap_environment_to_trigger_faults_on_app_writes(env)  # type: ignore[arg-type]
+        broker = with_fault_triggers(env)  # type: ignore[arg-type]
         loop = asyncio.get_running_loop()
         for now, kind, client, count in events:
             loop.time = lambda now=now: now  # type: ignore[method-assign, misc]

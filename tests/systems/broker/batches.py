@@ -5,8 +5,8 @@ from __future__ import annotations
 from chaos_harness.systems.broker.log.batch import (
     BatchHeader,
     build_batch,
-    copy_with_base_offset_and_leader_epoch,
     parse_batch_header,
+    with_offset_and_epoch,
 )
 
 
@@ -35,7 +35,7 @@ def batch(
 
 def at(data: bytes, offset: int, epoch: int = 0) -> tuple[BatchHeader, bytes]:
     """Stamped with its place, ready for `Log.append`."""
-    stamped = copy_with_base_offset_and_leader_epoch(data, base_offset=offset, leader_epoch=epoch)
+    stamped = with_offset_and_epoch(data, base_offset=offset, leader_epoch=epoch)
     return parse_batch_header(stamped), stamped
 
 

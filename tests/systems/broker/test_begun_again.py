@@ -46,7 +46,7 @@ def test_another_transaction(
 
         def write(epoch: int, sequence: int) -> None:
             sent = batch(producer_id=7, producer_epoch=epoch, sequence=sequence, transactional=True)
-            leader.append_without_waiting_for_replication(sent, acks=1, verified=True)
+            leader.append_without_waiting(sent, acks=1, verified=True)
 
         write(0, 0)
         await leader.append_marker(

@@ -23,7 +23,7 @@ def test_once_each(assignor: str, software: list[str]) -> None:
         return SimpleNamespace()
 
     broker: Any = SimpleNamespace(env=SimpleNamespace(config={SETTING: True}, emit=emit))
-    _, joins = ClientReports(broker).wrap_handlers_to_emit_client_events({JOIN: (range(6), answer)})[JOIN]
+    _, joins = ClientReports(broker).with_client_events({JOIN: (range(6), answer)})[JOIN]
     context: Any = SimpleNamespace(client_id="billing")
     request = SimpleNamespace(
         group_id="billing",

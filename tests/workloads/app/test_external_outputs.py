@@ -17,7 +17,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.harness.app import endpoints
-from chaos_harness.harness.app.calls import Call, drop_repeated_and_superseded_http_requests
+from chaos_harness.harness.app.calls import Call, drop_superseded_calls
 from chaos_harness.systems.app.output_polling import poll_app_output_to_time_faults
 from chaos_harness.systems.app.system import reserve_port_without_listening
 from chaos_harness.workloads.app.output_readers import files as program_files
@@ -41,7 +41,7 @@ def test_what_an_output_is(output: str, kind: str, database: str) -> None:
     endpoints.validate_output_option(config)
     assert endpoints.get_output_kind(config) == kind
     assert endpoints.get_output_topics(config) == (["invoices", "bills"] if kind == "topics" else [])
-    assert endpoints.build_output_database_path_or_url(config).startswith(database)
+    assert endpoints.output_database_location(config).startswith(database)
 
 
 @pytest.mark.parametrize(
@@ -66,9 +66,9 @@ def test_a_server_is_found_through_a_link_that_can_be_cut(
     output: str, server: tuple[str, int] | None, through_a_link: str
 ) -> None:
     config = {"app.output": output}
-    assert endpoints.get_output_server_address_for_proxy(config) == server
+    assert endpoints.output_server_address(config) == server
     if server is not None:
-        assert endpoints.build_output_database_path_or_url(config, "127.0.0.1:9") == through_a_link
+        assert endpoints.output_database_location(config, "127.0.0.1:9") == through_a_link
 
 
 @pytest.mark.parametrize(
@@ -107,9 +107,9 @@ def test_what_cannot_be_read_is_told(output: str, sentence: str) -> None:
 @pytest.mark.parametrize("form", ["?sslmode=require&query={}", "?query={}&sslmode=require"])
 def test_sql_in_the_url_is_taken_literally(given: str, query: str, form: str) -> None:
     config = {"app.output": "postgresql:///shop" + form.format(given)}
-    assert endpoints.get_sql_query_that_selects_outputs(config) == query
+    assert endpoints.output_query(config) == query
     assert (
-        endpoints.build_output_database_path_or_url(config)
+        endpoints.output_database_location(config)
         == "postgresql:///shop?sslmode=require&options=-csearch_path%3Dchaos_app"
     )
 
@@ -127,7 +127,7 @@ def test_calls_leave_what_http_says() -> None:
         Call("POST", "/bills", "e"),
         Call("POST", "/bills", "e"),
     ]
-    assert [call.body for call in drop_repeated_and_superseded_http_requests(calls)] == ["b", "d", "e", "e"]
+    assert [call.body for call in drop_superseded_calls(calls)] == ["b", "d", "e", "e"]
 
 
 def test_lines_count_from_the_run_on_and_once_they_are_whole(

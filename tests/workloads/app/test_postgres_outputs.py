@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.harness.app import endpoints
-from chaos_harness.harness.app.matching import build_extractor_of_distinct_input_ids
+from chaos_harness.harness.app.matching import distinct_id_extractor
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.systems.app.output_polling import poll_app_output_to_time_faults
 from chaos_harness.systems.app.system import reserve_port_without_listening
@@ -30,8 +30,8 @@ def test_rows_are_those_of_the_program(url: str) -> None:
     config = {"app.output": f"{url}?query=SELECT order_id, total FROM invoices"}
     assert endpoints.is_postgres_output(config)
     assert endpoints.get_output_topics(config) == []
-    told = endpoints.build_output_database_path_or_url(config)
-    table = PostgresOutputReader(told, endpoints.get_sql_query_that_selects_outputs(config))
+    told = endpoints.output_database_location(config)
+    table = PostgresOutputReader(told, endpoints.output_query(config))
 
     async def write(where: str, total: int) -> None:
         connection = await asyncpg.connect(where)
@@ -45,14 +45,11 @@ def test_rows_are_those_of_the_program(url: str) -> None:
         assert await table.rows() == []
         await write(told, 5)
         assert await table.rows() == [["the table", 0, '{"order_id":"chaos-1","total":5}', None]]
-        assert await table.apart(build_extractor_of_distinct_input_ids("")) == ""
+        assert await table.apart(distinct_id_extractor("")) == ""
         connection = await asyncpg.connect(told)
         await connection.execute("CREATE UNIQUE INDEX ON invoices (order_id)")
         await connection.close()
-        assert (
-            await table.apart(build_extractor_of_distinct_input_ids(""))
-            == "the unique key invoices(order_id)"
-        )
+        assert await table.apart(distinct_id_extractor("")) == "the unique key invoices(order_id)"
         await recreate_schema(told)
         assert await table.rows() == []
         connection = await asyncpg.connect(url)
@@ -123,8 +120,8 @@ def test_a_second_run_is_refused_and_other_schemas_are_visible_on_request(url: s
     config = {"app.output": f"{url}?schemas=public&query=SELECT tax(100) + 100 AS total"}
     first, second = (
         PostgresOutputReader(
-            endpoints.build_output_database_path_or_url(config),
-            endpoints.get_sql_query_that_selects_outputs(config),
+            endpoints.output_database_location(config),
+            endpoints.output_query(config),
         )
         for _ in range(2)
     )
@@ -156,8 +153,8 @@ def test_a_copy_sees_that_its_output_there_changes(url: str) -> None:
     )
 
     async def live() -> None:
-        await recreate_schema(endpoints.build_output_database_path_or_url(env.config))
-        connection = await asyncpg.connect(endpoints.build_output_database_path_or_url(env.config))
+        await recreate_schema(endpoints.output_database_location(env.config))
+        connection = await asyncpg.connect(endpoints.output_database_location(env.config))
         await connection.execute("CREATE TABLE totals (total int)")
         looking = asyncio.ensure_future(poll_app_output_to_time_faults(env))
         async with asyncio.timeout(30):

@@ -12,23 +12,23 @@ from .redis import RedisOutputReader
 from .sources import ExternalOutputReader, SqliteOutputReader
 
 
-def create_reader_for_non_kafka_output(test: Test) -> ExternalOutputReader | None:
+def create_external_reader(test: Test) -> ExternalOutputReader | None:
     """Return the reader for the configured output, or None if the output is Kafka topics."""
     config = test.config
     match endpoints.get_output_kind(config):
         case OutputKind.SQLITE:
             return SqliteOutputReader(
-                endpoints.build_output_database_path_or_url(config),
-                endpoints.get_sql_query_that_selects_outputs(config),
+                endpoints.output_database_location(config),
+                endpoints.output_query(config),
             )
         case OutputKind.POSTGRES:
             return PostgresOutputReader(
-                endpoints.build_output_database_path_or_url(config),
-                endpoints.get_sql_query_that_selects_outputs(config),
+                endpoints.output_database_location(config),
+                endpoints.output_query(config),
             )
         case OutputKind.REDIS:
             return RedisOutputReader(
-                endpoints.build_output_database_path_or_url(config),
+                endpoints.output_database_location(config),
                 **endpoints.get_output_url_options(config),
             )
         case OutputKind.FILES:

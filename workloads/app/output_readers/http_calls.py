@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from ....harness.api.cluster import Cluster
-from ....harness.app.calls import PATH, Call, drop_repeated_and_superseded_http_requests
+from ....harness.app.calls import PATH, Call, drop_superseded_calls
 from ....harness.app.endpoints import RECORDER
 from ....harness.app.matching import Match, OutputRecord
 from ....harness.app.recorder_client import query_recorder
@@ -31,17 +31,15 @@ class HttpCallReader:
         return None
 
     async def rows(self) -> list[list[Any]]:
-        return _convert_http_requests_to_history_rows(
-            drop_repeated_and_superseded_http_requests(
-                _parse_recorded_http_requests(await self._fetch_recorded_http_requests(0))
-            ),
+        return _requests_to_rows(
+            drop_superseded_calls(_parse_recorded_http_requests(await self._fetch_recorded_http_requests(0))),
             0,
         )
 
     async def new(self) -> list[list[Any]]:
         await asyncio.sleep(POLL_MS / 1000)
         said = await self._fetch_recorded_http_requests(self._from)
-        lines = _convert_http_requests_to_history_rows(_parse_recorded_http_requests(said), self._from)
+        lines = _requests_to_rows(_parse_recorded_http_requests(said), self._from)
         self._from += len(said)
         return lines
 
@@ -52,13 +50,12 @@ class HttpCallReader:
         calls = _parse_recorded_http_requests(await self._fetch_recorded_http_requests(0))
         if calls and all(
             call.idempotency_key
-            and key_contains_input_id(call.idempotency_key, _convert_request_to_output_record(call), match)
+            and key_contains_input_id(call.idempotency_key, _request_to_record(call), match)
             for call in calls
         ):
             return "the Idempotency-Key of each call"
         if calls and all(
-            call.method == "PUT"
-            and key_contains_input_id(call.path, _convert_request_to_output_record(call), match)
+            call.method == "PUT" and key_contains_input_id(call.path, _request_to_record(call), match)
             for call in calls
         ):
             return "the unique path of each PUT"
@@ -80,11 +77,11 @@ def _parse_recorded_http_requests(said: bytes) -> list[Call]:
     return [msgspec.json.decode(line, type=Call) for line in said.splitlines()]
 
 
-def _convert_request_to_output_record(call: Call) -> OutputRecord:
+def _request_to_record(call: Call) -> OutputRecord:
     return OutputRecord(call.body, call.path, call.headers)
 
 
-def _convert_http_requests_to_history_rows(calls: list[Call], start: int) -> list[list[Any]]:
+def _requests_to_rows(calls: list[Call], start: int) -> list[list[Any]]:
     """Convert requests to history rows, with the request path as the record key."""
     return [
         [RECORDER, start + number, call.body, call.path, [list(header) for header in call.headers]]

@@ -9,7 +9,7 @@ from typing import Any
 from ....harness.api.errors import UserError
 from ....harness.app.endpoints import SCHEMA
 from ....harness.app.matching import Match
-from ....harness.app.unique_keys import SAMPLE, describe_unique_key_containing_input_id
+from ....harness.app.unique_keys import SAMPLE, describe_unique_key
 from ...postgres_schema import SchemaLock, recreate_chaos_schema
 from .sources import SqliteOutputReader, convert_rows_for_history, quote_identifier
 
@@ -33,7 +33,7 @@ class PostgresOutputReader(SqliteOutputReader):
         self._lock = SchemaLock(SCHEMA, "--output")
 
     async def make_room(self) -> None:
-        with _convert_postgres_errors_to_user_errors():
+        with _convert_errors():
             await self._lock.acquire(self._path)
         await recreate_schema(self._path)
 
@@ -63,9 +63,7 @@ class PostgresOutputReader(SqliteOutputReader):
                 rows = await connection.fetch(
                     f"SELECT * FROM {SCHEMA}.{quote_identifier(table)} LIMIT {SAMPLE}"
                 )
-                if found := describe_unique_key_containing_input_id(
-                    table, its, [dict(row) for row in rows], match
-                ):
+                if found := describe_unique_key(table, its, [dict(row) for row in rows], match):
                     return found
         finally:
             await connection.close()
@@ -76,7 +74,7 @@ async def recreate_schema(url: str) -> None:
     """Drop and recreate the chaos schema. Raises `UserError` if the server is unreachable or denies
     permission, or if the user's own objects would be lost.
     """
-    with _convert_postgres_errors_to_user_errors():
+    with _convert_errors():
         connection = await import_asyncpg().connect(url)
         try:
             await recreate_chaos_schema(connection, SCHEMA, "--output")
@@ -85,7 +83,7 @@ async def recreate_schema(url: str) -> None:
 
 
 @contextlib.contextmanager
-def _convert_postgres_errors_to_user_errors() -> Iterator[None]:
+def _convert_errors() -> Iterator[None]:
     asyncpg = import_asyncpg()
     try:
         yield

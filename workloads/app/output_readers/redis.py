@@ -58,7 +58,7 @@ class RedisOutputReader(SnapshotReader):
             # A lock that is left over says nothing about how the outputs are stored.
             there = {key: each for key, each in there.items() if self._keys or not LOCK.search(key)} or there
             rows, kinds = (
-                _convert_redis_values_to_history_rows(there),
+                _values_to_rows(there),
                 {key: kind for key, (kind, _) in there.items()},
             )
         told = [
@@ -79,7 +79,7 @@ class RedisOutputReader(SnapshotReader):
                     [self._hash, i, _replace_invalid_utf8(fields[name]), _escape_invalid_utf8(name)]
                     for i, name in enumerate(sorted(fields))
                 ]
-            return _convert_redis_values_to_history_rows(await self._read_all_keys(redis))
+            return _values_to_rows(await self._read_all_keys(redis))
 
     async def _read_all_keys(self, redis: Any) -> dict[str, tuple[str, Sequence[str]]]:
         """Return the type and values of every output key."""
@@ -100,10 +100,7 @@ class RedisOutputReader(SnapshotReader):
             for (key, kind), answer in zip(asked, answers, strict=True):
                 there[_escape_invalid_utf8(key)] = (
                     kind,
-                    [
-                        _replace_invalid_utf8(each)
-                        for each in _convert_redis_reply_to_output_values(kind, answer)
-                    ],
+                    [_replace_invalid_utf8(each) for each in _reply_to_values(kind, answer)],
                 )
         return there
 
@@ -128,7 +125,7 @@ async def _read_hash_or_sorted_set(redis: Any, key: str) -> dict[str, str]:
     return fields
 
 
-def _convert_redis_values_to_history_rows(there: Mapping[str, tuple[str, Sequence[str]]]) -> list[list[Any]]:
+def _values_to_rows(there: Mapping[str, tuple[str, Sequence[str]]]) -> list[list[Any]]:
     return [
         [key, place, value, key] for key, (_, values) in there.items() for place, value in enumerate(values)
     ]
@@ -152,7 +149,7 @@ def _create_client(url: str) -> Any:
     return Redis.from_url(url, decode_responses=True, encoding_errors="surrogateescape")
 
 
-def _convert_redis_reply_to_output_values(kind: str, answer: Any) -> Sequence[str]:
+def _reply_to_values(kind: str, answer: Any) -> Sequence[str]:
     """Convert a Redis reply to output values. A key that has expired or changed type yields none."""
     if answer is None or isinstance(answer, Exception):
         return []

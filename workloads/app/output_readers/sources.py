@@ -17,7 +17,7 @@ from ....harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ....harness.api.errors import UserError
 from ....harness.app.comparison import TABLE
 from ....harness.app.matching import Match
-from ....harness.app.unique_keys import SAMPLE, describe_unique_key_containing_input_id
+from ....harness.app.unique_keys import SAMPLE, describe_unique_key
 from ...kafka.operations.records import decode_payload, format_record_for_history
 
 POLL_MS = 500
@@ -160,9 +160,9 @@ class SqliteOutputReader(SnapshotReader):
         return convert_rows_for_history(dict(zip(names, row, strict=True)) for row in found)
 
     async def apart(self, match: Match) -> str:
-        return await asyncio.to_thread(self._find_unique_key_containing_input_id, match)
+        return await asyncio.to_thread(self._find_unique_key, match)
 
-    def _find_unique_key_containing_input_id(self, match: Match) -> str:
+    def _find_unique_key(self, match: Match) -> str:
         with contextlib.closing(
             sqlite3.connect(f"file:{self._path}?mode=ro", uri=True, timeout=10)
         ) as database:
@@ -172,7 +172,7 @@ class SqliteOutputReader(SnapshotReader):
             )
             for [table] in tables.fetchall():
                 rows = database.execute(f"SELECT * FROM {quote_identifier(table)} LIMIT {SAMPLE}").fetchall()
-                if found := describe_unique_key_containing_input_id(
+                if found := describe_unique_key(
                     table, _list_unique_keys(database, table), [dict(row) for row in rows], match
                 ):
                     return found

@@ -16,7 +16,7 @@ from ....harness.api.capabilities import Record, TopicPartition
 from ..operations.records import decode_payload
 
 
-def build_output_record_for_each_input(
+def build_output_records(
     records: Sequence[Record], txn: str, topic: str, partitions: int
 ) -> list[tuple[TopicPartition, str]]:
     """Return one output per input record, spread over the partitions so that a transaction spans several

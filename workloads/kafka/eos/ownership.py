@@ -63,15 +63,13 @@ class Ownership:
         self.held_by[pipeline] = None
         self.free_from_ms[pipeline] = from_ms
 
-    def make_unowned_pipelines_claimable_now(self) -> None:
+    def release_unowned(self) -> None:
         """Let client workers claim every unowned pipeline immediately. This is needed when a new phase of
         the run begins, because the clock then restarts at 0.
         """
         self.free_from_ms = [0.0] * len(self.free_from_ms)
 
-    def make_read_process_write_invocation(
-        self, context: Context, pipeline: int, extra: dict[str, Any]
-    ) -> Invocation:
+    def make_transfer_invocation(self, context: Context, pipeline: int, extra: dict[str, Any]) -> Invocation:
         number = self.numbers.get(context.process, 0)
         self.numbers[context.process] = number + 1
         stall_ms = extra.get("stall_ms")
@@ -97,7 +95,7 @@ class Transfers:
         if pipeline is None:
             return Wait(IDLE_MS)
         plan = self._choose_transaction_outcome(context)
-        invocation = self._ownership.make_read_process_write_invocation(context, pipeline, plan)
+        invocation = self._ownership.make_transfer_invocation(context, pipeline, plan)
         if plan["plan"] == "stall":
             after_ms = plan["stall_ms"] * context.random.uniform(0.1, 0.9)
             self._ownership.release(pipeline, from_ms=context.now_ms + after_ms)
@@ -115,7 +113,7 @@ class Transfers:
         return {"plan": "commit"}
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
-        _release_pipeline_if_process_ended(self._ownership, context, invocation, completion)
+        _release_ended_pipeline(self._ownership, context, invocation, completion)
 
 
 class Drain:
@@ -135,13 +133,13 @@ class Drain:
     def next(self, context: Context) -> Invocation | Wait | None:
         if self._started_ms is None:
             self._started_ms = context.now_ms
-            self._ownership.make_unowned_pipelines_claimable_now()
+            self._ownership.release_unowned()
         if self._are_all_partitions_drained() or context.now_ms - self._started_ms > self._limit_ms:
             return None
         pipeline = self._ownership.get_or_claim_pipeline_for_worker(context.slot, context.now_ms)
         if pipeline is None:
             return Wait(IDLE_MS)
-        return self._ownership.make_read_process_write_invocation(context, pipeline, {"plan": "drain"})
+        return self._ownership.make_transfer_invocation(context, pipeline, {"plan": "drain"})
 
     def _are_all_partitions_drained(self) -> bool:
         drained: frozenset[str] = frozenset().union(*self._drained.values())
@@ -154,10 +152,10 @@ class Drain:
             self._drained[int(invocation.key)] = frozenset(completion.extra["assigned"])
         else:
             self._drained.pop(int(invocation.key), None)
-        _release_pipeline_if_process_ended(self._ownership, context, invocation, completion)
+        _release_ended_pipeline(self._ownership, context, invocation, completion)
 
 
-def _release_pipeline_if_process_ended(
+def _release_ended_pipeline(
     ownership: Ownership, context: Context, invocation: Invocation, completion: Completion
 ) -> None:
     """Release the operation's pipeline if its client process has ended, so that any client worker can take

@@ -40,7 +40,7 @@ from ..operations.records import (
     format_offsets_for_history,
     format_record_for_history,
 )
-from .outputs import build_output_record_for_each_input
+from .outputs import build_output_records
 
 STEPS = ("polled", "begun", "sent", "offsets-added", "committed")
 """The steps of a transaction at which a pipeline can be made to crash or stall."""
@@ -96,28 +96,26 @@ class Pipeline:
                     transaction.value,
                     retire=True,
                     crashed=str(crash),
-                    **transaction.get_extra_history_fields_for_result(),
+                    **transaction.extra_result_fields(),
                 )
             return info(
                 f"crashed: {crash}",
                 value=transaction.value,
-                **transaction.get_extra_history_fields_for_result(),
+                **transaction.extra_result_fields(),
             )
         except Exception as error:
-            return await self._abort_and_build_result_after_error(transaction, error)
+            return await self._abort_after_error(transaction, error)
 
     async def _run_read_process_write_cycle(self, transaction: _Transaction) -> Completion:
         producer, consumer = await self._ensure_producer_and_consumer(transaction)
         records = await consumer.poll(timeout_ms=300, max_records=self._mode.batch)
         if not records:
             await self._record_remaining_input_count(transaction, consumer)
-            return ok(transaction.value, **transaction.get_extra_history_fields_for_result("empty"))
+            return ok(transaction.value, **transaction.extra_result_fields("empty"))
         transaction.set_input_records(records, self._mode)
         await transaction.crash_or_stall_if_planned("polled")
         if not self._mode.transactional:
-            return await self._write_outputs_and_commit_offsets_without_transaction(
-                transaction, producer, consumer, records
-            )
+            return await self._write_then_commit(transaction, producer, consumer, records)
         await producer.begin()
         transaction.begun = True
         await transaction.crash_or_stall_if_planned("begun")
@@ -135,9 +133,9 @@ class Pipeline:
         await transaction.crash_or_stall_if_planned("committed")
         if not self._mode.offsets_in_transaction:
             await consumer.commit(offsets)
-        return ok(transaction.value, **transaction.get_extra_history_fields_for_result("committed"))
+        return ok(transaction.value, **transaction.extra_result_fields("committed"))
 
-    async def _write_outputs_and_commit_offsets_without_transaction(
+    async def _write_then_commit(
         self, transaction: _Transaction, producer: Producer, consumer: Consumer, records: Sequence[Record]
     ) -> Completion:
         """Write the outputs and then commit the offsets. Without a transaction, the outputs cannot be
@@ -151,7 +149,7 @@ class Pipeline:
         await transaction.crash_or_stall_if_planned("offsets-added")
         await transaction.crash_or_stall_if_planned("committed")
         await consumer.commit(_get_offsets_to_commit(records))
-        return ok(transaction.value, **transaction.get_extra_history_fields_for_result("committed"))
+        return ok(transaction.value, **transaction.extra_result_fields("committed"))
 
     async def _ensure_producer_and_consumer(self, transaction: _Transaction) -> tuple[Producer, Consumer]:
         """Return the producer and consumer, starting them on first use.
@@ -211,12 +209,10 @@ class Pipeline:
             why,
             value=transaction.value,
             retire=retire,
-            **transaction.get_extra_history_fields_for_result("aborted"),
+            **transaction.extra_result_fields("aborted"),
         )
 
-    async def _abort_and_build_result_after_error(
-        self, transaction: _Transaction, error: Exception
-    ) -> Completion:
+    async def _abort_after_error(self, transaction: _Transaction, error: Exception) -> Completion:
         """Return the result to record for a `transfer` operation that raised `error`. The operation's
         transaction is aborted if possible.
 
@@ -230,20 +226,18 @@ class Pipeline:
                 transaction.value,
                 retire=True,
                 error_after=why,
-                **transaction.get_extra_history_fields_for_result("committed"),
+                **transaction.extra_result_fields("committed"),
             )
         if not transaction.begun:
             return fail(
                 why,
                 value=transaction.value,
                 retire=True,
-                **transaction.get_extra_history_fields_for_result("not-begun"),
+                **transaction.extra_result_fields("not-begun"),
             )
         undecided = transaction.commit_asked and not isinstance(error, DefiniteFailure)
         if undecided or transaction.abort_asked or isinstance(error, Fenced):
-            return info(
-                why, value=transaction.value, **transaction.get_extra_history_fields_for_result("unknown")
-            )
+            return info(why, value=transaction.value, **transaction.extra_result_fields("unknown"))
         try:
             return await self._abort_transaction(transaction, why)
         except PROGRAMMING_ERRORS:
@@ -252,7 +246,7 @@ class Pipeline:
             return info(
                 f"{why}; then could not abort: {describe_error(second)}",
                 value=transaction.value,
-                **transaction.get_extra_history_fields_for_result("unknown"),
+                **transaction.extra_result_fields("unknown"),
             )
 
     async def _record_remaining_input_count(self, transaction: _Transaction, consumer: Consumer) -> None:
@@ -293,7 +287,7 @@ class _Transaction:
 
     def set_input_records(self, records: Sequence[Record], mode: PipelineOptions) -> None:
         self.inputs = [format_record_for_history(record) for record in records]
-        self.outputs = build_output_record_for_each_input(
+        self.outputs = build_output_records(
             records, self._invoked["txn"], mode.output, mode.output_partitions
         )
         self.offsets = [None] * len(records)
@@ -311,7 +305,7 @@ class _Transaction:
         outputs = [[str(p), o, v] for (p, v), o in zip(self.outputs, self.offsets, strict=True)]
         return {"inputs": self.inputs, "outputs": outputs}
 
-    def get_extra_history_fields_for_result(self, outcome: str | None = None) -> dict[str, Any]:
+    def extra_result_fields(self, outcome: str | None = None) -> dict[str, Any]:
         """Return the extra fields to record in the history with the result of this transaction's
         `transfer` operation.
         """

@@ -95,10 +95,10 @@ class Member:
         except PROGRAMMING_ERRORS:
             raise
         except Crash as crash:
-            turn |= self._pop_partition_assignment_changes()
+            turn |= self._pop_assignment_changes()
             return info(f"crashed: {crash}", value=[format_record_for_history(r) for r in records], **turn)
         except Exception as error:
-            turn |= self._pop_partition_assignment_changes()
+            turn |= self._pop_assignment_changes()
             if not records:
                 return fail(describe_error(error), retire=True, **turn)
             return info(describe_error(error), value=[format_record_for_history(r) for r in records], **turn)
@@ -131,18 +131,16 @@ class Member:
             # These partitions were assigned during the poll, so their start positions are not recorded yet.
             # Read them again next turn.
             fresh = set(self._assigned)
-            self._rewind_consumer_to_start_of_records(
-                [r for r in polled if TopicPartition(r.topic, r.partition) in fresh]
-            )
+            self._rewind_to_records([r for r in polled if TopicPartition(r.topic, r.partition) in fresh])
             polled = [r for r in polled if TopicPartition(r.topic, r.partition) not in fresh]
         records += polled
         if records:
             await self._crash_or_stall_if_planned(op, "polled")
             await self._policies[self._policy](self, op, turn, records)
         if op.extra["plan"] == "drain":
-            await self._add_unread_record_count_to_result(consumer, turn)
+            await self._add_unread_count(consumer, turn)
         value = [format_record_for_history(record) for record in records]
-        turn |= self._pop_partition_assignment_changes()
+        turn |= self._pop_assignment_changes()
         try:
             await self._crash_or_stall_if_planned(op, "committed")
         except Crash as crash:
@@ -154,7 +152,7 @@ class Member:
 
     # Commit policies: at most once, at least once, periodic, exactly once.
 
-    async def _commit_offsets_then_process_records(
+    async def _commit_then_process(
         self, op: Invocation, turn: dict[str, Any], records: Sequence[Record]
     ) -> None:
         self._mark_records_for_commit(records)
@@ -165,9 +163,9 @@ class Member:
         # assigned.
         self._uncommitted.clear()
         self._former.clear()
-        self._rewind_consumer_to_start_of_records(records)
+        self._rewind_to_records(records)
 
-    async def _process_records_then_commit_offsets(
+    async def _process_then_commit(
         self, op: Invocation, turn: dict[str, Any], records: Sequence[Record]
     ) -> None:
         await self._process_records(op, records)
@@ -209,11 +207,11 @@ class Member:
             self._describe_commit_for_history(offsets, self._read_as, "ok" if committed else "refused")
         )
         if not committed:
-            self._rewind_consumer_to_start_of_records(records)
+            self._rewind_to_records(records)
 
     _policies = {  # noqa: RUF012 - a table of this class's own methods
-        COMMIT_BEFORE: _commit_offsets_then_process_records,
-        COMMIT_AFTER: _process_records_then_commit_offsets,
+        COMMIT_BEFORE: _commit_then_process,
+        COMMIT_AFTER: _process_then_commit,
         AUTO_COMMIT: _process_with_auto_commit,
         AUTO_COMMIT_ASYNC: _process_in_background,
         EOS: _process_in_transaction,
@@ -263,22 +261,17 @@ class Member:
         may own the partition.
         """
         former, self._former = self._former, []
-        outcomes = [
-            await self._commit_offsets_with_group_membership(membership, offsets, turn)
-            for membership, offsets in former
-        ]
+        outcomes = [await self._commit_as_member(membership, offsets, turn) for membership, offsets in former]
         offsets = dict(sorted(self._uncommitted.items()))
         if offsets and self._consumer is not None:
-            outcomes.append(
-                await self._commit_offsets_with_group_membership(self._consumer.membership, offsets, turn)
-            )
+            outcomes.append(await self._commit_as_member(self._consumer.membership, offsets, turn))
             if outcomes[-1] == "ok":
                 for partition, offset in offsets.items():
                     if self._uncommitted.get(partition) == offset:
                         del self._uncommitted[partition]
         return next((outcome for outcome in outcomes if outcome != "ok"), "ok")
 
-    async def _commit_offsets_with_group_membership(
+    async def _commit_as_member(
         self, membership: Membership, offsets: dict[TopicPartition, int], turn: dict[str, Any]
     ) -> str:
         assert self._consumer is not None
@@ -329,7 +322,7 @@ class Member:
                 self._assigned.discard(partition)
                 resumed.append([str(partition), committed, position])
 
-    def _rewind_consumer_to_start_of_records(self, records: Sequence[Record]) -> None:
+    def _rewind_to_records(self, records: Sequence[Record]) -> None:
         """Seek the consumer back to the start of `records`. The next poll cycle then seeks to the group's
         committed offsets, if there are any.
         """
@@ -353,7 +346,7 @@ class Member:
             )
         return self._consumer
 
-    def _pop_partition_assignment_changes(self) -> dict[str, Any]:
+    def _pop_assignment_changes(self) -> dict[str, Any]:
         moves, self._moves = self._moves, []
         return {"moves": moves} if moves else {}
 
@@ -375,7 +368,7 @@ class Member:
             self._former.append((self._read_as, former))
         self._assigned -= set(partitions)
 
-    async def _add_unread_record_count_to_result(self, consumer: GroupMember, turn: dict[str, Any]) -> None:
+    async def _add_unread_count(self, consumer: GroupMember, turn: dict[str, Any]) -> None:
         """Finish any pending processing and commits, then add the number of records that this member has
         not yet read to the operation's result (`turn`). Newly assigned partitions are not counted.
         """

@@ -71,9 +71,9 @@ class Turns:
         if 0 <= since_ms < self._hazards.break_ms and context.slot not in self._on_break:
             self._on_break.add(context.slot)
             return make_consume_invocation({"plan": "leave"})
-        return make_consume_invocation(self._choose_whether_member_crashes_stalls_or_leaves(context))
+        return make_consume_invocation(self._draw_member_fate(context))
 
-    def _choose_whether_member_crashes_stalls_or_leaves(self, context: Context) -> dict[str, Any]:
+    def _draw_member_fate(self, context: Context) -> dict[str, Any]:
         draw, hazards = context.random.random(), self._hazards
         if draw < hazards.crash:
             return {"plan": "crash", "at": context.random.choice(STEPS)}

@@ -147,7 +147,7 @@ class ReadBack:
             self._started_ms = context.now_ms
         if context.now_ms - self._started_ms > self._limit_ms:
             return None
-        partition = self._get_or_claim_partition_for_worker(context.slot)
+        partition = self._claim_partition(context.slot)
         if partition is None:
             return None
         progress = self._progress[partition]
@@ -157,7 +157,7 @@ class ReadBack:
             progress.process, progress.next_offset, progress.reached = context.process, 0, False
         return Invocation(f=self._f, key=partition, extra={"from": progress.next_offset})
 
-    def _get_or_claim_partition_for_worker(self, slot: int) -> str | None:
+    def _claim_partition(self, slot: int) -> str | None:
         unclaimed: str | None = None
         for partition, progress in self._progress.items():
             if progress.done:

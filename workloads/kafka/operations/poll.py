@@ -86,12 +86,12 @@ class TailingConsumer:
     async def _run_poll_operation(self, drain: bool) -> Completion:
         records = await self.poll_records()
         rest: dict[str, Any] = {"remaining": await self.count_unread_offsets()} if drain else {}
-        if begins := await self._fetch_log_start_offsets_if_poll_skipped_offsets():
+        if begins := await self._check_log_starts():
             rest["log_start"] = begins
         return ok(
             [format_record_for_history(record) for record in records],
             **rest,
-            **self.take_extra_history_fields_for_result(),
+            **self.take_extra_fields(),
         )
 
     async def count_unread_offsets(self) -> int:
@@ -110,7 +110,7 @@ class TailingConsumer:
             self._reached[partition] = max(record.offset + 1, self._reached.get(partition, 0))
         return records
 
-    async def _fetch_log_start_offsets_if_poll_skipped_offsets(self) -> list[list[Any]]:
+    async def _check_log_starts(self) -> list[list[Any]]:
         """Return the log start offset of each partition in which the last poll skipped some offsets.
         Partitions whose log still starts at 0 are left out.
         """
@@ -132,7 +132,7 @@ class TailingConsumer:
             [(partition, start) for partition, start in sorted(starts.items()) if start]
         )
 
-    def take_extra_history_fields_for_result(self) -> dict[str, Any]:
+    def take_extra_fields(self) -> dict[str, Any]:
         """Return the extra fields to record with an operation's result: the isolation level and, on the
         first call only, the consumer's start offsets.
         """

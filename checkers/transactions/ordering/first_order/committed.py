@@ -41,10 +41,7 @@ def extract_committed_transactions(
     txns: Transactions, committed: Flags, orders: PartialVersionOrder
 ) -> CommittedTransactions:
     number = np.cumsum(committed) - 1
-    begin, end = (
-        column[committed]
-        for column in _compute_intervals_when_transactions_took_effect(txns, committed, orders)
-    )
+    begin, end = (column[committed] for column in _effect_intervals(txns, committed, orders))
     key = np.concatenate([txns.key[orders.write], np.arange(len(txns.keys))])
     versions = len(orders.write)
     reader, read = number[txns.txn[orders.read]], orders.seen
@@ -55,9 +52,7 @@ def extract_committed_transactions(
     return CommittedTransactions(
         begin,
         end,
-        _group_transactions_into_non_overlapping_sequences(
-            np.unique(txns.process[committed], return_inverse=True)[1], begin, end
-        ),
+        _group_into_sequences(np.unique(txns.process[committed], return_inverse=True)[1], begin, end),
         number[txns.txn[orders.write]],
         key,
         group,
@@ -67,9 +62,7 @@ def extract_committed_transactions(
     )
 
 
-def _compute_intervals_when_transactions_took_effect(
-    txns: Transactions, committed: Flags, orders: PartialVersionOrder
-) -> tuple[Ints, Ints]:
+def _effect_intervals(txns: Transactions, committed: Flags, orders: PartialVersionOrder) -> tuple[Ints, Ints]:
     """Return the interval in which each transaction must have taken effect if real time is respected.
 
     A transaction takes effect after the transactions that it read from started, and before its own readers
@@ -97,11 +90,11 @@ def widen_transaction_time_intervals(of: CommittedTransactions, times: int) -> C
         of,
         begin=begin,
         end=end,
-        chain=_group_transactions_into_non_overlapping_sequences(np.arange(len(begin)), begin, end),
+        chain=_group_into_sequences(np.arange(len(begin)), begin, end),
     )
 
 
-def _group_transactions_into_non_overlapping_sequences(line: Ints, begin: Ints, end: Ints) -> Ints:
+def _group_into_sequences(line: Ints, begin: Ints, end: Ints) -> Ints:
     """Partition the transactions into chains, each a sequence of transactions that do not overlap in time.
     Return the chain number of each transaction.
 

@@ -152,10 +152,10 @@ class _CommitScheduler:
     def run(self, patience: int) -> tuple[Ints, int]:
         forced = floor = farthest = tries = luck = 0
         while len(self._steps) < self._nodes:
-            self._unblock_transactions_allowed_by_real_time()
+            self._unblock_by_real_time()
             if not self._ready:
                 return np.zeros(0, dtype=np.int64), self._nodes + 1
-            node, free = self._choose_next_read_or_commit_to_schedule(luck if tries else 0)
+            node, free = self._choose_next(luck if tries else 0)
             if node < 0 and tries < MAX_BACKTRACK_ATTEMPTS and patience > 0:
                 if len(self._steps) > farthest:
                     farthest, tries = len(self._steps), 0
@@ -167,19 +167,19 @@ class _CommitScheduler:
                     patience -= 1
                 continue
             if node < 0:
-                self._append_read_or_commit_to_schedule(
+                self._append_to_schedule(
                     min(self._ready, key=lambda node: (self._rank[node % self._txns], node)), False
                 )
                 forced, tries, farthest, floor = forced + 1, 0, 0, len(self._steps)
                 continue
-            self._append_read_or_commit_to_schedule(node, free)
+            self._append_to_schedule(node, free)
             if len(self._steps) > farthest:
                 tries = 0
         last = self._nodes - self._txns
         committed = [node % self._txns for node, _, _ in self._steps if node >= last]
         return np.array(committed, dtype=np.int64), forced
 
-    def _unblock_transactions_allowed_by_real_time(self) -> None:
+    def _unblock_by_real_time(self) -> None:
         """Unblock the transactions that started before the earliest completion among the unscheduled
         transactions.
         """
@@ -190,25 +190,25 @@ class _CommitScheduler:
             self._released += 1
             self._missing[txn] -= 1
             if not self._missing[txn]:
-                self._mark_graph_node_ready_to_schedule(txn)
+                self._mark_ready(txn)
 
-    def _mark_graph_node_ready_to_schedule(self, node: int) -> None:
+    def _mark_ready(self, node: int) -> None:
         self._at[node] = len(self._ready)
         self._ready.append(node)
 
-    def _unmark_graph_node_as_ready_to_schedule(self, node: int) -> None:
+    def _unmark_ready(self, node: int) -> None:
         last = self._ready.pop()
         if last != node:
             self._ready[self._at[node]] = last
             self._at[last] = self._at[node]
 
-    def _choose_next_read_or_commit_to_schedule(self, luck: int) -> tuple[int, bool]:
+    def _choose_next(self, luck: int) -> tuple[int, bool]:
         """Return the next transaction step (a read or a commit) to schedule, or -1 if none is possible.
         Also return whether the step leaves all later choices open.
         """
         best = (IMPOSSIBLE, 0, -1)
         for node in reversed(self._ready):
-            standing = self._classify_whether_node_can_be_scheduled(node)
+            standing = self._classify_node(node)
             if standing == FREE:
                 return node, True
             if standing > best[0] or standing == IMPOSSIBLE:
@@ -219,7 +219,7 @@ class _CommitScheduler:
             best = min(best, (standing, rank, node))
         return best[2], False
 
-    def _classify_whether_node_can_be_scheduled(self, node: int) -> int:
+    def _classify_node(self, node: int) -> int:
         txn, begins = node % self._txns, node < self._txns
         found = FREE
         if begins:
@@ -240,10 +240,10 @@ class _CommitScheduler:
                 found = BINDS
         return found
 
-    def _append_read_or_commit_to_schedule(self, node: int, free: bool) -> None:
+    def _append_to_schedule(self, node: int, free: bool) -> None:
         txn, begins = node % self._txns, node < self._txns
         self._steps.append((node, self._ended, free))
-        self._unmark_graph_node_as_ready_to_schedule(node)
+        self._unmark_ready(node)
         if begins:
             for version in self._reads[txn]:
                 self._left[version] -= 1
@@ -256,7 +256,7 @@ class _CommitScheduler:
         for later in self._after[node]:
             self._missing[later] -= 1
             if not self._missing[later]:
-                self._mark_graph_node_ready_to_schedule(later)
+                self._mark_ready(later)
         if not begins or not self._apart:
             self._placed[txn] = True
             while self._ended < self._txns and self._placed[self._by_end[self._ended]]:
@@ -267,7 +267,7 @@ class _CommitScheduler:
         txn, begins = node % self._txns, node < self._txns
         for later in self._after[node]:
             if not self._missing[later]:
-                self._unmark_graph_node_as_ready_to_schedule(later)
+                self._unmark_ready(later)
             self._missing[later] += 1
         for version in reversed(self._writes[txn]):
             key = self._key[version]
@@ -279,7 +279,7 @@ class _CommitScheduler:
                 self._left[version] += 1
         if not begins or not self._apart:
             self._placed[txn] = False
-        self._mark_graph_node_ready_to_schedule(node)
+        self._mark_ready(node)
 
 
 def _split_array_at_offsets(start: Ints, column: Ints) -> list[Sequence[int]]:

@@ -34,7 +34,7 @@ def compute_vector_clocks(history: ConstraintGraph) -> tuple[Clocks, Ints, int]:
         return kernel.compute_vector_clocks(history)
     clock = np.empty((history.nodes, history.chains), dtype=np.int32)
     earliest = np.empty(history.nodes, dtype=np.int64)
-    given, _columns = _convert_constraint_graph_to_c_struct(history)
+    given, _columns = _to_c_graph(history)
     done = load_c_commit_order_library().chaos_vector_clocks(
         ctypes.byref(given), clock.ctypes.data, earliest.ctypes.data
     )
@@ -46,14 +46,14 @@ def schedule_commits(history: ConstraintGraph, patience: int) -> tuple[Ints, int
     if load_c_commit_order_library() is None:
         return kernel.schedule_commits(history, patience)
     order = np.empty(history.txns, dtype=np.int64)
-    given, _columns = _convert_constraint_graph_to_c_struct(history)
+    given, _columns = _to_c_graph(history)
     forced = _raise_if_out_of_memory(
         load_c_commit_order_library().chaos_schedule_commits(ctypes.byref(given), patience, order.ctypes.data)
     )
     return order[: 0 if forced > history.nodes else None], forced
 
 
-def _convert_constraint_graph_to_c_struct(history: ConstraintGraph) -> tuple[_History, list[Ints]]:
+def _to_c_graph(history: ConstraintGraph) -> tuple[_History, list[Ints]]:
     """Return the C struct for the history and the arrays that it points to. The caller must keep the
     arrays alive while the struct is in use.
     """

@@ -78,9 +78,9 @@ class OrderPropagator:
         self._place = np.concatenate([2 * place, 2 * place + 1]) if apart else place
         self._chains = int(self._chain.max(initial=0)) + 1
         self._clock: Clocks = np.zeros((0, 0), dtype=np.int32)
-        self._shown = self._build_ordering_edges_shown_by_reads()
+        self._shown = self._read_edges()
 
-    def get_ordering_constraints_shown_by_reads(self) -> ConstraintGraph:
+    def read_constraints(self) -> ConstraintGraph:
         """Return the constraint graph with only the edges that the reads show directly."""
         return self._build_constraint_graph(*self._shown)
 
@@ -92,14 +92,12 @@ class OrderPropagator:
         is too large.
         """
         source, target = self._shown
-        row, first, many, later = self._find_writes_close_in_time_to_each_read()
+        row, first, many, later = self._nearby_writes()
         if self._chains * len(self._chain) > MAX_CLOCK_ENTRIES or many.sum() > MAX_UNRESOLVED_PAIRS:
             return None
         cuts = np.flatnonzero(np.diff(np.cumsum(many) // BATCH_SIZE)) + 1
         pieces = zip(*(np.split(column, cuts) for column in (row, first, many, later)), strict=True)
-        beside: Iterable[CompetingWriters] = (
-            self._pair_reads_with_other_writers_of_same_key(*piece) for piece in pieces
-        )
+        beside: Iterable[CompetingWriters] = (self._pair_with_writers(*piece) for piece in pieces)
         before, new = None, len(source)
         while True:
             history = self._build_constraint_graph(source, target)
@@ -119,7 +117,7 @@ class OrderPropagator:
             source = np.concatenate([source, edges // history.nodes])
             target = np.concatenate([target, edges % history.nodes])
 
-    def _build_ordering_edges_shown_by_reads(self) -> tuple[Ints, Ints]:
+    def _read_edges(self) -> tuple[Ints, Ints]:
         """Return the edges from writers to their readers, and from each group of versions to the next."""
         of, last = self._of, self._last
         known = (self._wrote >= 0) & (self._wrote != of.reader)
@@ -135,7 +133,7 @@ class OrderPropagator:
         other = source % len(of.begin) != target % len(of.begin) if not self._apart else source != target
         return source[other], target[other]
 
-    def _find_writes_close_in_time_to_each_read(self) -> tuple[Ints, Ints, Ints, Flags]:
+    def _nearby_writes(self) -> tuple[Ints, Ints, Ints, Flags]:
         """For each read, find the ranges of writes to the same key that may be close to it in time. Only
         the group of mutually unordered writes that contains the value read, and the next such group, are
         searched.
@@ -172,9 +170,7 @@ class OrderPropagator:
         later = np.arange(len(first)) >= len(since)
         return np.concatenate([own_row, next_row]), first, many, later
 
-    def _pair_reads_with_other_writers_of_same_key(
-        self, row: Ints, first: Ints, many: Ints, later: Flags
-    ) -> CompetingWriters:
+    def _pair_with_writers(self, row: Ints, first: Ints, many: Ints, later: Flags) -> CompetingWriters:
         of = self._of
         read, late = np.repeat(row, many), np.repeat(later, many)
         version = self._near[concatenate_ranges(first, many)]
@@ -188,8 +184,8 @@ class OrderPropagator:
         """
         read, other, later = beside
         wrote, reader, last = self._wrote[read], self._of.reader[read], self._last
-        sooner = ~later & self._mask_pairs_where_source_precedes_target(other + last, reader)
-        later = later | self._mask_pairs_where_source_precedes_target(wrote, other + last)
+        sooner = ~later & self._mask_ordered_pairs(other + last, reader)
+        later = later | self._mask_ordered_pairs(wrote, other + last)
         clear = sooner & ~later
         pairs = [(other[clear] + last, wrote[clear])]
         clear = later & ~sooner
@@ -197,12 +193,12 @@ class OrderPropagator:
         clear &= wrote >= 0
         pairs.append((wrote[clear] + last, other[clear]))
         source, target = (np.concatenate([pair[side] for pair in pairs]) for side in (0, 1))
-        new = ~self._mask_pairs_where_source_precedes_target(source, target)
+        new = ~self._mask_ordered_pairs(source, target)
         left = ~sooner & ~later
         edges = sort_and_deduplicate(source[new] * len(self._chain) + target[new])
         return edges, CompetingWriters(read[left], other[left], beside.later[left])
 
-    def _mask_pairs_where_source_precedes_target(self, source: Ints, target: Ints) -> Flags:
+    def _mask_ordered_pairs(self, source: Ints, target: Ints) -> Flags:
         """Return a mask of the pairs in which `source` is known to precede `target`. A source of -1 gives
         False.
         """

@@ -63,7 +63,7 @@ def _iter_constraint_graphs(
     if not len(of.writer):
         return
     exactly = OrderPropagator(of, apart=apart)
-    yield exactly.get_ordering_constraints_shown_by_reads(), FIRST_TRY_BACKTRACK_STEPS_PER_NODE
+    yield exactly.read_constraints(), FIRST_TRY_BACKTRACK_STEPS_PER_NODE
     for times in REAL_TIME_SLACK_FACTORS:
         held = OrderPropagator(widen_transaction_time_intervals(of, times), apart=apart) if times else exactly
         if (history := held.propagate_constraints()) is not None:

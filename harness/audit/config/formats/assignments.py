@@ -111,14 +111,14 @@ def _build_variable_assignment(
     )
 
 
-def build_edit_inserting_line_after_assignment(source: Source, anchor: Assignment | None, line: str) -> Edit:
+def insert_after_assignment(source: Source, anchor: Assignment | None, line: str) -> Edit:
     """Return the text edit that inserts a line after the assignment `anchor`. If that assignment continues
     on the next line or lacks a line ending, insert the line before it.
     """
     if anchor is None:
-        return source.build_edit_inserting_lines_after_offset(len(source.text), line)
+        return source.insert_after_offset(len(source.text), line)
     if source.text[anchor.start : anchor.end].endswith("\\") or anchor.end == len(source.text):
         return source.build_edit_replacing_span(
             anchor.start, anchor.start, line + source.line_ending_characters
         )
-    return source.build_edit_inserting_lines_after_offset(anchor.end - 1, line)
+    return source.insert_after_offset(anchor.end - 1, line)

@@ -19,12 +19,12 @@ from .assignments import Assignment, parse_env_file
 from .environment import (
     BITNAMI_PREFIX,
     SPRING_PREFIX,
-    list_kafka_setting_names_in_environment,
-    read_kafka_settings_from_variables,
+    kafka_setting_names,
+    read_kafka_variables,
 )
 from .nodes import (
     find_last_assigned_value,
-    ignore_broker_settings_on_controller,
+    ignore_on_controller,
     is_dedicated_controller,
     parse_kafka_version,
 )
@@ -47,16 +47,16 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
     interpolation = {**_read_dot_env_file(document, load), **options.variables}
     for root in parse_yaml(source):
         if (include := root.find_node_at_path("include")) is not None:
-            raise _build_unsupported_compose_key_error(include, "include")
+            raise _unsupported_key_error(include, "include")
         services = root.find_node_at_path("services")
         for name, service in dict(services.list_key_value_pairs()).items() if services else ():
-            variables = _list_service_environment_variables(service, load)
+            variables = _service_variables(service, load)
             image = _BROKER_IMAGE.search(service.find_text_at_path("image"))
-            roles = infer_roles_from_setting_names(list_kafka_setting_names_in_environment(variables))
+            roles = infer_roles_from_setting_names(kafka_setting_names(variables))
             if (extends := service.find_node_at_path("extends")) is not None and (
                 roles or image or "kafka" in extends.text
             ):
-                raise _build_unsupported_compose_key_error(extends, "extends")
+                raise _unsupported_key_error(extends, "extends")
             if roles in ((), ("broker",)):
                 roles = ("broker",) if _is_kafka_node(service, variables, image is not None) else ()
             entries = _read_service_settings(
@@ -66,7 +66,7 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
                 entry.variables = interpolation
             if "broker" in roles:
                 _add_kafka_node_to_document(document, name, service, entries, image, interpolation)
-                document.warnings += _warn_about_wrong_environment_variable_prefix(service, entries)
+                document.warnings += _warn_wrong_prefix(service, entries)
     return document
 
 
@@ -75,7 +75,7 @@ def _is_kafka_node(service: Tree, variables: list[Assignment], has_kafka_image: 
     to Kafka, or runs a tool in the Kafka image, is neither.
     """
     # Confluent's examples give the required variables this value in containers that only run a tool.
-    names = list_kafka_setting_names_in_environment([each for each in variables if each.value != "ignored"])
+    names = kafka_setting_names([each for each in variables if each.value != "ignored"])
     if any(name in _NODE_SETTINGS or find_setting_definition("broker", name, "java") for name in names):
         return True
     return has_kafka_image and not (
@@ -86,14 +86,14 @@ def _is_kafka_node(service: Tree, variables: list[Assignment], has_kafka_image: 
 def _read_service_settings(
     document: Document, name: str, service: Tree, variables: list[Assignment], roles: tuple[Role, ...]
 ) -> list[Entry]:
-    add = partial(_build_edit_adding_environment_variable, service)
-    entries, slots = read_kafka_settings_from_variables(
+    add = partial(_add_variable_edit, service)
+    entries, slots = read_kafka_variables(
         variables, roles, add, is_bitnami="bitnami" in service.find_text_at_path("image")
     )
     if any(each.key.startswith(SPRING_PREFIX) for each in variables):
         document.client = "java"
     if is_dedicated_controller(entries):
-        ignore_broker_settings_on_controller(entries)
+        ignore_on_controller(entries)
         slots = [replace(slot, layer=-1) for slot in slots]
     elif roles != ("topic",):
         slots = [replace(slot, node=name) for slot in slots]
@@ -130,7 +130,7 @@ def _add_kafka_node_to_document(
         )
 
 
-def _warn_about_wrong_environment_variable_prefix(service: Tree, entries: list[Entry]) -> list[str]:
+def _warn_wrong_prefix(service: Tree, entries: list[Entry]) -> list[str]:
     """Return a warning for each safety-related environment variable whose prefix belongs to another
     vendor's Kafka image, such as Bitnami's prefix with Apache's image.
     """
@@ -148,7 +148,7 @@ def _warn_about_wrong_environment_variable_prefix(service: Tree, entries: list[E
     ]
 
 
-def _list_service_environment_variables(service: Tree, load: Callable[[str], Source]) -> list[Assignment]:
+def _service_variables(service: Tree, load: Callable[[str], Source]) -> list[Assignment]:
     """Return the environment variables of a Docker Compose service. Those in its `environment` section
     come last, because they take precedence.
     """
@@ -187,7 +187,7 @@ def _parse_environment_list_item(item: Tree) -> Assignment:
     )
 
 
-def _build_edit_adding_environment_variable(service: Tree, key: str, value: str) -> Edit:
+def _add_variable_edit(service: Tree, key: str, value: str) -> Edit:
     environment = service.find_node_at_path("environment")
     if environment is not None and not environment.is_mapping and not environment.is_null:
         return environment.build_edit_appending_list_item(f"{key}={value}")
@@ -204,7 +204,7 @@ def _read_dot_env_file(document: Document, load: Callable[[str], Source]) -> dic
     return {each.key: each.value for each in parse_env_file(load(str(path)))}
 
 
-def _build_unsupported_compose_key_error(tree: Tree, key: str) -> UserError:
+def _unsupported_key_error(tree: Tree, key: str) -> UserError:
     return UserError(
         f"{tree.origin}: chaos does not follow `{key}` references in Compose files: audit the output of `docker compose config` instead"
     )

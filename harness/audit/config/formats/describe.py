@@ -41,15 +41,15 @@ def read_kafka_describe_output(source: Source) -> Document:
     for start, line in _iter_lines_with_offsets(source):
         if found := _TOPIC.match(line):
             entity = _Entity("topic", Level.TOPIC, found["topic"])
-            factor = _build_assignment_from_regex_match(source, start, "ReplicationFactor", found, "factor")
+            factor = _assignment_from_match(source, start, "ReplicationFactor", found, "factor")
             _add_setting_to_document(document, entity, factor, "replication.factor")
-            _read_settings_in_topic_or_broker_header(document, source, entity, start, found)
+            _read_header_settings(document, source, entity, start, found)
         elif found := _PARTITION.match(line):
             document.broker_ids.update(filter(None, found["replicas"].split(",")))
         elif found := _HEADING.match(line):
             entity = _identify_topic_or_broker(found["kind"], found["name"])
             if entity is not None and found["configs"]:
-                _read_settings_in_topic_or_broker_header(document, source, entity, start, found)
+                _read_header_settings(document, source, entity, start, found)
             elif entity is not None:
                 add = partial(_build_edit_adding_setting_line, source, start)
                 document.slots.append(Slot(entity.role, add, entity.topic, entity.node, layer=2))
@@ -57,7 +57,7 @@ def read_kafka_describe_output(source: Source) -> Document:
             _add_setting_to_document(
                 document,
                 entity,
-                _build_assignment_from_regex_match(source, start, found["key"], found, "value"),
+                _assignment_from_match(source, start, found["key"], found, "value"),
                 found["key"],
             )
     document.broker_ids.update(slot.node.removeprefix("broker ") for slot in document.slots if slot.node)
@@ -87,7 +87,7 @@ def _add_setting_to_document(document: Document, entity: _Entity, assignment: As
     document.entries.append(entry)
 
 
-def _read_settings_in_topic_or_broker_header(
+def _read_header_settings(
     document: Document, source: Source, entity: _Entity, start: int, heading: re.Match[str]
 ) -> None:
     """Read the comma-separated settings at the end of a topic or broker heading line, and add them to the
@@ -99,7 +99,7 @@ def _read_settings_in_topic_or_broker_header(
         _add_setting_to_document(
             document,
             entity,
-            _build_assignment_from_regex_match(source, start, found["key"], found, "value"),
+            _assignment_from_match(source, start, found["key"], found, "value"),
             found["key"],
         )
     separator = "\tConfigs: " if not has_list else "," if heading["configs"] else ""
@@ -110,7 +110,7 @@ def _read_settings_in_topic_or_broker_header(
     document.slots.append(Slot(entity.role, build_edit_appending_setting, entity.topic, entity.node, layer=2))
 
 
-def _build_assignment_from_regex_match(
+def _assignment_from_match(
     source: Source, line_start: int, key: str, found: re.Match[str], group: str
 ) -> Assignment:
     start, end = line_start + found.start(group), line_start + found.end(group)
@@ -120,4 +120,4 @@ def _build_assignment_from_regex_match(
 
 
 def _build_edit_adding_setting_line(source: Source, heading_start: int, name: str, value: str) -> Edit:
-    return source.build_edit_inserting_lines_after_offset(heading_start, f"  {name}={value} sensitive=false")
+    return source.insert_after_offset(heading_start, f"  {name}={value} sensitive=false")

@@ -10,7 +10,7 @@ from typing import get_args
 from ....api.errors import UserError, make_unknown_name_error
 from ..document import Document
 from ..model import Format, ReadOptions
-from ..names import find_kafka_roles_that_accept_setting
+from ..names import accepting_roles
 from ..source import Source
 from .compose import read_docker_compose_file
 from .describe import is_kafka_describe_output, read_kafka_describe_output
@@ -22,9 +22,7 @@ from .strimzi import read_strimzi_resources
 from .yaml_tree import parse_yaml
 
 
-def read_config_file_in_detected_format(
-    path: str, options: ReadOptions, load: Callable[[str], Source]
-) -> Document:
+def read_detected_format(path: str, options: ReadOptions, load: Callable[[str], Source]) -> Document:
     """Read and parse one configuration file. Raises `UserError` if the file has no Kafka settings."""
     source = load(path)
     chosen = options.formats.get(path) or _detect_format(source)
@@ -45,7 +43,7 @@ def read_config_file_in_detected_format(
             raise make_unknown_name_error("format", chosen, get_args(Format))
     declares_something = document.node_groups or (chosen in ("describe", "strimzi") and document.slots)
     if not declares_something and not any(
-        find_kafka_roles_that_accept_setting(entry.name) or chosen == "spring" for entry in document.entries
+        accepting_roles(entry.name) or chosen == "spring" for entry in document.entries
     ):
         raise UserError(
             f"{path}:1: no Kafka settings found (read as {chosen}): check the path, or pass --format {path}=FORMAT "

@@ -6,19 +6,19 @@ import re
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from ..defaults import find_broker_topic_or_client_setting_definition
+from ..defaults import find_any_definition
 from ..document import Document, Entry, Level, Slot
 from ..model import ReadOptions, Role
 from ..source import Edit, Source
-from .assignments import Assignment, build_edit_inserting_line_after_assignment, parse_env_file
-from .nodes import restrict_settings_to_node_id_in_file
+from .assignments import Assignment, insert_after_assignment, parse_env_file
+from .nodes import restrict_to_node
 from .roles import (
     CLIENT_ROLES,
-    classify_file_as_broker_topic_or_client_config,
-    find_kafka_roles_that_setting_applies_to,
-    split_producer_or_consumer_prefix,
+    applicable_roles,
+    classify_file,
+    split_client_prefix,
 )
-from .spring_names import convert_spring_property_to_kafka_settings
+from .spring_names import convert_property
 
 AddVariable = Callable[[str, str], Edit]
 BITNAMI_PREFIX, SPRING_PREFIX = "KAFKA_CFG_", "SPRING_KAFKA_"
@@ -26,37 +26,27 @@ BITNAMI_PREFIX, SPRING_PREFIX = "KAFKA_CFG_", "SPRING_KAFKA_"
 
 def read_env_file(source: Source, options: ReadOptions) -> Document:
     variables = parse_env_file(source)
-    roles, reason = classify_file_as_broker_topic_or_client_config(
-        source.path, list_kafka_setting_names_in_environment(variables), options
-    )
+    roles, reason = classify_file(source.path, kafka_setting_names(variables), options)
     document = Document(source.path, "env", reason)
-    related = [
-        each
-        for each in variables
-        if find_broker_topic_or_client_setting_definition(_convert_variable_to_setting_name(each.key))
-    ]
+    related = [each for each in variables if find_any_definition(_variable_to_setting(each.key))]
     last = next(reversed(related or variables), None)
     export = "export " if last and source.text.startswith("export ", last.start) else ""
 
-    def build_edit_adding_environment_variable(key: str, value: str) -> Edit:
-        return build_edit_inserting_line_after_assignment(source, last, f"{export}{key}={value}")
+    def add_variable(key: str, value: str) -> Edit:
+        return insert_after_assignment(source, last, f"{export}{key}={value}")
 
-    document.entries, document.slots = read_kafka_settings_from_variables(
-        variables, roles, build_edit_adding_environment_variable
-    )
+    document.entries, document.slots = read_kafka_variables(variables, roles, add_variable)
     if any(each.key.startswith(SPRING_PREFIX) for each in variables):
         document.client = "java"
-    restrict_settings_to_node_id_in_file(document)
+    restrict_to_node(document)
     return document
 
 
-def list_kafka_setting_names_in_environment(variables: Sequence[Assignment]) -> list[str]:
-    return [
-        _convert_variable_to_setting_name(each.key) for each in variables if each.key.startswith("KAFKA_")
-    ]
+def kafka_setting_names(variables: Sequence[Assignment]) -> list[str]:
+    return [_variable_to_setting(each.key) for each in variables if each.key.startswith("KAFKA_")]
 
 
-def read_kafka_settings_from_variables(
+def read_kafka_variables(
     variables: Sequence[Assignment], roles: Sequence[Role], add: AddVariable, *, is_bitnami: bool = False
 ) -> tuple[list[Entry], list[Slot]]:
     """Return the Kafka settings in the environment variables of one process, and the positions at which
@@ -71,16 +61,12 @@ def read_kafka_settings_from_variables(
     prefixes = dict.fromkeys(roles, prefix)
     for each in variables:
         if each.key.startswith(SPRING_PREFIX):
-            entries += convert_spring_property_to_kafka_settings(each, each.key.lower().replace("_", "."))
+            entries += convert_property(each, each.key.lower().replace("_", "."))
             prefixes |= {role: f"{SPRING_PREFIX}{role.upper()}_PROPERTIES_" for role in CLIENT_ROLES}
         elif each.key.startswith("KAFKA_"):
-            name = _convert_variable_to_setting_name(each.key)
-            prefixed = split_producer_or_consumer_prefix(name)
-            own_roles, name = (
-                ([prefixed[0]], prefixed[1])
-                if prefixed
-                else find_kafka_roles_that_setting_applies_to(name, roles)
-            )
+            name = _variable_to_setting(each.key)
+            prefixed = split_client_prefix(name)
+            own_roles, name = ([prefixed[0]], prefixed[1]) if prefixed else applicable_roles(name, roles)
             entries += [each.to_kafka_setting_entry(role, name) for role in own_roles]
             if prefixed:
                 prefixes[prefixed[0]] = f"{prefix}{prefixed[0].upper()}_"
@@ -96,6 +82,6 @@ def _build_edit_adding_setting(add: AddVariable, prefix: str, name: str, value: 
     return add(prefix + name.upper().replace(".", "_"), value)
 
 
-def _convert_variable_to_setting_name(variable: str) -> str:
+def _variable_to_setting(variable: str) -> str:
     name = variable.removeprefix(BITNAMI_PREFIX).removeprefix("KAFKA_").lower()
     return re.sub("_{1,3}", lambda found: {"_": ".", "__": "_", "___": "-"}[found[0]], name)

@@ -10,12 +10,12 @@ from ..defaults import UNCLEAN
 from ..document import Document, Entry, Level
 
 
-def restrict_settings_to_node_id_in_file(document: Document) -> None:
+def restrict_to_node(document: Document) -> None:
     """If a configuration file sets a node ID, mark its settings as applying only to that Kafka node."""
     entries = [entry for entry in document.entries if entry.role == "broker"]
     node_id = find_last_assigned_value(entries, "node.id") or find_last_assigned_value(entries, "broker.id")
     if is_dedicated_controller(entries):
-        ignore_broker_settings_on_controller(entries)
+        ignore_on_controller(entries)
         document.slots = [replace(slot, layer=-1) for slot in document.slots]
     elif node_id.isdecimal():
         document.broker_ids.add(node_id)
@@ -32,7 +32,7 @@ def is_dedicated_controller(entries: Sequence[Entry]) -> bool:
     return find_last_assigned_value(entries, "process.roles") == "controller"
 
 
-def ignore_broker_settings_on_controller(entries: Sequence[Entry]) -> None:
+def ignore_on_controller(entries: Sequence[Entry]) -> None:
     """Mark the settings of a dedicated controller as ignored. The exception is a setting that enables
     unclean leader election, because controllers elect the leaders.
     """

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from ..defaults import find_broker_topic_or_client_setting_definition
+from ..defaults import find_any_definition
 from ..document import Document, Level, Slot
 from ..model import ReadOptions
-from ..names import find_kafka_roles_that_accept_setting
+from ..names import accepting_roles
 from ..source import Edit, Source
-from .assignments import Assignment, build_edit_inserting_line_after_assignment, parse_properties
-from .nodes import restrict_settings_to_node_id_in_file
+from .assignments import Assignment, insert_after_assignment, parse_properties
+from .nodes import restrict_to_node
 from .roles import (
     CLIENT_ROLES,
-    classify_file_as_broker_topic_or_client_config,
-    find_kafka_roles_that_setting_applies_to,
+    applicable_roles,
+    classify_file,
 )
 
 
@@ -24,9 +24,9 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
     keys = [each.key for each in assignments]
     # Python clients write every name with underscores. One such name among others is a typing error.
     is_python = not any("." in key for key in keys) and any(
-        "_" in key and find_kafka_roles_that_accept_setting(key.replace("_", ".")) for key in keys
+        "_" in key and accepting_roles(key.replace("_", ".")) for key in keys
     )
-    roles, reason = classify_file_as_broker_topic_or_client_config(
+    roles, reason = classify_file(
         source.path, [key.replace("_", ".") if is_python else key for key in keys], options
     )
     is_python = is_python and set(roles) <= set(CLIENT_ROLES)
@@ -34,9 +34,7 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
     if is_python:
         document.client = "aiokafka" if "max_batch_size" in keys else "kafka-python"
     for each in assignments:
-        own_roles, name = find_kafka_roles_that_setting_applies_to(
-            each.key.replace("_", ".") if is_python else each.key, roles
-        )
+        own_roles, name = applicable_roles(each.key.replace("_", ".") if is_python else each.key, roles)
         document.entries += [each.to_kafka_setting_entry(role, name) for role in own_roles]
     for entry in document.entries:
         entry.level = Level.TOPIC if entry.role == "topic" else Level.FILE
@@ -45,17 +43,13 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
         document.slots.append(
             Slot(role, partial(_build_edit_adding_property, source, assignments, prefix, is_python))
         )
-    restrict_settings_to_node_id_in_file(document)
+    restrict_to_node(document)
     return document
 
 
 def _build_edit_adding_property(
     source: Source, assignments: Sequence[Assignment], prefix: str, is_python: bool, name: str, value: str
 ) -> Edit:
-    related = [
-        each for each in assignments if find_broker_topic_or_client_setting_definition(each.key)
-    ] or assignments
+    related = [each for each in assignments if find_any_definition(each.key)] or assignments
     key = (prefix + name).replace(".", "_") if is_python else prefix + name
-    return build_edit_inserting_line_after_assignment(
-        source, related[-1] if related else None, f"{key}={value}"
-    )
+    return insert_after_assignment(source, related[-1] if related else None, f"{key}={value}")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ....api.errors import make_unknown_name_error
 from ..model import ReadOptions, Role
-from ..names import find_kafka_roles_that_accept_setting, list_setting_names_for_role
+from ..names import accepting_roles, list_setting_names_for_role
 
 CLIENT_ROLES: tuple[Role, ...] = ("producer", "consumer")
 _ROLE_OPTIONS: dict[str, tuple[Role, ...]] = {
@@ -34,9 +34,7 @@ def get_file_roles_from_command_line(path: str, options: ReadOptions) -> tuple[R
     return None if given is None else _ROLE_OPTIONS[given]
 
 
-def classify_file_as_broker_topic_or_client_config(
-    path: str, names: Sequence[str], options: ReadOptions
-) -> tuple[tuple[Role, ...], str]:
+def classify_file(path: str, names: Sequence[str], options: ReadOptions) -> tuple[tuple[Role, ...], str]:
     """Decide whether a file configures a broker, topic, producer or consumer. Return these roles and the
     reason for the decision. A file without Kafka settings has no roles.
     """
@@ -57,12 +55,7 @@ def infer_roles_from_setting_names(names: Sequence[str]) -> tuple[Role, ...]:
     """Return the roles (broker, topic, producer or consumer) to which most of the given setting names
     belong.
     """
-    candidates = [
-        ["producer"]
-        if split_producer_or_consumer_prefix(name)
-        else find_kafka_roles_that_accept_setting(name)
-        for name in names
-    ]
+    candidates = [["producer"] if split_client_prefix(name) else accepting_roles(name) for name in names]
     votes = Counter(
         group
         for roles in candidates
@@ -73,20 +66,16 @@ def infer_roles_from_setting_names(names: Sequence[str]) -> tuple[Role, ...]:
     winner = max(("client", "broker", "topic"), key=votes.__getitem__)
     if winner != "client":
         return _ROLE_OPTIONS[winner]
-    exclusive = {
-        roles[0]
-        for name in names
-        if len(roles := find_kafka_roles_that_setting_applies_to(name, CLIENT_ROLES)[0]) == 1
-    }
+    exclusive = {roles[0] for name in names if len(roles := applicable_roles(name, CLIENT_ROLES)[0]) == 1}
     return tuple(role for role in CLIENT_ROLES if role in exclusive) or CLIENT_ROLES
 
 
-def split_producer_or_consumer_prefix(name: str) -> tuple[Role, str] | None:
+def split_client_prefix(name: str) -> tuple[Role, str] | None:
     """Split a prefixed setting name such as `producer.acks` into the client role (`producer`) and the
     Kafka setting name (`acks`).
     """
     for role in CLIENT_ROLES:
-        if name.startswith(f"{role}.") and not find_kafka_roles_that_accept_setting(name):
+        if name.startswith(f"{role}.") and not accepting_roles(name):
             return (
                 (role, rest)
                 if (rest := name.removeprefix(f"{role}.")) in list_setting_names_for_role(role)
@@ -95,11 +84,11 @@ def split_producer_or_consumer_prefix(name: str) -> tuple[Role, str] | None:
     return None
 
 
-def find_kafka_roles_that_setting_applies_to(name: str, roles: Sequence[Role]) -> tuple[list[Role], str]:
+def applicable_roles(name: str, roles: Sequence[Role]) -> tuple[list[Role], str]:
     """Return the roles among `roles` (such as producer and consumer) to which a setting applies, and the
     setting's name without a role prefix.
     """
-    prefixed = split_producer_or_consumer_prefix(name)
+    prefixed = split_client_prefix(name)
     if prefixed is not None and prefixed[0] in roles:
         return [prefixed[0]], prefixed[1]
     return [role for role in roles if name in list_setting_names_for_role(role)] or list(roles), name

@@ -13,9 +13,9 @@ from ..document import Document, Slot
 from ..model import ReadOptions, Role
 from ..placeholders import expand_placeholders
 from ..source import Edit, Source
-from .assignments import Assignment, build_edit_inserting_line_after_assignment, parse_properties
+from .assignments import Assignment, insert_after_assignment, parse_properties
 from .roles import CLIENT_ROLES, get_file_roles_from_command_line
-from .spring_names import TYPED_NAMES, convert_spring_property_to_kafka_settings
+from .spring_names import TYPED_NAMES, convert_property
 from .yaml_tree import Tree, parse_yaml
 
 _ACTIVATION_KEYS = ("spring.config.activate.on-profile", "spring.profiles")
@@ -61,11 +61,7 @@ def read_spring_boot_config_file(source: Source, options: ReadOptions, *, is_yam
     layer = 2 * (file_profile is not None) + (not is_yaml)
     variables = {each.key: each.value for section in active for each in section.assignments}
     for section in sections:
-        entries = [
-            entry
-            for each in section.assignments
-            for entry in convert_spring_property_to_kafka_settings(each, each.key)
-        ]
+        entries = [entry for each in section.assignments for entry in convert_property(each, each.key)]
         is_active = section in active and not is_other_profile
         for entry in entries:
             entry.layer = layer
@@ -140,4 +136,4 @@ def _build_edit_adding_property_line(
     source: Source, group: list[Assignment], path: Sequence[str], value: str
 ) -> Edit:
     related = [each for each in group if each.key.startswith(".".join(path[:3]))] or group
-    return build_edit_inserting_line_after_assignment(source, related[-1], f"{'.'.join(path)}={value}")
+    return insert_after_assignment(source, related[-1], f"{'.'.join(path)}={value}")

@@ -7,7 +7,7 @@ import re
 from ..document import Entry
 from ..model import Role
 from .assignments import Assignment
-from .roles import CLIENT_ROLES, find_kafka_roles_that_setting_applies_to
+from .roles import CLIENT_ROLES, applicable_roles
 
 _COMMON = "bootstrap.servers client.id security.protocol"
 TYPED_NAMES: dict[Role, dict[str, str]] = {
@@ -50,7 +50,7 @@ _COMMON_PROPERTIES, _TYPED, _CLIENT_PROPERTIES = range(3)
 """The order in which Spring merges the three ways to write a setting."""
 
 
-def convert_spring_property_to_kafka_settings(assignment: Assignment, key: str) -> list[Entry]:
+def convert_property(assignment: Assignment, key: str) -> list[Entry]:
     """Convert one Spring Boot property to Kafka setting assignments. The result is empty if the property
     is not about Kafka.
     """
@@ -66,7 +66,7 @@ def convert_spring_property_to_kafka_settings(assignment: Assignment, key: str) 
         return [entry]
     roles = [role for role in CLIENT_ROLES if (found["role"] or role).lower() == role]
     if found["map"]:
-        own_roles, name = find_kafka_roles_that_setting_applies_to(found["name"], roles)
+        own_roles, name = applicable_roles(found["name"], roles)
         entries = [assignment.to_kafka_setting_entry(role, name) for role in own_roles]
         for entry in entries:
             entry.specificity = _CLIENT_PROPERTIES if found["role"] else _COMMON_PROPERTIES
@@ -82,9 +82,7 @@ def convert_spring_property_to_kafka_settings(assignment: Assignment, key: str) 
         return entries
     name = re.sub(r"(?<=[a-z])(?=[A-Z])|[-_]", ".", found["name"]).lower()
     entry = assignment.to_kafka_setting_entry(
-        "consumer"
-        if name.startswith("listener.")
-        else find_kafka_roles_that_setting_applies_to(name, roles)[0][0],
+        "consumer" if name.startswith("listener.") else applicable_roles(name, roles)[0][0],
         name,
     )
     entry.ignored = (
@@ -97,7 +95,7 @@ def convert_spring_property_to_kafka_settings(assignment: Assignment, key: str) 
     return [entry]
 
 
-def convert_spring_value_to_kafka_format(entry: Entry) -> str:
+def convert_spring_value(entry: Entry) -> str:
     """Convert a Spring Boot value to the form that Kafka expects. The value may be a duration such as
     `3s`, a size such as `16KB`, or a boolean such as `off`.
     """

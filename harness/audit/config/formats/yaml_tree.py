@@ -145,16 +145,14 @@ class Tree:
         else:
             column, offset = (
                 self.node.value[0][0].start_mark.column,
-                self._find_offset_of_last_key_with_inline_value(),
+                self._last_inline_key_offset(),
             )
         lines = [f"{' ' * (column + 2 * depth)}{key}:" for depth, key in enumerate(path)]
         lines[-1] += f" {value}"
         if offset is not None:
-            return (
-                self.source.build_edit_inserting_lines_after_offset
-                if self.is_null
-                else self.source.build_edit_inserting_lines_before_or_after_line
-            )(offset, *lines)
+            return (self.source.insert_after_offset if self.is_null else self.source.insert_beside_line)(
+                offset, *lines
+            )
         first = self.node.value[0][0].start_mark.index
         return self.source.build_edit_replacing_span(
             first, first, self.source.line_ending_characters.join([*lines, " " * column])[column:]
@@ -167,13 +165,13 @@ class Tree:
         lines = self.source.find_line_numbers_in_span(self.node.start_mark.index, self.node.end_mark.index)
         dash = next(found for line in lines if (found := re.match(r" *-(?=\s)", self.source.lines[line - 1])))
         ends = [item.end_mark.index - 1 for item in self.node.value]
-        return self.source.build_edit_inserting_lines_before_or_after_line(max(ends), f"{dash[0]} {text}")
+        return self.source.insert_beside_line(max(ends), f"{dash[0]} {text}")
 
     def _insert_into_flow_collection(self, bracket: str, text: str) -> Edit:
         start = self.source.text.index(bracket, self.node.start_mark.index) + 1
         return self.source.build_edit_replacing_span(start, start, text + (", " if self.node.value else ""))
 
-    def _find_offset_of_last_key_with_inline_value(self) -> int | None:
+    def _last_inline_key_offset(self) -> int | None:
         """Return the character offset of the last key in this YAML mapping whose value is a scalar on the
         same line as the key.
         """

@@ -23,7 +23,7 @@ def compute_target_assignment(group: ConsumerGroup) -> Target:
     """
     wanted = {
         m.id: [group.topics[name] for name in get_subscribed_topics(m, group.topics)]
-        for m in _sort_members_by_instance_or_member_id(group)
+        for m in _sort_members(group)
     }
     return ASSIGNORS[group.assignor](wanted, group.target)
 
@@ -40,8 +40,8 @@ def assign_partitions_uniformly(wanted: Subscriptions, before: Mapping[str, Sequ
         taken.update(dict.fromkeys(has[name], name))
     for partition in sorted({p for partitions in may_have.values() for p in partitions}):
         if partition not in taken:
-            _assign_partition_to_least_loaded_member(partition, may_have, has)
-    _even_out_partition_counts_across_members(may_have, has)
+            _assign_to_least_loaded(partition, may_have, has)
+    _even_out(may_have, has)
     return {name: tuple(sorted(partitions)) for name, partitions in has.items()}
 
 
@@ -64,14 +64,14 @@ ASSIGNORS: Mapping[str, Callable[[Subscriptions, Mapping[str, Sequence[Partition
 )
 
 
-def _sort_members_by_instance_or_member_id(group: ConsumerGroup) -> list[ConsumerMember]:
+def _sort_members(group: ConsumerGroup) -> list[ConsumerMember]:
     """Sort static members by instance id and the others by member id, so that a returning static member
     keeps its position.
     """
     return sorted(group.members.values(), key=lambda m: (m.instance is None, m.instance or m.id))
 
 
-def _assign_partition_to_least_loaded_member(
+def _assign_to_least_loaded(
     partition: Partition, may_have: Mapping[str, set[Partition]], has: dict[str, list[Partition]]
 ) -> None:
     """Assign the partition to the subscriber that has the fewest partitions."""
@@ -79,9 +79,7 @@ def _assign_partition_to_least_loaded_member(
     has[name].append(partition)
 
 
-def _even_out_partition_counts_across_members(
-    may_have: Mapping[str, set[Partition]], has: dict[str, list[Partition]]
-) -> None:
+def _even_out(may_have: Mapping[str, set[Partition]], has: dict[str, list[Partition]]) -> None:
     """Move partitions from one group member to another that has at least two fewer partitions, until no
     such move is possible.
     """

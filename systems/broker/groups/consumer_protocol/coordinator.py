@@ -19,7 +19,7 @@ from ...protocol import messages
 from .. import codec
 from ..shard import Groups, GroupShard
 from ..state import State
-from .describe import build_describe_group_error_response, describe_group
+from .describe import describe_error_response, describe_group
 from .members import (
     GroupConfig,
     apply_heartbeat_to_group,
@@ -55,7 +55,7 @@ class ConsumerProtocol:
         session_ms = int(config.get("group.consumer.session.timeout.ms", _SESSION_MS))
         self._clocks = MemberTimers(session_ms / 1_000, self._schedule_member_removal)
 
-    def raise_if_classic_protocol_member_cannot_join(self, shard: GroupShard, group_id: str) -> None:
+    def check_classic_join(self, shard: GroupShard, group_id: str) -> None:
         """Check that a consumer that uses the classic group protocol, instead of the KIP-848 protocol, may
         join the group.
 
@@ -154,21 +154,21 @@ class ConsumerProtocol:
         the old and the new group. If the group does not exist and `makes` is True, create it first.
         """
         async with shard.state.get_group_lock(group_id):
-            self._log.raise_unless_still_partition_leader(shard)
+            self._log.require_leadership(shard)
             before = self._get_or_create_group(shard, group_id, makes=makes)
             after = decide(before)
             if before.members and not after.members:
                 now_ms = self._broker.env.wall_clock.time_ns() // 1_000_000
                 after = msgspec.structs.replace(after, emptied_ms=now_ms)
             if after != before:
-                await self._log.append(shard, [codec.encode_consumer_protocol_group_record(after)])
+                await self._log.append(shard, [codec.encode_consumer_record(after)])
                 shard.state.store_consumer_group(after)
                 self._broker.env.step("group.generation.written")
                 for member_id in before.members:
                     if member_id not in after.members:
                         self._clocks.cancel_member_timers(group_id, member_id)
                 self._emit_group_change_events(before, after)
-            self._log.raise_unless_still_partition_leader(shard)
+            self._log.require_leadership(shard)
             return before, after
 
     def _get_or_create_group(self, shard: GroupShard, group_id: str, *, makes: bool) -> ConsumerGroup:
@@ -242,7 +242,7 @@ class ConsumerProtocol:
         try:
             group = self._log.get_loaded_partition_for_key(group_id).state.consumer_groups.get(group_id)
         except KafkaError as error:
-            return build_describe_group_error_response(group_id, error.code)
+            return describe_error_response(group_id, error.code)
         if group is None:
-            return build_describe_group_error_response(group_id, ErrorCode.group_id_not_found)
+            return describe_error_response(group_id, ErrorCode.group_id_not_found)
         return describe_group(group, self._broker.image)

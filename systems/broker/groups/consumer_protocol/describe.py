@@ -44,7 +44,7 @@ def describe_group(group: ConsumerGroup, image: MetadataImage) -> dict[str, Any]
     }
 
 
-def build_describe_group_error_response(group_id: str, code: ErrorCode) -> dict[str, Any]:
+def describe_error_response(group_id: str, code: ErrorCode) -> dict[str, Any]:
     return {
         "error_code": code,
         "error_message": f"Group {group_id} not found." if code is ErrorCode.group_id_not_found else None,

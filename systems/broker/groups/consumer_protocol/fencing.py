@@ -30,7 +30,7 @@ def check_offset_commit_allowed(
             ErrorCode.unsupported_version,
             "members of this consumer group must use OffsetCommit version 9 or later",
         )
-    _validate_member_epoch_for_committed_partitions(group, member_id, epoch, partitions)
+    _validate_commit_epoch(group, member_id, epoch, partitions)
 
 
 def check_transactional_commit(
@@ -46,7 +46,7 @@ def check_transactional_commit(
         return
     _check_member_in_group(group, member_id)
     try:
-        _validate_member_epoch_for_committed_partitions(group, member_id, epoch, partitions)
+        _validate_commit_epoch(group, member_id, epoch, partitions)
     except KafkaError as error:
         raise KafkaError(ErrorCode.illegal_generation, str(error)) from error
 
@@ -64,7 +64,7 @@ def _check_member_in_group(group: ConsumerGroup, member_id: str) -> None:
         raise KafkaError(ErrorCode.unknown_member_id)
 
 
-def _validate_member_epoch_for_committed_partitions(
+def _validate_commit_epoch(
     group: ConsumerGroup, member_id: str, epoch: int, partitions: Iterable[Partition]
 ) -> None:
     """Check the member's epoch. An older epoch is accepted for partitions that the member has owned

@@ -11,7 +11,7 @@ from kio.schema.errors import ErrorCode
 from ...control_plane.metadata import MetadataImage
 from ...interfaces import KafkaError
 from .assignors import ASSIGNORS, compute_target_assignment
-from .reconciliation import reconcile_member_with_target_assignment
+from .reconciliation import reconcile_member
 from .state import JOINS, LEFT_FOR_A_WHILE, ConsumerGroup, ConsumerMember, Partition
 from .subscriptions import compile_topic_subscription_regex, get_topic_metadata
 
@@ -58,7 +58,7 @@ def apply_heartbeat_to_group(
     """
     after, member = _find_or_admit_member(group, beat, rules)
     told = _update_member_from_heartbeat(member, beat)
-    if _get_fields_that_affect_assignment(told) != _get_fields_that_affect_assignment(member):
+    if _assignment_fields(told) != _assignment_fields(member):
         after = msgspec.structs.replace(after, epoch=after.epoch + 1)
     after = after.copy_with_member(told)
     topics = get_topic_metadata(after.members.values(), image)
@@ -70,7 +70,7 @@ def apply_heartbeat_to_group(
         after = msgspec.structs.replace(
             after, assignment_epoch=after.epoch, target=compute_target_assignment(after)
         )
-    step = reconcile_member_with_target_assignment(after, told, beat.owned, hurries=rules.hurries)
+    step = reconcile_member(after, told, beat.owned, hurries=rules.hurries)
     return after.copy_with_member(step), step
 
 
@@ -179,7 +179,7 @@ def _get_value_or_default(value: int | None, known: int) -> int:
     return known if value is None else value
 
 
-def _get_fields_that_affect_assignment(member: ConsumerMember) -> tuple[object, ...]:
+def _assignment_fields(member: ConsumerMember) -> tuple[object, ...]:
     """Return the fields of a group member that affect partition assignment. The group's assignment is
     recomputed when one of these fields changes or is first set.
     """

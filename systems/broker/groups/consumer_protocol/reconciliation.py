@@ -19,7 +19,7 @@ import msgspec
 from .state import ConsumerGroup, ConsumerMember, MemberState, Partition
 
 
-def reconcile_member_with_target_assignment(
+def reconcile_member(
     group: ConsumerGroup,
     member: ConsumerMember,
     owned: Collection[Partition] | None,
@@ -36,15 +36,13 @@ def reconcile_member_with_target_assignment(
         case MemberState.STABLE if member.epoch == group.assignment_epoch:
             return member
         case MemberState.UNREVOKED_PARTITIONS:
-            if _member_might_still_own_any_partition(owned, member.revoking):
+            if _may_own_partitions(owned, member.revoking):
                 return member
-            return _advance_member_towards_target_assignment(
-                group, member, member.epoch + 1, owned, hurries=hurries
-            )
-    return _advance_member_towards_target_assignment(group, member, member.epoch, owned, hurries=hurries)
+            return _advance_member(group, member, member.epoch + 1, owned, hurries=hurries)
+    return _advance_member(group, member, member.epoch, owned, hurries=hurries)
 
 
-def _advance_member_towards_target_assignment(
+def _advance_member(
     group: ConsumerGroup,
     member: ConsumerMember,
     epoch: int,
@@ -56,7 +54,7 @@ def _advance_member_towards_target_assignment(
     since = dict(zip(member.assigned, member.since, strict=True))
     kept = tuple(p for p in member.assigned if p in target)
     given_up = tuple(p for p in member.assigned if p not in target)
-    if given_up and _member_might_still_own_any_partition(owned, given_up):
+    if given_up and _may_own_partitions(owned, given_up):
         return msgspec.structs.replace(
             member,
             epoch=epoch,
@@ -82,9 +80,7 @@ def _advance_member_towards_target_assignment(
     )
 
 
-def _member_might_still_own_any_partition(
-    owned: Collection[Partition] | None, partitions: Collection[Partition]
-) -> bool:
+def _may_own_partitions(owned: Collection[Partition] | None, partitions: Collection[Partition]) -> bool:
     """Return True if the member may own any of `partitions`. A member that does not report its partitions
     may own all of them.
     """

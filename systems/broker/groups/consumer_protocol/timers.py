@@ -70,7 +70,7 @@ class MemberTimers:
         if revokes:
             timer = asyncio.get_running_loop().call_later(
                 member.rebalance_timeout_ms / 1_000,
-                self._expel_member_on_revocation_timeout,
+                self._on_revocation_timeout,
                 shard,
                 key,
                 member.epoch,
@@ -86,7 +86,7 @@ class MemberTimers:
         del self._sessions[key]
         self._expel(shard, *key, lambda member: key not in self._sessions)
 
-    def _expel_member_on_revocation_timeout(self, shard: GroupShard, key: Key, epoch: int) -> None:
+    def _on_revocation_timeout(self, shard: GroupShard, key: Key, epoch: int) -> None:
         del self._revocations[key]
         self._expel(
             shard,

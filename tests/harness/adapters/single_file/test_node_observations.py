@@ -21,8 +21,8 @@ from chaos_harness.harness.adapters.single_file.node_observations import ClientO
 def test_whoever_takes_writes_that_others_refuse_leads(met: str, leader: str | None) -> None:
     learned = ClientObservations()
     for each in met.split():
-        learned.record_whether_node_accepted_request("put", each[:-1], taken=each.endswith("+"))
-        learned.record_whether_node_accepted_request("get", "n9", taken=False)
+        learned.record_response("put", each[:-1], taken=each.endswith("+"))
+        learned.record_response("get", "n9", taken=False)
     assert learned.leader == leader
 
 
@@ -33,5 +33,5 @@ def test_whoever_takes_writes_that_others_refuse_leads(met: str, leader: str | N
 def test_who_alone_has_ever_led(met: str, only: str | None) -> None:
     learned = ClientObservations()
     for each in met.split():
-        learned.record_whether_node_accepted_request("put", each[:-1], taken=each.endswith("+"))
+        learned.record_response("put", each[:-1], taken=each.endswith("+"))
     assert learned.only_node_that_accepted_writes == only

@@ -12,7 +12,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.audit.config import (
     build_config_file_diffs,
     read_configuration,
-    read_configuration_with_changes_applied,
+    read_with_changes,
 )
 
 SAMPLES = sorted(path.parent for path in (Path(__file__).parents[1] / "samples").glob("*/expected.toml"))
@@ -32,7 +32,7 @@ COMPOSE = "services:\n  k:\n    image: apache/kafka\n"
 def check_round_trip(options):
     if shutil.which("patch") is None:
         pytest.skip("needs the patch program")
-    predicted = read_configuration_with_changes_applied(options, CHANGE)
+    predicted = read_with_changes(options, CHANGE)
     patches = build_config_file_diffs(options, CHANGE)
     diff = "".join(each.diff for each in patches)
     assert "sample-secret" not in diff
@@ -114,14 +114,9 @@ def test_change_of_an_option(write_files):
     assert [(each.diff, each.note) for each in build_config_file_diffs(options, {"acks": "all"})] == [
         ("", "Pass --set acks=all.")
     ]
-    assert (
-        read_configuration_with_changes_applied(options, {"acks": "all"}).chaos_settings["enable.idempotence"]
-        == "true"
-    )
+    assert read_with_changes(options, {"acks": "all"}).chaos_settings["enable.idempotence"] == "true"
 
 
 def test_change_that_kafka_rejects(write_files):
     with pytest.raises(UserError, match="rejects acks=1"):
-        read_configuration_with_changes_applied(
-            write_files({"p": "acks=1\n"}), {"enable.idempotence": "true"}
-        )
+        read_with_changes(write_files({"p": "acks=1\n"}), {"enable.idempotence": "true"})

@@ -12,7 +12,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.audit.experiments.failures import Failure, Scenario
 from chaos_harness.harness.audit.experiments.fixes import Fix, FixSearch
 from chaos_harness.harness.audit.experiments.observation import Observation
-from chaos_harness.harness.audit.experiments.table import run_failure_scenarios_and_tabulate_results
+from chaos_harness.harness.audit.experiments.table import run_scenarios
 from tests.seeds import examples
 
 KEYS = "abcde"
@@ -67,9 +67,7 @@ class RuledSystem:
         return Observation(seed=seed, dir="", harms={} if safe else {"lost": "x"}, unavailable="e" in keys)
 
     def find_fixes(self, *tolerated: str) -> list[Fix]:
-        return FixSearch(
-            self, self, run_failure_scenarios_and_tabulate_results(self, self.list_failures({}), 2), 2
-        ).find_fixes(tolerated)
+        return FixSearch(self, self, run_scenarios(self, self.list_failures({}), 2), 2).find_fixes(tolerated)
 
 
 CURES = st.lists(st.sets(st.sampled_from(KEYS), min_size=1, max_size=3), min_size=1, max_size=3)

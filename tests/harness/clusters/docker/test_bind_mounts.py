@@ -38,7 +38,7 @@ def test_a_mount_that_cannot_be_copied_is_refused(tmp_path: Path) -> None:
 def test_no_host_path_is_mounted_writable(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     node = define((tmp_path, "/a", "rw"), (tmp_path / "file", "/b", "rw"), (tmp_path, "/c", "ro"))
-    mounts = BindMountCopies({"a": node}, tmp_path / "run").build_docker_mounts_for_container(node, {})
+    mounts = BindMountCopies({"a": node}, tmp_path / "run").build_docker_mounts(node, {})
     assert [(m["Target"], m["ReadOnly"]) for m in mounts if m["Type"] == "bind"] == [("/c", True)]
 
 
@@ -60,11 +60,11 @@ def test_containers_write_to_copies_that_are_removed_with_the_run(engine: Any, t
     copies = BindMountCopies(nodes, tmp_path / "run")
 
     def execute(node: str, script: str) -> list[str]:
-        mounts = copies.build_docker_mounts_for_container(nodes[node], {LABEL: run})
+        mounts = copies.build_docker_mounts(nodes[node], {LABEL: run})
         created = engine.containers.create(
             BASE_NAME, ["sh", "-ec", script], mounts=mounts, labels={LABEL: run}, network_mode="none"
         )
-        copies.copy_unshared_mounts_into_container(created, nodes[node])
+        copies.copy_unshared_mounts(created, nodes[node])
         created.start()
         assert created.wait()["StatusCode"] == 0, created.logs()
         return list(created.logs().decode().split())

@@ -34,7 +34,7 @@ def test_a_system_of_somebody_else_brings_the_client_of_its_protocol() -> None:
         __module__ = "scylla.system"
         name, module, description = "scylla", "scylla.node", ""
 
-    tops, wanted = packages.get_python_packages_needed_by_node(Scylla())
+    tops, wanted = packages.node_python_packages(Scylla())
     assert tops == ["chaos_harness", "scylla"]
     assert any(line.startswith("cassandra-driver") for line in wanted)
 

@@ -20,7 +20,7 @@ import pytest
 
 import chaos_harness
 from chaos_harness.checkers.transactions.parsing.loading import TransactionHistory
-from chaos_harness.checkers.transactions.parsing.native_parser import load_c_libraries_for_transaction_parsing
+from chaos_harness.checkers.transactions.parsing.native_parser import load_parser_libraries
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.histories import sampling
@@ -244,9 +244,7 @@ def compare_readers(seeds: range, path: Path) -> None:
     assert len(seen) == 3, seen
 
 
-needs_c = pytest.mark.skipif(
-    load_c_libraries_for_transaction_parsing() is None, reason="no C compiler, or CHAOS_KERNEL=python"
-)
+needs_c = pytest.mark.skipif(load_parser_libraries() is None, reason="no C compiler, or CHAOS_KERNEL=python")
 
 
 @needs_c

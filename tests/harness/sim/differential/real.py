@@ -38,7 +38,7 @@ class RealHost:
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             cwd=ROOT,
-            preexec_fn=self.network.move_current_thread_into_namespace,
+            preexec_fn=self.network.move_thread_into,
         )
 
     async def _ask(self, call: str, *args: str) -> Any:
@@ -81,7 +81,7 @@ class RealHost:
 
     def configure(self, *words: str) -> None:
         """One call of `ip` in this host's network."""
-        subprocess.run(["ip", *words], check=True, preexec_fn=self.network.move_current_thread_into_namespace)
+        subprocess.run(["ip", *words], check=True, preexec_fn=self.network.move_thread_into)
 
     def connections(self) -> list[tuple[str, ...]]:
         """State and queues of each, by what the kernel says; from a thread that goes in for a moment."""

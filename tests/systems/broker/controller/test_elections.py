@@ -31,17 +31,17 @@ from chaos_harness.systems.broker.controller.alter_partition import validate_isr
 from chaos_harness.systems.broker.controller.elections import (
     ElectionRules,
     build_isr_change_record,
-    build_leader_change_after_unclean_recovery,
     build_records_to_fence_broker,
-    build_records_to_make_crashed_broker_unelectable,
     build_records_to_unfence_broker,
+    make_unelectable,
+    unclean_leader_change,
 )
 from chaos_harness.systems.broker.controller.recovery import (
     RecoveryChoice,
-    choose_leader_with_most_complete_log,
+    choose_longest_log,
     partition_needs_unclean_recovery,
 )
-from chaos_harness.systems.broker.controller.topics import assign_partition_replicas_to_brokers
+from chaos_harness.systems.broker.controller.topics import assign_replicas
 from chaos_harness.systems.broker.interfaces import KafkaError
 
 CONFIG = {"min.insync.replicas": 2}
@@ -87,7 +87,7 @@ class Story:
 
     def lose(self, broker: int) -> Story:
         """The broker registers again after an unclean shutdown."""
-        return self.apply(build_records_to_make_crashed_broker_unelectable(self.image, self.rules, broker))
+        return self.apply(make_unelectable(self.image, self.rules, broker))
 
     def isr(self, *isr: int) -> Story:
         change = build_isr_change_record(self.image, self.rules, self.image.topics["t"], 0, isr=isr)
@@ -147,7 +147,7 @@ def everybody_lost(**config: str) -> Story:
 
 
 def choice(story: Story, *, overdue: bool = False, **logs: tuple[int, int]) -> RecoveryChoice | None:
-    return choose_leader_with_most_complete_log(
+    return choose_longest_log(
         story.image,
         story.rules,
         story.image.topics["t"],
@@ -172,13 +172,7 @@ def test_when_everybody_restarted_uncleanly_nobody_leads_before_the_logs_were_co
 
 def test_the_recovered_leader_stands_alone_until_others_are_in_sync() -> None:
     story = everybody_lost().unfence(1).unfence(2)
-    story.apply(
-        [
-            build_leader_change_after_unclean_recovery(
-                story.rules, story.image.topics["t"], 0, 2, complete=True
-            )
-        ]
-    )
+    story.apply([unclean_leader_change(story.rules, story.image.topics["t"], 0, 2, complete=True)])
     now = story.now
     assert story.reasons == ["recovered"]
     assert (now.leader, now.leader_epoch, now.isr, now.elr, now.last_known_elr) == (2, 2, (2,), (), (1,))
@@ -186,13 +180,7 @@ def test_the_recovered_leader_stands_alone_until_others_are_in_sync() -> None:
     story.fence(2).lose(2)
     assert (story.now.leader, story.now.last_known_elr) == (-1, (1, 2))
     story.unfence(2)
-    story.apply(
-        [
-            build_leader_change_after_unclean_recovery(
-                story.rules, story.image.topics["t"], 0, 2, complete=True
-            )
-        ]
-    )
+    story.apply([unclean_leader_change(story.rules, story.image.topics["t"], 0, 2, complete=True)])
     assert story.isr(2, 1).now.last_known_elr == ()
 
 
@@ -208,13 +196,7 @@ def test_an_aggressive_recovery_takes_who_answers_in_time() -> None:
     assert choice(story, b1=(3, 7), overdue=True) == RecoveryChoice(1, complete=False)
     assert choice(story, b1=(3, 7), b3=(3, 8), overdue=True) == RecoveryChoice(3, complete=False)
     assert choice(story, b1=(3, 7), b2=(3, 6), b3=(3, 8), overdue=True) == RecoveryChoice(1, complete=True)
-    story.apply(
-        [
-            build_leader_change_after_unclean_recovery(
-                story.rules, story.image.topics["t"], 0, 3, complete=False
-            )
-        ]
-    )
+    story.apply([unclean_leader_change(story.rules, story.image.topics["t"], 0, 3, complete=False)])
     assert (story.now.isr, story.now.last_known_elr, story.reasons) == ((3,), (), ["unclean-elected"])
 
 
@@ -318,13 +300,13 @@ def test_alter_partition_is_accepted_only_as_rule_8_says(
 
 
 def test_replicas_and_leaders_are_spread() -> None:
-    placed = assign_partition_replicas_to_brokers([1, 2, 3], 6, 3, 0)
+    placed = assign_replicas([1, 2, 3], 6, 3, 0)
     assert [r[0] for r in placed] == [1, 2, 3, 1, 2, 3]
     assert [r[1] for r in placed[:1] + placed[3:4]] == [2, 3], "one dead leader, two different heirs"
     assert all(sorted(r) == [1, 2, 3] for r in placed)
-    assert assign_partition_replicas_to_brokers([1, 2, 3], 1, 1, 4) == [(2,)]
+    assert assign_replicas([1, 2, 3], 1, 1, 4) == [(2,)]
     with pytest.raises(KafkaError):
-        assign_partition_replicas_to_brokers([1, 2, 3], 1, 4, 0)
+        assign_replicas([1, 2, 3], 1, 4, 0)
 
 
 def test_an_image_survives_a_snapshot() -> None:

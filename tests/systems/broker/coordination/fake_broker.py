@@ -27,8 +27,8 @@ from chaos_harness.systems.broker.coordination.coordinators import create_coordi
 from chaos_harness.systems.broker.interfaces import AppendResult, Handler, KafkaError, RequestContext
 from chaos_harness.systems.broker.log.batch import (
     build_control_batch,
-    copy_with_base_offset_and_leader_epoch,
     parse_batch_header,
+    with_offset_and_epoch,
 )
 from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.system import BrokerSystem
@@ -96,9 +96,7 @@ class FakePartition:
         self.batches.append(
             (
                 base,
-                copy_with_base_offset_and_leader_epoch(
-                    batch, base_offset=base, leader_epoch=self.leader_epoch
-                ),
+                with_offset_and_epoch(batch, base_offset=base, leader_epoch=self.leader_epoch),
             )
         )
         header = parse_batch_header(batch, check_crc=False)

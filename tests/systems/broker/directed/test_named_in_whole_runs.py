@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.catalogue import Entry, make_run_spec_with_scripted_faults
+from chaos_harness.harness.api.catalogue import Entry, make_scripted_spec
 from chaos_harness.systems.broker.catalogue import CATALOGUE
 from chaos_harness.systems.broker.catalogue.directed_groups import SCHEDULES as OF_GROUPS
 from chaos_harness.systems.broker.catalogue.directed_replication import SCHEDULES as OF_REPLICATION
@@ -43,7 +43,7 @@ CASES = [
 
 
 def named(entry: Entry, seed: int, folder: Path, *, wrong: bool) -> set[str]:
-    spec = make_run_spec_with_scripted_faults(entry, "broker", seed, wrong=wrong)
+    spec = make_scripted_spec(entry, "broker", seed, wrong=wrong)
     assert spec is not None
     assert spec.schedule is not None
     schedule = folder / "schedule.json"

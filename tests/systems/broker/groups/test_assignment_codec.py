@@ -8,7 +8,7 @@ from aiokafka.coordinator.protocol import ConsumerProtocolMemberMetadata as Subs
 
 from chaos_harness.systems.broker.groups.assignment_codec import (
     decode_assignment,
-    decode_owned_partitions_from_subscription,
+    decode_owned_partitions,
 )
 
 OWNED = b"\0\1" + b"\0\0\0\0" + b"\xff\xff\xff\xff" + b"\0\0\0\1" + b"\0\6orders" + b"\0\0\0\1" + b"\0\0\0\2"
@@ -21,11 +21,11 @@ def test_an_assignment_is_read() -> None:
 
 
 def test_who_joins_anew_keeps_nothing_unless_it_says_so() -> None:
-    assert decode_owned_partitions_from_subscription(Subscription(0, ["orders"], b"").encode()) == []
-    assert decode_owned_partitions_from_subscription(OWNED) == ["orders/2"]
+    assert decode_owned_partitions(Subscription(0, ["orders"], b"").encode()) == []
+    assert decode_owned_partitions(OWNED) == ["orders/2"]
 
 
 @pytest.mark.parametrize("message", [b"junk", b"\0", b"\0\1xx"])
 def test_other_kinds_of_groups_say_nothing(message: bytes) -> None:
     assert decode_assignment(message) is None
-    assert decode_owned_partitions_from_subscription(message) is None
+    assert decode_owned_partitions(message) is None

@@ -21,7 +21,7 @@ def apply(offsets: OffsetStore, position: int, event: Event) -> None:
     elif kind == "hold":
         offsets.add_pending_transactional_offset(producer, "g", PARTITION, entry)
     else:
-        offsets.commit_or_discard_transactional_offsets(producer, position, commit=commit)
+        offsets.complete_transaction(producer, position, commit=commit)
 
 
 def reference(events: list[Event]) -> tuple[int | None, bool]:

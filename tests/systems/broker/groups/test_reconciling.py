@@ -72,10 +72,7 @@ class Cluster:
     def hears(self, client: Client, *, answered: bool = True) -> None:
         before = self.group
         self.group, member = apply_heartbeat_to_group(before, client.beat(), self.image, self._rules)
-        assert (
-            codec.decode_consumer_group(codec.encode_consumer_protocol_group_record(self.group)[1])
-            == self.group
-        )
+        assert codec.decode_consumer_group(codec.encode_consumer_record(self.group)[1]) == self.group
         client.missed = not answered
         if answered:
             client.epoch, client.told = member.epoch, member.assigned

@@ -6,14 +6,14 @@ from aiokafka.record.default_records import DefaultRecordBatch, DefaultRecordBat
 from chaos_harness.systems.broker.log.batch import (
     CorruptBatch,
     build_control_batch,
-    copy_with_base_offset_and_leader_epoch,
     copy_with_log_append_time,
     next_sequence,
     parse_batch_header,
     parse_transaction_marker,
     split_batches,
+    with_offset_and_epoch,
 )
-from chaos_harness.systems.broker.log.records import find_first_record_at_or_after_timestamp
+from chaos_harness.systems.broker.log.records import find_record_by_time
 from tests.systems.broker.batches import batch
 
 
@@ -41,9 +41,7 @@ def test_a_batch_of_another_make_is_understood() -> None:
 
 
 def test_stamping_leaves_the_crc_right() -> None:
-    stamped = copy_with_base_offset_and_leader_epoch(
-        _from_aiokafka([b"a", b"b"]), base_offset=41, leader_epoch=3
-    )
+    stamped = with_offset_and_epoch(_from_aiokafka([b"a", b"b"]), base_offset=41, leader_epoch=3)
     header = parse_batch_header(stamped)
     assert (header.base_offset, header.last_offset, header.leader_epoch) == (41, 42, 3)
     read = DefaultRecordBatch(stamped)
@@ -102,4 +100,4 @@ def test_sequences_wrap() -> None:
 
 def test_the_first_record_since_a_timestamp() -> None:
     data = _from_aiokafka([b"a", b"b", b"c"])
-    assert find_first_record_at_or_after_timestamp(parse_batch_header(data), data, 1001) == (1, 1001)
+    assert find_record_by_time(parse_batch_header(data), data, 1001) == (1, 1001)

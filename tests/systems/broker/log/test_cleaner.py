@@ -254,9 +254,7 @@ def _fetched_as_committed(log: Log) -> dict[str, int]:
     """What a read_committed consumer from the beginning has in its view: key -> offset of its value."""
     view: dict[str, int] = {}
     aborting: dict[int, None] = {}
-    coming = sorted(
-        log.producers.find_aborted_transactions_in_range(0, log.end_offset), key=lambda a: a.first_offset
-    )
+    coming = sorted(log.producers.aborted_in_range(0, log.end_offset), key=lambda a: a.first_offset)
     end = log.producers.compute_last_stable_offset(log.end_offset)
     for header, batch in log.iter_batches(0, end):
         while coming and coming[0].first_offset <= header.last_offset:

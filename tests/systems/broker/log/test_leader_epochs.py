@@ -24,7 +24,7 @@ def test_of_an_unknown_epoch_the_largest_smaller_one_is_told() -> None:
     """KIP-279; before, the answer was the next start under the asked name."""
     epochs = _of((1, 0), (3, 12))
     assert epochs.find_epoch_end(2, 13) == EpochEnd(1, 12)
-    assert epochs.find_epoch_end_with_legacy_buggy_algorithm(2, 13) == EpochEnd(2, 12)
+    assert epochs.legacy_epoch_end(2, 13) == EpochEnd(2, 12)
 
 
 def test_an_epoch_that_wrote_nothing_leaves_no_trace() -> None:

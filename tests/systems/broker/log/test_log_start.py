@@ -40,7 +40,7 @@ def test_a_restart_begins_where_retention_left_it() -> None:
     disk = MemoryDisk()
     log = _filled(disk)
     assert log.advance_start_offset(17)
-    assert asyncio.run(log.delete_segments_below_start_offset()) > 0
+    assert asyncio.run(log.delete_old_segments()) > 0
     again = _open(disk)
     assert (again.start_offset, again.end_offset) == (17, 30)
     assert _offsets(again)[-1] == 29
@@ -54,7 +54,7 @@ def test_a_log_that_was_removed_whole_goes_on_at_its_end() -> None:
     disk = MemoryDisk()
     log = _filled(disk)
     log.advance_start_offset(30)
-    asyncio.run(log.delete_segments_below_start_offset())
+    asyncio.run(log.delete_old_segments())
     again = _open(disk)
     assert (again.start_offset, again.end_offset) == (30, 30)
     assert again.producers.get_producer_state(7) == log.producers.get_producer_state(7), (
@@ -70,7 +70,7 @@ def test_a_power_loss_that_brings_removed_segments_back_makes_no_hole() -> None:
     first = disk.list("t-0/")[0]
     kept = disk.read(first)
     log.advance_start_offset(17)
-    asyncio.run(log.delete_segments_below_start_offset())
+    asyncio.run(log.delete_old_segments())
     disk.write(first, kept)
     again = _open(disk)
     assert (again.start_offset, again.end_offset) == (17, 30)
@@ -81,7 +81,7 @@ def test_a_log_that_lost_everything_above_its_start_begins_there() -> None:
     disk = MemoryDisk()
     log = _filled(disk)
     log.advance_start_offset(17)
-    asyncio.run(log.delete_segments_below_start_offset())
+    asyncio.run(log.delete_old_segments())
     for name in disk.list("t-0/"):
         if name.endswith(".log"):
             disk.remove(name)
@@ -102,29 +102,29 @@ def test_a_cut_below_the_start_begins_anew() -> None:
 def test_retention_by_time_takes_whole_old_segments_only() -> None:
     log = _filled(MemoryDisk())
     limits = RetentionLimits(10_000, -1)
-    beyond = log.find_start_offset_required_by_retention(limits, T0 + 25_000, 30)
+    beyond = log.retention_start_offset(limits, T0 + 25_000, 30)
     assert beyond is not None
     assert beyond.reason == "time"
     assert 0 < beyond.start_offset <= 15, "nothing younger than ten seconds"
-    assert log.find_start_offset_required_by_retention(limits, T0 + 5_000, 30) is None
+    assert log.retention_start_offset(limits, T0 + 5_000, 30) is None
 
 
 def test_retention_by_size_never_falls_below_the_limit() -> None:
     disk = MemoryDisk()
     log = _filled(disk)
     size = sum(disk.size(n) for n in disk.list("t-0/") if n.endswith(".log"))
-    assert log.find_start_offset_required_by_retention(RetentionLimits(-1, size), T0, 30) is None
-    beyond = log.find_start_offset_required_by_retention(RetentionLimits(-1, 1000), T0, 30)
+    assert log.retention_start_offset(RetentionLimits(-1, size), T0, 30) is None
+    beyond = log.retention_start_offset(RetentionLimits(-1, 1000), T0, 30)
     assert beyond is not None
     log.advance_start_offset(beyond.start_offset)
-    asyncio.run(log.delete_segments_below_start_offset())
+    asyncio.run(log.delete_old_segments())
     left = sum(disk.size(n) for n in disk.list("t-0/") if n.endswith(".log"))
     assert 1000 <= left < 1000 + SEGMENT_BYTES
 
 
 def test_retention_stops_at_the_last_stable_offset() -> None:
     log = _filled(MemoryDisk())
-    beyond = log.find_start_offset_required_by_retention(RetentionLimits(0, -1), T0 + 10**9, 12)
+    beyond = log.retention_start_offset(RetentionLimits(0, -1), T0 + 10**9, 12)
     assert beyond is not None
     assert beyond.start_offset <= 12
 
@@ -158,7 +158,7 @@ def test_silent_producers_are_forgotten_unless_a_transaction_is_open() -> None:
     log.append(*at(batch(producer_id=8, producer_epoch=0, sequence=0, transactional=True, timestamp=T0), 3))
     assert log.producers.expire_producers(T0) == []
     assert log.producers.expire_producers(T0 + 10_000) == [7]
-    assert log.producers.get_open_transaction_start_offset(8) == 3
+    assert log.producers.open_transaction_start(8) == 3
 
 
 @given(st.lists(st.tuples(st.sampled_from(["append", "start", "cut", "restart"]), st.integers(0, 40))))
@@ -174,7 +174,7 @@ def test_any_history_of_a_log_survives_restarts(steps: list[tuple[str, int]]) ->
                 )
             case "start":
                 log.advance_start_offset(min(number, log.end_offset))
-                asyncio.run(log.delete_segments_below_start_offset())
+                asyncio.run(log.delete_old_segments())
             case "cut":
                 log.truncate(number)
             case _:

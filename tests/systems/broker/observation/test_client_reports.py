@@ -52,4 +52,4 @@ def test_reads_writes_and_commits_are_told() -> None:
         commit.producer_id >= 0 and commit.offsets for _, commit in program.iter_events_of_type(Committed)
     )
     assert any(read.committed and read.offset == 0 for _, read in program.iter_events_of_type(Read))
-    assert program.list_groups_that_committed_offsets() == ["eos"]
+    assert program.committing_groups() == ["eos"]

@@ -100,9 +100,9 @@ def _wanted(index: int, offset: int) -> PartitionFetch:
 def test_a_fetch_session_goes_on_only_in_its_own_order() -> None:
     sessions = FetchSessions(random.Random(0))
     session = sessions.create_session(2)
-    session.add_and_remove_session_partitions([_wanted(0, 5), _wanted(1, 6)], [])
-    assert sessions.get_session_and_advance_its_epoch(2, session.id, 1) is session
-    session.add_and_remove_session_partitions([_wanted(0, 7)], [("t", 1)])
+    session.update_session_partitions([_wanted(0, 5), _wanted(1, 6)], [])
+    assert sessions.advance_session(2, session.id, 1) is session
+    session.update_session_partitions([_wanted(0, 7)], [("t", 1)])
     assert {key: one.wanted.fetch_offset for key, one in session.partitions.items()} == {("t", 0): 7}
     for replica, session_id, epoch, code in (
         (2, session.id, 1, ErrorCode.invalid_fetch_session_epoch),
@@ -110,5 +110,5 @@ def test_a_fetch_session_goes_on_only_in_its_own_order() -> None:
         (3, session.id, 2, ErrorCode.fetch_session_id_not_found),
     ):
         with pytest.raises(KafkaError, match=code.name):
-            sessions.get_session_and_advance_its_epoch(replica, session_id, epoch)
+            sessions.advance_session(replica, session_id, epoch)
     assert sessions.create_session(2).id != session.id

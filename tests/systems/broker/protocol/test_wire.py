@@ -38,7 +38,7 @@ def test_frames_survive_any_cut_of_the_stream(bodies: list[bytes], cuts: list[in
     frames, found = FrameSplitter(), []
     while stream:
         size = cuts.pop() if cuts else len(stream)
-        found += frames.add_bytes_and_take_complete_frames(stream[:size])
+        found += frames.feed_frames(stream[:size])
         stream = stream[size:]
     assert found == bodies
 
@@ -46,7 +46,7 @@ def test_frames_survive_any_cut_of_the_stream(bodies: list[bytes], cuts: list[in
 @pytest.mark.parametrize("length", [-1, 1 << 30])
 def test_a_length_that_no_client_sends_is_refused(length: int) -> None:
     with pytest.raises(WireError):
-        FrameSplitter().add_bytes_and_take_complete_frames(struct.pack(">i", length))
+        FrameSplitter().feed_frames(struct.pack(">i", length))
 
 
 @pytest.mark.parametrize("version", range(5))

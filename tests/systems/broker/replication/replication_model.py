@@ -15,7 +15,7 @@ from types import SimpleNamespace
 
 from kio.schema.errors import ErrorCode
 
-from chaos_harness.systems.broker.control_plane.log_reports import collect_log_ends_of_leaderless_partitions
+from chaos_harness.systems.broker.control_plane.log_reports import leaderless_log_ends
 from chaos_harness.systems.broker.control_plane.metadata import (
     BrokerState,
     MetadataImage,
@@ -33,8 +33,8 @@ from chaos_harness.systems.broker.controller.elections import (
     ElectionRules,
     build_isr_change_record,
     build_records_to_fence_broker,
-    build_records_to_make_crashed_broker_unelectable,
     build_records_to_unfence_broker,
+    make_unelectable,
 )
 from chaos_harness.systems.broker.controller.recovery import Recovery
 from chaos_harness.systems.broker.interfaces import KafkaError
@@ -202,7 +202,7 @@ class World:
         if broker_id in self.image.brokers and not self.image.brokers[broker_id].fenced:
             self.commit(build_records_to_fence_broker(self.image, self.rules, broker_id))
         if broker_id in self.image.brokers:
-            self.commit(build_records_to_make_crashed_broker_unelectable(self.image, self.rules, broker_id))
+            self.commit(make_unelectable(self.image, self.rules, broker_id))
         self.commit(
             [RegisterBroker(broker_id, f"b{broker_id}", "h", 1, bytes([broker_id]), clean=False, fenced=True)]
         )
@@ -215,7 +215,7 @@ class World:
         state = self.image.topics[TOPIC].partitions[0]
         members = isr.pending or ()
         request = SimpleNamespace(leader_epoch=leader.leader_epoch, partition_epoch=isr.partition_epoch)
-        epochs = dict(leader.get_broker_epochs_of_proposed_isr(members, node.epoch))
+        epochs = dict(leader.proposed_broker_epochs(members, node.epoch))
         try:
             validate_isr_proposal(self.image, self.rules, state, node.id, request, epochs)
         except KafkaError as error:
@@ -245,7 +245,7 @@ class World:
         self.sent += 1
         value = b"v%d" % self.sent
         try:
-            appended = leader.append_without_waiting_for_replication(batch(value=value), acks=-1)
+            appended = leader.append_without_waiting(batch(value=value), acks=-1)
         except KafkaError:
             return
         self.waiting.append((leader, appended.last_offset, value))
@@ -335,7 +335,7 @@ class World:
     def report(self, node: Node) -> None:
         """What a broker does while a partition of its own waits for recovery."""
         if node.alive and node.partition is not None:
-            logs = collect_log_ends_of_leaderless_partitions(node.image, node.id, [node.partition])
+            logs = leaderless_log_ends(node.image, node.id, [node.partition])
             if logs:
                 report = ReplicaLogs(node.id, node.epoch, logs)
                 self.messages.append(lambda: self._on_report(report))

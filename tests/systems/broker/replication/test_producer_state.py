@@ -42,7 +42,7 @@ class Partition:
             timestamp_ms=0,
         )
         header, _ = at(data, self.end)
-        self.states.record_appended_transaction_marker(header, Marker(commit, coordinator))
+        self.states.record_appended_marker(header, Marker(commit, coordinator))
         self.end += 1
         return True
 
@@ -125,10 +125,7 @@ def test_aborted_ranges_are_named_where_they_overlap() -> None:
     partition.mark(pid=1, commit=True)  # 5
 
     def named(start: int, end: int) -> list[tuple[int, int]]:
-        return [
-            (a.producer_id, a.first_offset)
-            for a in partition.states.find_aborted_transactions_in_range(start, end)
-        ]
+        return [(a.producer_id, a.first_offset) for a in partition.states.aborted_in_range(start, end)]
 
     assert named(0, 6) == [(1, 0), (2, 1)]
     assert named(3, 6) == [(2, 1)]
@@ -152,10 +149,10 @@ def test_transaction_version_2_a_late_marker_does_not_end_the_next_transaction()
     assert partition.mark(epoch=4, version=2)
     assert not partition.mark(epoch=4, version=2), "the same marker once more"
     partition.send(0, epoch=4, transactional=True)
-    opened = partition.states.get_open_transaction_start_offset(1)
+    opened = partition.states.open_transaction_start(1)
     with _refused(ErrorCode.invalid_producer_epoch):
         partition.mark(epoch=4, version=2)
-    assert partition.states.get_open_transaction_start_offset(1) == opened
+    assert partition.states.open_transaction_start(1) == opened
     assert partition.mark(epoch=5, version=2)
     with _refused(ErrorCode.invalid_producer_epoch):
         partition.send(1, epoch=4, transactional=True)
@@ -166,7 +163,7 @@ def test_transaction_version_1_markers_carry_the_transactions_own_epoch() -> Non
     for sequence in range(3):
         partition.send(sequence, transactional=True)
         assert partition.mark()
-        assert partition.states.get_open_transaction_start_offset(1) is None
+        assert partition.states.open_transaction_start(1) is None
 
 
 def test_transaction_version_1_a_late_marker_ends_the_next_transaction() -> None:
@@ -177,7 +174,7 @@ def test_transaction_version_1_a_late_marker_ends_the_next_transaction() -> None
     assert partition.mark(), "harmless while nothing is open"
     partition.send(1, transactional=True)
     assert partition.mark(commit=False)
-    assert [a.first_offset for a in partition.states.find_aborted_transactions_in_range(0, 10)] == [3]
+    assert [a.first_offset for a in partition.states.aborted_in_range(0, 10)] == [3]
 
 
 def test_transaction_version_1_a_marker_without_records_is_not_taken_for_the_next_ones() -> None:
@@ -185,7 +182,7 @@ def test_transaction_version_1_a_marker_without_records_is_not_taken_for_the_nex
     assert partition.mark(commit=False)
     partition.send(0, transactional=True)
     assert partition.mark()
-    assert partition.states.get_open_transaction_start_offset(1) is None
+    assert partition.states.open_transaction_start(1) is None
 
 
 def test_a_marker_of_the_version_before_leaves_room_for_one_of_version_2() -> None:
@@ -203,7 +200,7 @@ def test_a_marker_fences_even_where_nothing_was_written() -> None:
     assert partition.mark(epoch=2, commit=False)
     with _refused(ErrorCode.invalid_producer_epoch):
         partition.send(0, epoch=1, transactional=True)
-    assert partition.states.find_aborted_transactions_in_range(0, 10) == []
+    assert partition.states.aborted_in_range(0, 10) == []
 
 
 def test_snapshots_carry_everything() -> None:
@@ -217,7 +214,7 @@ def test_snapshots_carry_everything() -> None:
     assert other.take_snapshot(partition.end) == snapshot
     assert other.compute_last_stable_offset(1) == partition.states.compute_last_stable_offset(1) == 0
     assert other.compute_last_stable_offset(3) == partition.states.compute_last_stable_offset(3) == 2
-    assert other.get_open_transaction_start_offset(1) == 2
+    assert other.open_transaction_start(1) == 2
 
 
 def test_a_leader_that_contradicts_its_log_is_found_out() -> None:

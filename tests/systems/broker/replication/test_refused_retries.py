@@ -30,9 +30,9 @@ def test_which_batch_is_refused(bug: str, again: int, has: str) -> None:
         assert partition.leader is not None
         sent = [batch(producer_id=7, producer_epoch=0, sequence=number) for number in range(3)]
         for one in sent:
-            partition.leader.append_without_waiting_for_replication(one, acks=1)
+            partition.leader.append_without_waiting(one, acks=1)
         with pytest.raises(KafkaError):
-            partition.leader.append_without_waiting_for_replication(sent[again], acks=1)
+            partition.leader.append_without_waiting(sent[again], acks=1)
         return [fields["did"] for kind, fields in around.env.events if kind == "rule-broken"]
 
     assert asyncio.run(scenario()) == [

@@ -208,7 +208,7 @@ class Twins:
 
 
 def _append(leader: Leader) -> None:
-    leader.append_without_waiting_for_replication(batch(), acks=1)
+    leader.append_without_waiting(batch(), acks=1)
 
 
 def _confirm(leader: Leader, members: tuple[int, ...]) -> None:

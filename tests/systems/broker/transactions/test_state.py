@@ -45,10 +45,10 @@ def completed(txn: Transaction | None) -> Transaction:
 
 
 def test_init_bumps_the_epoch() -> None:
-    first = state.assign_next_producer_id_and_epoch(
+    first = state.assign_next_producer(
         Transaction(transactional_id="t", producer_id=7, timeout_ms=1), timeout_ms=50, now_ms=1
     )
-    again = state.assign_next_producer_id_and_epoch(first, timeout_ms=60, now_ms=2)
+    again = state.assign_next_producer(first, timeout_ms=60, now_ms=2)
     assert [(t.producer_epoch, t.timeout_ms, t.state) for t in (first, again)] == [
         (0, 50, State.EMPTY),
         (1, 60, State.EMPTY),
@@ -57,11 +57,11 @@ def test_init_bumps_the_epoch() -> None:
 
 def test_init_waits_for_a_decision_to_be_carried_out() -> None:
     with refused(ErrorCode.concurrent_transactions):
-        state.assign_next_producer_id_and_epoch(fresh(state=State.PREPARE_COMMIT), timeout_ms=1, now_ms=1)
+        state.assign_next_producer(fresh(state=State.PREPARE_COMMIT), timeout_ms=1, now_ms=1)
 
 
 def test_init_takes_a_new_producer_id_when_epochs_run_out() -> None:
-    after = state.assign_next_producer_id_and_epoch(
+    after = state.assign_next_producer(
         fresh(producer_epoch=MAX_EPOCH - 1), timeout_ms=1, fresh_producer_id=8, now_ms=1
     )
     assert (after.producer_id, after.producer_epoch, after.previous_producer_id) == (8, 0, 7)
@@ -69,18 +69,13 @@ def test_init_takes_a_new_producer_id_when_epochs_run_out() -> None:
 
 def test_who_continues_must_be_the_newest_producer() -> None:
     current = fresh(last_producer_epoch=2)
-    assert (
-        state.assign_next_producer_id_and_epoch(
-            current, timeout_ms=1, expected=(7, 3), now_ms=1
-        ).producer_epoch
-        == 4
-    )
-    retried = state.assign_next_producer_id_and_epoch(current, timeout_ms=1, expected=(7, 2), now_ms=1)
+    assert state.assign_next_producer(current, timeout_ms=1, expected=(7, 3), now_ms=1).producer_epoch == 4
+    retried = state.assign_next_producer(current, timeout_ms=1, expected=(7, 2), now_ms=1)
     assert retried.producer_epoch == 3
     with refused(ErrorCode.producer_fenced):
-        state.assign_next_producer_id_and_epoch(current, timeout_ms=1, expected=(7, 1), now_ms=1)
+        state.assign_next_producer(current, timeout_ms=1, expected=(7, 1), now_ms=1)
     with refused(ErrorCode.producer_fenced):
-        state.assign_next_producer_id_and_epoch(current, timeout_ms=1, expected=(6, 3), now_ms=1)
+        state.assign_next_producer(current, timeout_ms=1, expected=(6, 3), now_ms=1)
 
 
 def test_partitions_are_added_once_and_by_the_current_producer_only() -> None:
@@ -105,12 +100,12 @@ def test_the_next_transaction_does_not_inherit_partitions() -> None:
 
 
 def test_verification_knows_ongoing_partitions_only() -> None:
-    state.verify_partition_is_in_transaction(ongoing(), 7, 3, PARTITION)
+    state.verify_in_transaction(ongoing(), 7, 3, PARTITION)
     for txn, partition in ((ongoing(), ("orders", 1)), (fresh(), PARTITION)):
         with refused(ErrorCode.transaction_abortable):
-            state.verify_partition_is_in_transaction(txn, 7, 3, partition)
+            state.verify_in_transaction(txn, 7, 3, partition)
     with refused(ErrorCode.concurrent_transactions):
-        state.verify_partition_is_in_transaction(fresh(state=State.PREPARE_COMMIT), 7, 3, PARTITION)
+        state.verify_in_transaction(fresh(state=State.PREPARE_COMMIT), 7, 3, PARTITION)
 
 
 @pytest.mark.parametrize("commit", [True, False])
@@ -188,28 +183,23 @@ def test_version_2_rotates_the_producer_id_at_the_last_epoch() -> None:
 
 def test_producer_ids_begin_with_the_epoch_that_is_asked_for() -> None:
     new = Transaction(transactional_id="t", producer_id=7, first_epoch=40, timeout_ms=1)
-    begun = state.assign_next_producer_id_and_epoch(new, timeout_ms=1, now_ms=1)
+    begun = state.assign_next_producer(new, timeout_ms=1, now_ms=1)
     assert begun.producer_epoch == 40
-    assert state.assign_next_producer_id_and_epoch(begun, timeout_ms=1, now_ms=1).producer_epoch == 41
+    assert state.assign_next_producer(begun, timeout_ms=1, now_ms=1).producer_epoch == 41
     last = msgspec.structs.replace(begun, producer_epoch=MAX_EPOCH - 1)
-    assert (
-        state.assign_next_producer_id_and_epoch(
-            last, timeout_ms=1, fresh_producer_id=8, now_ms=1
-        ).producer_epoch
-        == 40
-    )
+    assert state.assign_next_producer(last, timeout_ms=1, fresh_producer_id=8, now_ms=1).producer_epoch == 40
 
 
 def test_nothing_ends_what_was_begun_with_the_last_epoch() -> None:
     beyond = ongoing(producer_epoch=MAX_EPOCH)
     with refused(ErrorCode.unknown_server_error):
-        state.fence_producer_and_abort_transaction(beyond, resumable=False, now_ms=9)
+        state.fence_and_abort(beyond, resumable=False, now_ms=9)
     with refused(ErrorCode.unknown_server_error):
         end(beyond, MAX_EPOCH, commit=True)
 
 
 def test_a_successors_fence_is_for_good() -> None:
-    fenced = state.fence_producer_and_abort_transaction(ongoing(), resumable=False, now_ms=9)
+    fenced = state.fence_and_abort(ongoing(), resumable=False, now_ms=9)
     assert (fenced.state, fenced.producer_epoch) == (State.PREPARE_ABORT, 4)
     for commit in (True, False):
         with refused(ErrorCode.concurrent_transactions):
@@ -219,12 +209,12 @@ def test_a_successors_fence_is_for_good() -> None:
 
 
 def test_after_a_time_out_the_producer_may_abort_and_go_on() -> None:
-    timed_out = completed(state.fence_producer_and_abort_transaction(ongoing(), resumable=True, now_ms=9))
+    timed_out = completed(state.fence_and_abort(ongoing(), resumable=True, now_ms=9))
     with refused(ErrorCode.invalid_txn_state):
         end(timed_out, 3, commit=True)
     assert end(timed_out, 3, commit=False) is None
     assert state.get_next_producer_id_and_epoch(timed_out) == (7, 4)
-    again = state.assign_next_producer_id_and_epoch(timed_out, timeout_ms=1, expected=(7, 3), now_ms=1)
+    again = state.assign_next_producer(timed_out, timeout_ms=1, expected=(7, 3), now_ms=1)
     assert again.producer_epoch == 4
     with refused(ErrorCode.producer_fenced):
         end(timed_out, 3, commit=False, bump=False)
@@ -258,9 +248,7 @@ def test_any_requests_keep_the_invariants(requests: list[tuple], bump: bool) -> 
                     if txn.state is State.ONGOING:
                         continue
                     expected = (7, txn.producer_epoch) if expects else None
-                    txn = state.assign_next_producer_id_and_epoch(
-                        txn, timeout_ms=1, expected=expected, now_ms=0
-                    )
+                    txn = state.assign_next_producer(txn, timeout_ms=1, expected=expected, now_ms=0)
                 case "add", [epoch]:
                     txn = state.add_partitions_to_transaction(txn, 7, epoch, [PARTITION], now_ms=0) or txn
                 case "end", [epoch, commit]:
@@ -273,7 +261,7 @@ def test_any_requests_keep_the_invariants(requests: list[tuple], bump: bool) -> 
                         assert txn.is_outcome_commit == before.is_outcome_commit
                 case "fence", []:
                     if txn.state is State.ONGOING:
-                        txn = state.fence_producer_and_abort_transaction(txn, resumable=False, now_ms=0)
+                        txn = state.fence_and_abort(txn, resumable=False, now_ms=0)
         except KafkaError:
             assert txn is before
             continue

@@ -11,8 +11,8 @@ from chaos_harness.harness.api.capabilities import DefiniteFailure, Fenced
 from chaos_harness.systems.clients.kafka.outcomes import (
     ClientBroken,
     classify_error_before_send,
+    track_unknown_attempts,
     translate_aiokafka_errors,
-    wrap_to_record_attempts_with_unknown_outcome,
 )
 
 
@@ -85,7 +85,7 @@ def committed(*answers: Exception) -> BaseException:
     """What comes of a commit that the library repeats until it is done or refused, in a task of its own."""
     left = list(answers)
 
-    @wrap_to_record_attempts_with_unknown_outcome
+    @track_unknown_attempts
     async def once() -> None:
         raise left.pop(0)
 

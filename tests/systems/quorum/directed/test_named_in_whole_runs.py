@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.api.catalogue import Entry, make_run_spec_with_scripted_faults
+from chaos_harness.harness.api.catalogue import Entry, make_scripted_spec
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.systems.quorum.catalogue import CATALOGUE
@@ -23,9 +23,7 @@ CASES = [
 def test_the_mistake_is_named_and_its_absence_is_silent(entry: Entry) -> None:
     """What is under way when the schedule strikes differs from seed to seed: a few are tried."""
     for seed in range(SEEDS):
-        wrong, right = (
-            make_run_spec_with_scripted_faults(entry, "quorum", seed, wrong=flag) for flag in (True, False)
-        )
+        wrong, right = (make_scripted_spec(entry, "quorum", seed, wrong=flag) for flag in (True, False))
         assert wrong is not None
         assert right is not None
         twin = execute_spec(right, root=None).result

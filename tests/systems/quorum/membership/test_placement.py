@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from chaos_harness.systems.quorum.membership.placement import (
     Placement,
-    get_replica_count_that_overlaps_all_quorums,
+    overlap_count,
 )
 from chaos_harness.systems.quorum.membership.state import (
     Change,
@@ -73,19 +73,14 @@ def test_quorums_of_neighbouring_epochs_meet(change: Change, count: int, quorums
     epochs = [placed(state) for state in steps(count, change)]
     for key in KEYS:
         for one, other in pairwise(epochs):
-            assert meet(
-                one.get_read_replicas(key), other.get_replica_groups_that_need_write_quorum(key), r, w
-            )
-            assert meet(
-                other.get_read_replicas(key), one.get_replica_groups_that_need_write_quorum(key), r, w
-            )
+            assert meet(one.get_read_replicas(key), other.write_quorum_groups(key), r, w)
+            assert meet(other.get_read_replicas(key), one.write_quorum_groups(key), r, w)
 
 
 def test_writes_of_one_side_only_do_not_meet() -> None:
     epochs = [placed(state, "bootstrap-no-pending-writes") for state in steps(5, Change("join", "n9"))]
     assert not all(
-        meet(epochs[2].get_read_replicas(key), epochs[1].get_replica_groups_that_need_write_quorum(key), 2, 2)
-        for key in KEYS
+        meet(epochs[2].get_read_replicas(key), epochs[1].write_quorum_groups(key), 2, 2) for key in KEYS
     )
 
 
@@ -138,19 +133,9 @@ def test_a_change_that_makes_no_sense_is_refused(change: Change, reason: str) ->
 
 
 def test_how_many_must_be_asked() -> None:
-    assert get_replica_count_that_overlaps_all_quorums(DEFAULTS) == 2
-    assert (
-        get_replica_count_that_overlaps_all_quorums(
-            {**DEFAULTS, "conflict": "lww", "read.quorum": "ONE", "write.quorum": "ALL"}
-        )
-        == 3
-    )
-    assert (
-        get_replica_count_that_overlaps_all_quorums(
-            {**DEFAULTS, "conflict": "lww", "read.quorum": "ONE", "write.quorum": "ONE"}
-        )
-        == 3
-    )
+    assert overlap_count(DEFAULTS) == 2
+    assert overlap_count({**DEFAULTS, "conflict": "lww", "read.quorum": "ONE", "write.quorum": "ALL"}) == 3
+    assert overlap_count({**DEFAULTS, "conflict": "lww", "read.quorum": "ONE", "write.quorum": "ONE"}) == 3
 
 
 def test_a_node_more_moves_its_share_of_the_keys_where_modulo_moves_nearly_all() -> None:

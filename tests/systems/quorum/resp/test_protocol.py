@@ -70,7 +70,7 @@ def test_pipelined_requests_come_out_whatever_pieces_they_come_in(
     parser, out, at, turn = Parser(), [], 0, 0
     while at < len(stream):
         size = sizes[turn % len(sizes)]
-        out += parser.parse_requests_from_received_bytes(stream[at : at + size])
+        out += parser.feed_requests(stream[at : at + size])
         at, turn = at + size, turn + 1
     assert out == requests
 
@@ -103,11 +103,11 @@ def test_simple_strings_and_errors() -> None:
     ],
 )
 def test_inline_commands(typed: bytes, words: list[bytes]) -> None:
-    assert Parser().parse_requests_from_received_bytes(typed) == [words]
+    assert Parser().feed_requests(typed) == [words]
 
 
 def test_empty_lines_and_empty_arrays_are_no_requests() -> None:
-    assert Parser().parse_requests_from_received_bytes(b"\r\n*0\r\n*-1\r\nPING\r\n") == [[b"PING"]]
+    assert Parser().feed_requests(b"\r\n*0\r\n*-1\r\nPING\r\n") == [[b"PING"]]
 
 
 @pytest.mark.parametrize(
@@ -125,4 +125,4 @@ def test_empty_lines_and_empty_arrays_are_no_requests() -> None:
 )
 def test_what_cannot_be_followed_is_an_error_that_says_why(sent: bytes, said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
-        Parser().parse_requests_from_received_bytes(sent)
+        Parser().feed_requests(sent)

@@ -24,7 +24,7 @@ from chaos_harness.systems.quorum.versions.registers import Abd, Column, Lww, Ro
 from chaos_harness.systems.quorum.versions.siblings import (
     EMPTY,
     Siblings,
-    put_value_keeping_concurrent_values,
+    put_keeping_siblings,
 )
 from tests.seeds import examples
 
@@ -72,7 +72,7 @@ def orset(held: Any, replica: int, number: int, draw: int) -> Cell:
 def siblings(held: Any, replica: int, number: int, draw: int) -> Cell:
     before = held or EMPTY
     context = {} if draw < 0 else before.clock
-    return put_value_keeping_concurrent_values(before, context, number, f"n{replica}", deleted=draw == 3)
+    return put_keeping_siblings(before, context, number, f"n{replica}", deleted=draw == 3)
 
 
 def everything_reached(change: Change, steps: list[tuple[str, int, int, int]]) -> list[Cell | None]:
@@ -177,9 +177,7 @@ def test_siblings_are_the_maximal_antichain_of_the_puts_that_a_replica_knows(
                 held[one], known[one] = merged, known[one] | known[other]
             case _:
                 client = Client({}, frozenset()) if kind == "blind" else clients[one]
-                held[other] = put_value_keeping_concurrent_values(
-                    held[other], client.context, number, f"n{other}"
-                )
+                held[other] = put_keeping_siblings(held[other], client.context, number, f"n{other}")
                 past[number] = client.seen
                 known[other] = known[other] | client.seen | {number}
         for at in range(REPLICAS):
@@ -192,6 +190,6 @@ def test_s16_two_interleaving_clients_never_have_more_than_two_siblings() -> Non
     held = EMPTY
     contexts: list[dict[str, int]] = [{}, {}]
     for number in range(20):
-        held = put_value_keeping_concurrent_values(held, contexts[number % 2], number, "n1")
+        held = put_keeping_siblings(held, contexts[number % 2], number, "n1")
         contexts[number % 2] = held.clock
         assert len(held.values) <= 2
