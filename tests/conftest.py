@@ -17,6 +17,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from chaos_harness.harness.api import registry
+from tests.tiers import apply_samples
 
 PLUGINS = str(Path(__file__).parent / "plugins")
 
@@ -43,6 +44,15 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_addoption(parser):
+    parser.addoption("--update-golden", action="store_true", help="rewrite the files of the `golden` fixture")
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
+def pytest_collection_modifyitems(items):
+    apply_samples(items)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item, nextitem):
     """Destroy the librdkafka clients that a test module leaves in reference cycles.
@@ -62,6 +72,21 @@ def count_librdkafka_clients():
         with contextlib.suppress(OSError):
             names.append(path.read_text().strip())
     return names.count("rdk:main")
+
+
+@pytest.fixture
+def golden(request):
+    """Return a function that compares a text with the file `golden/NAME.txt` beside the test."""
+
+    def compare(name, text):
+        path = request.path.parent / "golden" / f"{name}.txt"
+        if request.config.getoption("--update-golden"):
+            path.parent.mkdir(exist_ok=True)
+            path.write_text(f"{text}\n", encoding="utf-8")
+        expected = path.read_text(encoding="utf-8")
+        assert f"{text}\n" == expected, "if the change is intended, run pytest with --update-golden"
+
+    return compare
 
 
 @pytest.fixture(scope="session")

@@ -162,3 +162,9 @@ def deposed_leader() -> Scenario:
     run.follows(3_010, "b1", "b2", 1, cut=(2, 1))
     run.final_read(8_000, ["3:0", "4:0"])
     return run
+
+
+def format_anomaly(anomaly) -> str:
+    """Return the summary and the timeline of an anomaly, for a golden file."""
+    steps = [f"{step.time // MS:>6} ms  {step.node or '-':<3} {step.text}" for step in anomaly.story]
+    return "\n".join([anomaly.summary, *steps])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from scenes import MS, PARTITION, REPLICAS, Scenario, deposed_leader, killed_leader
+from scenes import MS, PARTITION, REPLICAS, Scenario, deposed_leader, format_anomaly, killed_leader
 
 from chaos_harness.checkers.log import LogChecker
 from chaos_harness.checkers.log.replicas import build_replica_history
@@ -18,32 +18,9 @@ def found(run: Scenario, name: str = "lost-write", **given: object) -> Anomaly:
     return next(anomaly for anomaly in result.anomalies if anomaly.name == name)
 
 
-def test_a_killed_leader() -> None:
+def test_a_killed_leader(golden) -> None:
     anomaly = found(killed_leader())
-    assert anomaly.summary == (
-        "orders/0 offset 1: `3:1`, acknowledged to process 3 by b1 at 0.210 s, was on b1 only and is lost: b1 was killed at "
-        "0.300 s, b2 became leader of epoch 1 with end offset 1 at 1.001 s, and b1 truncated 2 to 1 at 2.015 s "
-        "(1 of 3 acknowledged records of orders/0, 33.3 %)"
-    )
-    assert [(m.time // MS, m.node, m.text) for m in anomaly.story] == [
-        (200, "b1", "process 3 sends `3:1` to orders/0"),
-        (210, "b1", "b1, leader of epoch 0, acknowledges `3:1` at offset 1 to process 3"),
-        (300, "b1", "b1 is killed"),
-        (1_000, "c1", "c1 (controller) makes b2 leader of orders/0, epoch 1; in sync: b2"),
-        (1_001, "b2", "b2 leads orders/0 from epoch 1 on; its log ends at offset 1: it has nothing at 1"),
-        (1_110, "b2", "b2 acknowledges another record, `4:0`, at offset 1 to process 4"),
-        (2_000, "b1", "b1 is started again"),
-        (
-            2_015,
-            "b1",
-            "b1 truncates orders/0 from end offset 2 to 1, to match b2, leader of epoch 1: this removes the record at 1",
-        ),
-        (
-            5_010,
-            None,
-            "the final read of orders/0 (2 records, to its end offset 2) has `4:0` at offset 1 and `3:1` nowhere",
-        ),
-    ]
+    golden("killed-leader", format_anomaly(anomaly))
     assert anomaly.data["replicas"]["rows"] == [
         {
             "node": "b1",
@@ -67,13 +44,9 @@ def test_every_operation_of_the_story_can_be_drawn_between_a_client_and_a_node()
     assert arrows[:2] == [("invoke", "b1"), ("ok", "b1")]
 
 
-def test_a_deposed_leader_that_acknowledged_after_its_successor_was_elected() -> None:
+def test_a_deposed_leader_that_acknowledged_after_its_successor_was_elected(golden) -> None:
     anomaly = found(deposed_leader())
-    assert anomaly.summary == (
-        "orders/0 offset 1: `3:1`, acknowledged to process 3 by b1 at 1.510 s, is lost: "
-        "b1 was cut off from b2 and b3 at 0.150 s, b2 became leader of epoch 1 with end offset 1 at 1.001 s, and "
-        "b1 truncated 2 to 1 at 3.015 s (1 of 3 acknowledged records of orders/0, 33.3 %)"
-    )
+    golden("deposed-leader", format_anomaly(anomaly))
 
 
 def test_two_values_at_one_offset_name_both_acknowledgements() -> None:
@@ -84,7 +57,7 @@ def test_two_values_at_one_offset_name_both_acknowledgements() -> None:
     )
 
 
-def test_an_unclean_leader_whose_log_is_longer_but_another_one() -> None:
+def test_an_unclean_leader_whose_log_is_longer_but_another_one(golden) -> None:
     run = Scenario()
     run.leads(1, "b1", 0, 0)
     run.send(100, 110, 3, "3:0", 0)
@@ -95,16 +68,10 @@ def test_an_unclean_leader_whose_log_is_longer_but_another_one() -> None:
     run.follows(2_010, "b2", "b1", 2, cut=(2, 1))
     run.final_read(5_000, ["3:0", "9:1", "9:2"])
     anomaly = found(run)
-    assert anomaly.summary == (
-        "orders/0 offset 1: `3:1`, acknowledged to process 3 at 0.610 s, is lost: the final read (3 records, to its end "
-        "offset 3) does not have it (1 of 2 acknowledged records of orders/0, 50 %)"
-    ), "b1 has not said that it no longer led epoch 0: who acknowledged is not known"
+    # b1 has not reported that it no longer leads epoch 0, so either node may have acknowledged the record.
+    golden("unclean-leader-unknown-acknowledger", format_anomaly(anomaly))
     run.follows(502, "b1", "b2", 1)
-    assert found(run).summary == (
-        "orders/0 offset 1: `3:1`, acknowledged to process 3 by b2 at 0.610 s, is lost: b2 was killed at 0.700 s, b1, elected "
-        "uncleanly, became leader of epoch 2 with a log that diverges at offset 1 at 1.001 s, and b2 truncated 2 to 1 "
-        "at 2.015 s (1 of 2 acknowledged records of orders/0, 50 %)"
-    )
+    golden("unclean-leader", format_anomaly(found(run)))
     rows = {row["node"]: row["told"] for row in found(run).data["replicas"]["rows"]}
     assert rows["b1"][-1] == {
         "time": 1_001 * MS,
@@ -116,17 +83,14 @@ def test_an_unclean_leader_whose_log_is_longer_but_another_one() -> None:
     }
 
 
-def test_a_leader_that_lost_power_leads_again_with_less() -> None:
+def test_a_leader_that_lost_power_leads_again_with_less(golden) -> None:
     run = Scenario()
     run.leads(1, "b1", 0, 0)
     run.send(100, 110, 3, "3:0", 0)
     run.fault(200, 1_000, "power", "restart", ["b1", "b2", "b3"])
     run.leads(1_500, "b1", 1, 0)
     run.final_read(5_000, ["9:0"])
-    assert (
-        "is lost: b1, b2 and b3 lost power at 0.200 s, and b1 became leader again of epoch 1 with end offset 0 at 1.501 s"
-        in found(run).summary
-    )
+    golden("leader-lost-power", format_anomaly(found(run)))
 
 
 def test_what_all_replicas_had_and_lost_with_their_power_was_not_on_one_only() -> None:
@@ -144,7 +108,7 @@ def test_what_all_replicas_had_and_lost_with_their_power_was_not_on_one_only() -
     assert "by b1 at 0.110 s, is lost: b1, b2 and b3 lost power at 0.200 s" in found(run).summary
 
 
-def test_a_successor_that_had_lost_power() -> None:
+def test_a_successor_that_had_lost_power(golden) -> None:
     run = Scenario()
     run.leads(1, "b1", 0, 0)
     run.fault(50, 900, "pause", "resume", ["b3"])
@@ -153,10 +117,7 @@ def test_a_successor_that_had_lost_power() -> None:
     run.fault(400, 4_000, "kill", "restart", ["b1"])
     run.leads(1_500, "b2", 1, 0)
     run.final_read(5_000, ["9:0"])
-    assert (
-        "acknowledged to process 3 by b1 at 0.110 s while b3 was paused, is lost: b1 was killed at 0.400 s, and b2, which had "
-        "lost power at 0.200 s, became leader of epoch 1 with end offset 0 at 1.501 s"
-    ) in found(run).summary
+    golden("successor-lost-power", format_anomaly(found(run)))
 
 
 def test_a_paused_leader_has_not_answered() -> None:

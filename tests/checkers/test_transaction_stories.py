@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scenes import MS, Scenario
+from scenes import MS, Scenario, format_anomaly
 
 from chaos_harness.checkers.exactly_once import ExactlyOnceChecker
 from chaos_harness.harness.api.results import Anomaly
@@ -65,33 +65,9 @@ def skipped_input() -> Scenario:
     return run
 
 
-def test_an_input_that_was_skipped_after_an_abort() -> None:
+def test_an_input_that_was_skipped_after_an_abort(golden) -> None:
     anomaly = found(skipped_input(), "eos-loss")
-    assert anomaly.summary == (
-        "input/0 offset 0: `7:0` was consumed by transaction 3.0 of process 3 (aborted at 0.220 s), and has no committed output; "
-        "transaction 3.1 of process 3 continued from offset 1 and committed at 0.320 s, advancing the group's offset "
-        "(1 of 2 inputs of input/0, 50 %)"
-    )
-    assert [(m.time // MS, m.node, m.text) for m in anomaly.story] == [
-        (100, None, "process 7 sends `7:0` to input/0"),
-        (105, None, "`7:0` is acknowledged at offset 0 to process 7"),
-        (200, None, "process 3 begins transaction 3.0, which consumes 1 input (the workload makes it abort)"),
-        (215, "b2", "b2 (coordinator) aborts the transaction of eos-0, at the client's request"),
-        (220, "b2", "process 3 learns that transaction 3.0 is aborted"),
-        (
-            230,
-            "b2",
-            "b2 (coordinator) has aborted the transaction of eos-0 in all its partitions (producer epoch 1)",
-        ),
-        (300, None, "process 3 begins transaction 3.1, which continues from input/0 offset 1"),
-        (318, "b2", "b2 (coordinator) decides to commit the transaction of eos-0 (producer epoch 2)"),
-        (320, "b2", "process 3 learns that transaction 3.1 is committed"),
-        (
-            9_210,
-            None,
-            "the group's committed offset of input/0 is 2: offset 0 counts as processed, but has no committed output",
-        ),
-    ]
+    golden("skipped-input", format_anomaly(anomaly))
 
 
 def test_an_input_whose_transaction_nobody_lived_to_tell_of() -> None:
@@ -105,21 +81,14 @@ def test_an_input_whose_transaction_nobody_lived_to_tell_of() -> None:
     assert anomaly.data["inputs"]["transactions"] == []
 
 
-def test_an_input_that_was_done_again() -> None:
+def test_an_input_that_was_done_again(golden) -> None:
     run = Scenario()
     sent(run, 100, "7:0", 0)
     made = transfer(run, (200, 220), 3, "3.0", [(0, "7:0")], "committed")
     made += transfer(run, (400, 420), 4, "4.0", [(0, "7:0")], "committed")
     settled(run, ["7:0"], made, 1)
     anomaly = found(run, "eos-duplicate")
-    assert anomaly.summary == (
-        "input/0 offset 0: `7:0` has 2 committed outputs, output/0 offset 0 by transaction 3.0 (committed at 0.220 s) and "
-        "output/0 offset 1 by transaction 4.0 (committed at 0.420 s) (1 of 1 inputs of input/0, 100 %)"
-    )
-    assert anomaly.story[-1].text == (
-        "the final read of output/0 (2 records, to its end offset 2) has an output of it at offset "
-        "0 (transaction 3.0) and 1 (transaction 4.0)"
-    )
+    golden("repeated-input", format_anomaly(anomaly))
     assert [(row["txn"], row["outputs"]) for row in anomaly.data["inputs"]["transactions"]] == [
         ("3.0", [["output/0", 0]]),
         ("4.0", [["output/0", 1]]),
@@ -135,19 +104,14 @@ def test_events_of_the_neighbours_under_the_same_id_are_not_told() -> None:
     assert found(run, "eos-loss").story == story
 
 
-def test_a_transaction_of_which_a_part_is_missing() -> None:
+def test_a_transaction_of_which_a_part_is_missing(golden) -> None:
     run = Scenario()
     sent(run, 100, "7:0", 0)
     sent(run, 120, "7:1", 1)
     made = transfer(run, (200, 220), 3, "3.0", [(0, "7:0"), (1, "7:1")], "committed")
     run.final_read(9_100, made[:1], "output/0")
     anomaly = found(run, "torn-txn")
-    assert anomaly.summary == (
-        "transaction 3.0 of process 3 (committed at 0.220 s) wrote 2 outputs, of which read_committed shows 1 and not 2"
-    )
-    assert anomaly.story[-1].text == (
-        "the final read of output/0 (1 record, to its end offset 1) has output 1 of 2 of transaction 3.0 at offset 0"
-    )
+    golden("torn-transaction", format_anomaly(anomaly))
     assert anomaly.data["missing_outputs"] == [["output/0", None, 200 * MS]]
 
 

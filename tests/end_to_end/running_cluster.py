@@ -7,14 +7,13 @@ import gc
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
 
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
+from tests.command_line import CHAOS
 
 
 class Up(NamedTuple):

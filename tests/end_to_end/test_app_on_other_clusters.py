@@ -189,7 +189,8 @@ TEMPLATE = """{
 }"""
 
 
-@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256"])
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "PLAIN"])
 def test_a_cluster_with_passwords_is_entered_and_they_stay_secret(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mechanism: str
 ) -> None:

@@ -8,19 +8,13 @@ import os
 import resource
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
-from chaos_harness.harness.cli.group import chaos
-
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
-
-
-def call(*words: str | Path) -> Result:
-    return CliRunner().invoke(chaos, [str(w) for w in words])
+from tests.command_line import CHAOS
+from tests.command_line import invoke as call
 
 
 def refused(run: Result, *sentences: str) -> None:

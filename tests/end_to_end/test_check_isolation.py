@@ -7,9 +7,9 @@ from pathlib import Path
 
 import networkx
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
-from chaos_harness.harness.cli.group import chaos
+from tests.command_line import invoke
 
 SKEW = """\
 {:type :invoke, :f :txn, :value [[:r 1 nil] [:append 2 1]], :time 1, :process 0, :index 0}
@@ -36,7 +36,7 @@ def history(path: Path, *, skew: bool) -> Path:
 
 
 def check(*words: str | Path) -> Result:
-    return CliRunner().invoke(chaos, ["check", *(str(w) for w in words)])
+    return invoke("check", *words)
 
 
 def as_json_lines(edn: Path) -> Path:

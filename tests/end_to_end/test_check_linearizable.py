@@ -7,9 +7,9 @@ import json
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
-from chaos_harness.harness.cli.group import chaos
+from tests.command_line import invoke
 
 STEPS = [
     *((f, n, n) for n in range(1, 8) for f in ("write", "read")),
@@ -56,7 +56,7 @@ def as_edn(path: Path, stale: bool) -> Path:
 
 
 def check(*words: str | Path) -> Result:
-    return CliRunner().invoke(chaos, ["check", *(str(w) for w in words)])
+    return invoke("check", *words)
 
 
 @pytest.mark.parametrize("write", [as_json, as_edn])

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
-from chaos_harness.harness.cli.group import chaos
+from tests.command_line import invoke as call
 
 pytestmark = pytest.mark.usefixtures("toy")
 BAG = ("--system", "toy-bag", "--workload", "bag")
@@ -26,10 +26,6 @@ TOY = (*BAG, "--time-limit", "5")
 @pytest.fixture
 def out(tmp_path: Path) -> Path:
     return tmp_path / "runs"
-
-
-def call(*words: str | Path) -> Result:
-    return CliRunner().invoke(chaos, [str(w) for w in words])
 
 
 def chaos_test(out: Path, *words: str) -> Result:
@@ -324,11 +320,13 @@ def test_doctor_finds_a_backend() -> None:
 
 
 def test_help_answers_at_once() -> None:
+    """The limit is on CPU time, which does not depend on the load of the machine."""
     subprocess.run([sys.executable, "-c", HELP], check=True, capture_output=True)
-    started = time.monotonic()
+    before = os.times()
     run = subprocess.run([sys.executable, "-c", HELP], check=True, capture_output=True, text=True)
+    after = os.times()
     assert "test" in run.stdout
-    assert time.monotonic() - started < 1.0
+    assert after.children_user + after.children_system - before.children_user - before.children_system < 1.0
     imported = subprocess.run(
         [sys.executable, "-X", "importtime", "-c", HELP], check=True, capture_output=True, text=True
     ).stderr

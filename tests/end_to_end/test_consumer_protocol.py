@@ -80,6 +80,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Up]:
         assert set(running.logs().values()) == {""}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("assignor", ["uniform", "range"])
 def test_members_share_and_inherit(cluster: Up, assignor: str) -> None:
     group = Group(cluster.servers, f"shared-{assignor}", 6)

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from chaos_harness.harness.api.history.history import read_history
+from tests.command_line import CHAOS
 
 pytestmark = [
     pytest.mark.real,
     pytest.mark.usefixtures("toy"),
     pytest.mark.skipif(os.geteuid() != 0, reason="only root may mount a small disk"),
 ]
-
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
 
 
 @pytest.fixture

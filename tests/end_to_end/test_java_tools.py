@@ -109,6 +109,7 @@ def test_a_topic_is_created_grown_described_and_deleted(tools: Tools) -> None:
     assert "tools" not in tools.run("TopicCommand", "--list").split()
 
 
+@pytest.mark.campaign
 def test_settings_are_changed_and_described(tools: Tools) -> None:
     tools.topic("configured")
     of_topic = ("--entity-type", "topics", "--entity-name", "configured")
@@ -122,6 +123,7 @@ def test_settings_are_changed_and_described(tools: Tools) -> None:
     assert "max.message.bytes=1048588" in tools.run("ConfigCommand", "--describe", *of_topic, "--all")
 
 
+@pytest.mark.campaign
 def test_a_quota_slows_the_client_that_it_names(cluster: Up, tools: Tools) -> None:
     tools.topic("limited")
     slow = ("--entity-type", "clients", "--entity-name", "slow")
@@ -157,6 +159,7 @@ def test_a_quota_slows_the_client_that_it_names(cluster: Up, tools: Tools) -> No
     assert "producer_byte_rate" not in tools.run("ConfigCommand", "--describe", *slow)
 
 
+@pytest.mark.campaign
 def test_a_users_quota_is_kept_beside_the_one_of_his_client(tools: Tools) -> None:
     user = ("--entity-type", "users", "--entity-name", "anna")
     tools.run("ConfigCommand", "--alter", *user, "--add-config", "request_percentage=50")
@@ -168,6 +171,7 @@ def test_a_users_quota_is_kept_beside_the_one_of_his_client(tools: Tools) -> Non
     assert "user-principal 'anna', the default client-id are consumer_byte_rate=1000000.0" in described
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_what_java_compresses_others_read_and_the_other_way_round(
     cluster: Up, tools: Tools, codec: str
@@ -188,6 +192,7 @@ def test_what_java_compresses_others_read_and_the_other_way_round(
     assert consumed.splitlines() == lines + [f"librdkafka {line}" for line in lines]
 
 
+@pytest.mark.campaign
 def test_groups_are_listed_described_reset_and_deleted(tools: Tools) -> None:
     tools.topic("grouped")
     tools.run("ConsoleProducer", "--topic", "grouped", given="one\ntwo\nthree\n")

@@ -273,6 +273,7 @@ def test_offsets_travel_with_the_transaction(clients: Clients) -> None:
         assert committed.offset == (-1001 if end == producer.abort_transaction else 10)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("strategy", ["range", "roundrobin", "cooperative-sticky"])
 def test_two_members_share_and_inherit(clients: Clients, strategy: str) -> None:
     topic = clients.topic(f"shared-{strategy}", partitions=4)
@@ -323,6 +324,7 @@ LIVED_S = 3.0
 PAUSE_S = 0.002
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("victim", ["b1", "b2", "b3"])
 def test_produce_and_consume_survive_kill_9(tmp_path: Path, victim: str) -> None:
     """Whatever that broker was: leader, coordinator of the group, of the transaction, or none of them."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -16,10 +15,10 @@ from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.systems.quorum.catalogue import CATALOGUE
+from tests.command_line import CHAOS
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(240)]
 
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
 COMINGS_AND_GOINGS = Schedule(
     (
         Fault(at_ms=2_000, kind="join", selector="n6"),
@@ -63,6 +62,7 @@ def _read(place: Path) -> bytes:
         return b""
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", ["write-once", "register"])
 def test_nothing_is_lost_when_real_nodes_come_and_go(tmp_path: Path, workload: str) -> None:
     spec = Spec(
@@ -85,6 +85,7 @@ def test_nothing_is_lost_when_real_nodes_come_and_go(tmp_path: Path, workload: s
     assert not left_running(tmp_path)
 
 
+@pytest.mark.campaign
 def test_a_mistake_of_the_ring_loses_writes_of_real_nodes(tmp_path: Path) -> None:
     """What the simulator finds is no artefact of it."""
     entry = next(entry for entry in CATALOGUE if entry.name == "cleanup-before-handoff")

@@ -27,9 +27,18 @@ def answers(python: Path) -> bool:
     return subprocess.run([python, "-c", "import venv"], capture_output=True, check=False).returncode == 0
 
 
-def test_a_first_run_is_valid_and_the_next_one_is_the_same(installed: Installed, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "which",
+    [
+        pytest.param(slice(-1, None), id="newest"),
+        pytest.param(slice(-1), id="others", marks=pytest.mark.campaign),
+    ],
+)
+def test_a_first_run_is_valid_and_the_next_one_is_the_same(
+    installed: Installed, tmp_path: Path, which: slice
+) -> None:
     """The first one compiles what it imports, also in the midst of the simulation."""
-    pythons = newer()
+    pythons = newer()[which]
     if not pythons:
         pytest.skip("no newer Python here")
     for python in pythons:

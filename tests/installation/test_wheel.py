@@ -104,7 +104,8 @@ def test_chaos_toolkit_takes_only_one_of_the_commands(installed: Installed, tmp_
     installed.pip("install", "--no-deps", "--force-reinstall", installed.wheel)
 
 
-@pytest.mark.parametrize("source", ["git", "zip", "wheel", "sdist", "checkout without links"])
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("source", ["git", "zip", "checkout without links", "wheel", "sdist"])
 def test_every_kind_of_source_installs_and_runs_the_main_job(
     installed: Installed, tmp_path: Path, source: str
 ) -> None:

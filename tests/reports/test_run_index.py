@@ -5,10 +5,9 @@ import shutil
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 
-from chaos_harness.harness.cli.group import chaos
 from chaos_harness.reports import run_index
+from tests.command_line import invoke
 
 RELEASED = Path(__file__).parents[1] / "released"
 MARKUP = "</script><img src=x onerror=alert(1)>"
@@ -31,10 +30,6 @@ def write_runs(root):
     (root / "sub/3-safe/spec.json").write_text(json.dumps(spec | {"nemesis": MARKUP, "config": config}))
     (root / "sub/3-safe/result.json").write_text(json.dumps({"verdict": "valid"}))
     return root
-
-
-def invoke(*words):
-    return CliRunner().invoke(chaos, list(map(str, words)))
 
 
 def test_the_index_lists_each_run_once_and_keeps_text_as_text(tmp_path):

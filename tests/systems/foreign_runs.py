@@ -3,23 +3,12 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
 
 from chaos_harness.harness.api.schedule import Fault, Schedule
-
-
-def chaos(*words: str, timeout_s: float = 240) -> tuple[int, str]:
-    done = subprocess.run(
-        [str(Path(sys.executable).parent / "chaos"), *words],
-        capture_output=True,
-        text=True,
-        timeout=timeout_s,
-    )
-    return done.returncode, done.stdout + done.stderr
+from tests.command_line import spawn as chaos
 
 
 def run(

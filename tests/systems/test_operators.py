@@ -39,6 +39,7 @@ def versions(folder: Path) -> list[str]:
     return list(json.loads(result.read_text())["versions"])
 
 
+@pytest.mark.campaign
 def test_kafka_moves_its_leaders_under_a_pipeline(tmp_path: Path) -> None:
     operated(tmp_path, "kafka", "eos", "hand-over", "leader(input/0)")
 

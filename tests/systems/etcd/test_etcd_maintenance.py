@@ -33,6 +33,7 @@ def test_watches_survive_maintenance_and_the_removal_of_the_leader(tmp_path: Pat
     assert {op["final_at"] for op in succeeded if op.get("as_leader")} == {"e1", "e2", "e3"}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("fencing", "expected"), [("true", []), ("false", ["stale-token"])])
 def test_only_guarded_writes_keep_former_lock_holders_out(
     tmp_path: Path, fencing: str, expected: list[str]

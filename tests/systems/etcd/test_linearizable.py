@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(150)]
 LEADER = "leader(etcd)"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", ["register", "set", "counter"])
 def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Path, workload: str) -> None:
     code, output = run(tmp_path, "etcd", workload, cut_off(LEADER))
@@ -21,6 +22,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     assert "1 of 1 situations reached" in output
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("kind", ["kill", "pause"])
 def test_a_leader_that_dies_or_stalls_loses_nothing(tmp_path: Path, kind: str) -> None:
     fault = Fault(at_ms=2_000, kind=kind, selector=LEADER, duration_ms=4_000)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
+
+from tests.command_line import spawn as chaos
 
 
 def run(folder: Path, *arguments: str) -> tuple[int, str, dict[str, Any]]:
@@ -16,13 +16,6 @@ def run(folder: Path, *arguments: str) -> tuple[int, str, dict[str, Any]]:
     code, output = chaos(*words, *limit, *faults, *arguments)
     files = sorted(folder.glob("*/result.json"))
     return code, output, json.loads(files[-1].read_text()) if files else {}
-
-
-def chaos(*words: str) -> tuple[int, str]:
-    done = subprocess.run(
-        [str(Path(sys.executable).parent / "chaos"), *words], capture_output=True, text=True, timeout=100
-    )
-    return done.returncode, done.stdout + done.stderr
 
 
 def found(results: dict[str, Any]) -> set[str]:

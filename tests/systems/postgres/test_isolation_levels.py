@@ -34,6 +34,7 @@ def test_a_level_that_was_not_given_is_refuted(open_folder: Path) -> None:
     assert chaos(*judged, "snapshot-isolation")[0] == 0
 
 
+@pytest.mark.campaign
 def test_read_committed_loses_updates(open_folder: Path) -> None:
     code, output, results = run(
         open_folder, "--workload", "txn-lost-update", "--nemesis", "none", "--set", "isolation=read-committed"
@@ -42,6 +43,7 @@ def test_read_committed_loses_updates(open_folder: Path) -> None:
     assert "lost-update" in found(results)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("nemesis", ["kill", "pause"])
 def test_serializable_is_silent_whatever_happens_to_the_server(open_folder: Path, nemesis: str) -> None:
     code, output, results = run(
@@ -67,6 +69,7 @@ def test_a_bank_keeps_its_money_through_kills(open_folder: Path) -> None:
     assert found(results) == set()
 
 
+@pytest.mark.campaign
 def test_read_committed_makes_and_loses_money(open_folder: Path) -> None:
     code, output, results = run(open_folder, "--workload", "bank", "--set", "isolation=read-committed")
     assert code == 0, output

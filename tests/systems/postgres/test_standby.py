@@ -106,6 +106,7 @@ def test_nobody_is_promoted_while_the_primary_lives(open_folder: Path) -> None:
 
 
 @pytest.mark.real
+@pytest.mark.campaign
 @pytest.mark.parametrize("faults", [CUT_FROM_CLIENTS, CUT_FROM_STANDBY], ids=["clients", "standby"])
 def test_a_partition_takes_nothing_from_serializability(
     open_folder: Path, faults: list[dict[str, Any]]
@@ -118,6 +119,7 @@ def test_a_partition_takes_nothing_from_serializability(
 
 
 @pytest.mark.real
+@pytest.mark.campaign
 def test_what_a_standby_shows_is_old_and_no_more(open_folder: Path) -> None:
     code, output, results = run(
         open_folder, "--workload", "append", *READS, "--set", "recovery_min_apply_delay=200"
@@ -138,6 +140,7 @@ def test_a_standby_forgets_what_its_client_did(open_folder: Path) -> None:
 
 
 @pytest.mark.real
+@pytest.mark.campaign
 def test_a_commit_that_waits_until_the_standby_shows_it_keeps_causes_before_effects(
     open_folder: Path,
 ) -> None:

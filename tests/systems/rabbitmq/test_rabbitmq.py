@@ -25,6 +25,7 @@ def test_a_quorum_queue_outlives_its_leader(tmp_path: Path) -> None:
     assert code == 0, output
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("queue", ["quorum", "mirrored"])
 def test_a_leader_that_is_cut_off(tmp_path: Path, queue: str) -> None:
     settings = f"rabbitmq.queue={queue} cluster_partition_handling=autoheal net_ticktime=2 messages.redelivery.ms=10000"

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(150)]
 PRIMARY = "leader(main)"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("workload", "lost"),
     [("register", "nonlinearizable"), ("set", "lost-write"), ("counter", "counter-under")],
@@ -27,6 +28,7 @@ def test_a_primary_that_is_cut_off_loses_what_it_acknowledged(
     assert lost in anomalies(tmp_path)
 
 
+@pytest.mark.campaign
 def test_what_waited_for_all_replicas_is_not_lost(tmp_path: Path) -> None:
     """What was not acknowledged may be, though it was read on the primary that was cut off."""
     run(tmp_path, "redis", "set", cut_off(PRIMARY), settings="redis.wait=2")
@@ -45,6 +47,7 @@ def test_a_primary_that_is_only_restarted_keeps_its_file(tmp_path: Path) -> None
     assert code == 0, output
 
 
+@pytest.mark.campaign
 def test_without_a_file_a_restart_of_all_loses_everything(tmp_path: Path) -> None:
     fault = Fault(at_ms=2_000, kind="kill", selector="servers", duration_ms=1_000)
     code, output = run(tmp_path, "redis", "set", fault, settings="appendonly=no")
@@ -52,6 +55,7 @@ def test_without_a_file_a_restart_of_all_loses_everything(tmp_path: Path) -> Non
     assert "lost-write" in anomalies(tmp_path)
 
 
+@pytest.mark.campaign
 def test_without_faults_it_is_silent(tmp_path: Path) -> None:
     code, output = run(tmp_path, "redis", "register")
     assert code == 0, output

@@ -18,6 +18,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Path, workload: str) -> None:
     code, output = run(tmp_path, "zookeeper", workload, cut_off("leader(zookeeper)"))
@@ -25,6 +26,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     assert "1 of 1 situations reached" in output
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fencing", [True, False])
 def test_only_fencing_keeps_out_who_overslept(tmp_path: Path, fencing: bool) -> None:
     """Sessions end at a tick: short ones, so that the lock is somebody else's when the sleeper wakes."""
@@ -35,6 +37,7 @@ def test_only_fencing_keeps_out_who_overslept(tmp_path: Path, fencing: bool) -> 
     assert fencing or anomalies(tmp_path) == ["stale-token"]
 
 
+@pytest.mark.campaign
 def test_local_reads_are_stale(tmp_path: Path) -> None:
     """Of a follower that is cut off, until it notices. Who writes has to wait there: with many clients much is written elsewhere before
     none is left that reads."""

@@ -89,6 +89,7 @@ def run(out: Path, url: str, *options: str) -> dict[str, Any]:
 
 
 @pytest.mark.real
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["upsert", "offsets"])
 def test_what_is_exactly_once(tmp_path: Path, url: str, mode: str) -> None:
     options = ("--on", "local", "--nemesis", "kill", "--time-limit", "10", "--set", f"sink.mode={mode}")

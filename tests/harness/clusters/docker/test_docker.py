@@ -262,6 +262,7 @@ def test_an_image_that_cannot_be_built_is_told_with_the_end_of_its_log(tmp_path:
         engine.images.remove("chaos-test-empty:latest")
 
 
+@pytest.mark.campaign
 @pytest.mark.timeout(300)
 def test_a_sweep_finds_what_is_made_small_then(tmp_path: Path, engine: Any) -> None:
     asked = ["--system", "toy-bag", "--workload", "bag", "--bug", "amnesia", "--nemesis", "toy-kill"]

@@ -6,7 +6,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +13,8 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.schedule import Fault, Schedule
+from tests.command_line import CHAOS
 
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
 MOVING: dict[str, Any] = {"group.partitions": 12}
 """More partitions than members: who comes takes some from who is there."""
 IMPATIENT: dict[str, Any] = {

@@ -6,7 +6,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
@@ -17,9 +16,7 @@ from chaos_harness.systems.broker.catalogue import CATALOGUE
 from chaos_harness.systems.broker.catalogue.directed_groups import SCHEDULES as OF_GROUPS
 from chaos_harness.systems.broker.catalogue.directed_replication import SCHEDULES as OF_REPLICATION
 from chaos_harness.systems.broker.catalogue.directed_transactions import SCHEDULES as OF_TRANSACTIONS
-
-CHAOS = (sys.executable, "-c", "from chaos_harness.harness.cli import main; main()")
-"""In a process of its own with the hash seed that runs are pinned to: where partitions are placed must be as the schedules say."""
+from tests.command_line import CHAOS
 
 SEEDS = 6
 EVERY = {

@@ -1,0 +1,41 @@
+"""The `sample` marker keeps some cases of a test in its tier, and drops none."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.tiers import apply_samples, get_tier
+
+
+class Case:
+    path, originalname = Path("test_example.py"), "test_example"
+
+    def __init__(self, *markers):
+        self.markers = [marker.mark for marker in markers]
+
+    def iter_markers(self):
+        return self.markers
+
+    def get_closest_marker(self, name):
+        return next((marker for marker in self.markers if marker.name == name), None)
+
+    def add_marker(self, name):
+        self.markers.append(getattr(pytest.mark, name).mark)
+
+
+@pytest.mark.parametrize(
+    ("size", "before", "after"),
+    [
+        (2, [0, 0, 0, 0], [0, 1, 0, 1]),
+        (1, [1, 1, 1], [1, 2, 2]),
+        (1, [1, 0, 0, 2], [1, 0, 1, 2]),
+        (5, [0, 0], [0, 0]),
+    ],
+)
+def test_the_other_cases_move_down_one_tier(size, before, after):
+    markers = [(), (pytest.mark.real,), (pytest.mark.campaign,)]
+    cases = [Case(pytest.mark.sample(size), *markers[tier]) for tier in before]
+    apply_samples(cases)
+    assert [get_tier(case) for case in cases] == after

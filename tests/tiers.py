@@ -1,0 +1,29 @@
+"""The `sample` marker, which divides the cases of a parametrized test between two tiers."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import pytest
+
+
+def apply_samples(items: list[pytest.Item]) -> None:
+    """Keep N evenly spaced cases of each test marked `sample(N)` in its tier, and move the rest down a tier."""
+    tests = defaultdict(list)
+    for item in items:
+        if marker := item.get_closest_marker("sample"):
+            tests[item.path, item.originalname, marker.args[0]].append(item)
+    for (_, _, size), cases in tests.items():
+        # Cases that have a marker of their own, such as further seeds, are in a slower tier already.
+        tier = min(map(get_tier, cases))
+        cases = [case for case in cases if get_tier(case) == tier]
+        kept = {n * len(cases) // size for n in range(size)}
+        for index, case in enumerate(cases):
+            if index not in kept:
+                case.add_marker("campaign" if tier else "long")
+
+
+def get_tier(item: pytest.Item) -> int:
+    """Return 0 for the default tier, 1 for `make check-long`, and 2 for a campaign."""
+    names = {marker.name for marker in item.iter_markers()}
+    return 2 if "campaign" in names else 1 if names & {"long", "real"} else 0
