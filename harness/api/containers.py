@@ -32,3 +32,6 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     """Additional host names under which other nodes can reach this node."""
     after: tuple[str, ...] = ()
     """Nodes that must be listening before this node is started for the first time."""
+    volumes: tuple[str, ...] = ()
+    """The container paths of named and anonymous volumes, which start with the image's files."""
+    hostname: str = ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -17,11 +18,9 @@ from ...harness.app.endpoints import PRIVATE_DIRECTORY
 
 def substitute_placeholders(text: str, places: Mapping[str, str]) -> str:
     """Replace placeholders such as `{bootstrap}` in the text with their values from the mapping `places`.
-    Other text in braces is left unchanged.
+    Other text in braces is left unchanged, and so are variables of a shell or of Spring, such as `${group}`.
     """
-    for name, value in places.items():
-        text = text.replace(f"{{{name}}}", value)
-    return text
+    return re.sub(r"(?<!\$)\{([^{}]+)\}", lambda found: places.get(found[1], found[0]), text)
 
 
 def validate_config_template(config: Mapping[str, Any], places: Mapping[str, str]) -> None:

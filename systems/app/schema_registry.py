@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import uuid
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
@@ -71,6 +72,13 @@ class SchemaRegistry:
                 return [*range(1, len(self._get_versions(subject)) + 1)]
             case "GET", "subjects", subject, "versions", version:
                 return self._describe_version(subject, version)
+            case "GET", "subjects", subject, "versions", version, "schema":
+                return _get_definition(self._describe_version(subject, version))
+            case "GET", "schemas", "ids", schema_id, "schema":
+                return _get_definition(self._describe_schema(schema_id))
+            case "GET", "schemas", "guids", guid:
+                ids = [number for number, each in enumerate(self._schemas, 1) if _compute_guid(each) == guid]
+                return self._describe_schema(str(ids[0]) if ids else guid)
             case "GET", "schemas", "ids", schema_id:
                 return self._describe_schema(schema_id)
             case "GET", "schemas", "ids", schema_id, "versions" | "subjects" as listing:
@@ -120,8 +128,20 @@ class SchemaRegistry:
     def _describe_schema(self, schema_id: str) -> dict[str, Any]:
         if not schema_id.isdecimal() or not 1 <= int(schema_id) <= len(self._schemas):
             raise RegistryError(40403, f"Schema {schema_id} not found")
-        fields = msgspec.to_builtins(self._schemas[int(schema_id) - 1])
+        schema = self._schemas[int(schema_id) - 1]
+        fields = msgspec.to_builtins(schema) | {"guid": _compute_guid(schema)}
         return {name: value for name, value in fields.items() if value and value != AVRO}
+
+
+def _compute_guid(schema: RegistrySchema) -> str:
+    """Return the id by which a record header names a schema. It depends only on the schema."""
+    return str(uuid.uuid5(uuid.NAMESPACE_OID, msgspec.json.encode(schema).decode()))
+
+
+def _get_definition(description: dict[str, Any]) -> Any:
+    """Return the bare schema: a JSON value, or the text of a Protobuf schema."""
+    text = description["schema"]
+    return msgspec.Raw(text.encode()) if description.get("schemaType") == PROTOBUF else json.loads(text)
 
 
 def _parse_schema(body: bytes) -> RegistrySchema:

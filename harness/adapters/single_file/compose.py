@@ -158,6 +158,8 @@ def _parse_service(path: Path, name: str, said: Any, *, needs_port: bool = True)
             folder=str(said.get("working_dir") or ""),
             names=tuple(_iter_service_host_names(said)),
             after=tuple(map(str, said.get("depends_on") or ())),
+            volumes=tuple(_iter_volume_targets(said.get("volumes") or ())),
+            hostname=str(said.get("hostname") or ""),
         ),
     )
 
@@ -225,6 +227,17 @@ def _parse_bind_mounts(path: Path, where: str, said: Iterable[Any]) -> Iterable[
                     f"{where}: the bind mount source {here} does not exist: create it, or correct the path"
                 )
             yield str(here), target, mode
+
+
+def _iter_volume_targets(mounts: Iterable[Any]) -> Iterable[str]:
+    """Yield the container path of each named or anonymous volume."""
+    for mount in mounts:
+        if isinstance(mount, Mapping):
+            yield from [str(mount.get("target", ""))] if mount.get("type") == "volume" else ()
+        else:
+            source, _, rest = str(mount).partition(":")
+            if not rest or not source.startswith((".", "/", "~")):
+                yield rest.partition(":")[0] or source
 
 
 def _reject_shared_volumes(path: Path, services: Mapping[Any, Any]) -> None:

@@ -39,7 +39,7 @@ def unpack_containers(config: Mapping[str, Any]) -> None:
     """
     container, overrides = parse_container_command(str(config["app.command"]))
     _run(
-        "create a mount namespace: allow unprivileged user namespaces, or run chaos as root",
+        "create mount and UTS namespaces: allow unprivileged user namespaces, or run chaos as root",
         *build_unshare_command(),
         "true",
     )
@@ -99,6 +99,8 @@ def _describe_launch(
         directory=container.folder or defaults.get("WorkingDir") or "/",
         user=container.user or defaults.get("User") or "",
         files=tuple((source, target) for source, target, _ in container.files),
+        volumes=(*(defaults.get("Volumes") or ()), *container.volumes),
+        hostname=container.hostname,
     )
 
 

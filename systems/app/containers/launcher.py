@@ -1,5 +1,5 @@
-"""Starts one application instance in its copy of an image. The supervisor runs this module in a new mount
-namespace, with the instance's container directory as the argument and the placeholder values in `VALUES`.
+"""Starts one application instance in its copy of an image. The supervisor runs this module in new mount
+and UTS namespaces, with the instance's container directory as the argument and the placeholder values in `VALUES`.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ import contextlib
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
@@ -23,6 +24,7 @@ from ..config_template import substitute_placeholders
 VALUES = "CHAOS_CONTAINER_VALUES"
 """The environment variable with the instance's placeholder values, variables and shared paths, as JSON."""
 MAX_SYMLINKS = 40
+MAX_HOSTNAME_CHARS = 64
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -38,6 +40,9 @@ class Launch(msgspec.Struct, frozen=True):
     user: str
     files: tuple[tuple[str, str], ...]
     """The host path and container path of each bind mount. The container gets a copy."""
+    volumes: tuple[str, ...] = ()
+    """The container paths that keep the image's files, even inside a bind mount."""
+    hostname: str = ""
 
 
 def get_container_directory(config: Mapping[str, Any], instance: str) -> Path:
@@ -45,8 +50,8 @@ def get_container_directory(config: Mapping[str, Any], instance: str) -> Path:
 
 
 def build_unshare_command() -> list[str]:
-    """Return the command prefix for a private mount namespace. Without root, it needs a user namespace."""
-    return ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--mount", "--"]
+    """Return the command prefix for private mounts and a private host name. Without root, it needs a user namespace."""
+    return ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--mount", "--uts", "--"]
 
 
 def build_launcher_command(
@@ -67,33 +72,35 @@ def build_launcher_command(
 
 
 def run_in_container(directory: Path, *, can_change_user: bool) -> NoReturn:
-    """Replace this process with the application. Must be called in a private mount namespace."""
+    """Replace this process with the application. Must be called in private mount and UTS namespaces."""
     launch, root = (
         msgspec.json.decode((directory / "launch.json").read_bytes(), type=Launch),
         directory / "root",
     )
     places, variables, shared = json.loads(os.environ[VALUES])
+    hostname = _choose_hostname(launch.hostname, places)
     if not (directory / "filled").exists():
-        for source, target in (*launch.files, *((name, name) for name in ("/etc/hosts", "/etc/resolv.conf"))):
-            _copy_into_container(
-                Path(source), _resolve_in_container(root, target), keep_owner=can_change_user
-            )
+        _apply_mounts(directory, launch, hostname, keep_owner=can_change_user)
         (directory / "filled").touch()
+    socket.sethostname(hostname)
     uid, gid, home = _look_up_user(root, launch.user if can_change_user else "")
+    groups = _list_groups(root, launch.user, gid)
     for path in ("/dev", "/proc", "/sys", *shared):
         mount_point = _resolve_in_container(root, path)
         mount_point.mkdir(parents=True, exist_ok=True)
         if path in shared and uid:
             _change_owner(Path(path), uid, gid)
         subprocess.run(["mount", "--rbind", path, str(mount_point)], check=True)
-    environment = {"PATH": DEFAULT_PATH, "HOME": home} | _fill(launch.environment, places)
+    environment = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname} | _fill(
+        launch.environment, places
+    )
     environment |= variables | _fill(launch.overrides, places)
     command = [substitute_placeholders(word, places) for word in launch.command]
     _resolve_in_container(root, launch.directory).mkdir(parents=True, exist_ok=True)
     os.chroot(root)
     os.chdir(launch.directory)
     if can_change_user:
-        os.setgroups([])
+        os.setgroups(groups)
         os.setgid(gid)
         os.setuid(uid)
     # A change of user clears the signal that ends this process with its supervisor.
@@ -102,6 +109,42 @@ def run_in_container(directory: Path, *, can_change_user: bool) -> NoReturn:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
             os.execve(executable, command, environment)
     sys.exit(f"the image has no executable '{command[0]}'")
+
+
+def _choose_hostname(given: str, places: Mapping[str, str]) -> str:
+    """Return a host name that no other instance has, because applications derive ids from it."""
+    instance = places["instance"]
+    suffix = "" if not given or instance == "app1" or "{instance}" in given else f"-{instance}"
+    return (substitute_placeholders(given, places) or instance)[: MAX_HOSTNAME_CHARS - len(suffix)] + suffix
+
+
+def _apply_mounts(directory: Path, launch: Launch, hostname: str, *, keep_owner: bool) -> None:
+    """Copy the mounts into an instance's file system as Docker layers them: parents before children, with
+    the image's files in each volume.
+    """
+    root, staging = directory / "root", directory / "mounts"
+    staging.mkdir(exist_ok=True)
+    hosts = Path("/etc/hosts").read_text(errors="replace") if Path("/etc/hosts").exists() else ""
+    (staging / "hosts").write_text(f"{hosts}\n127.0.0.1\t{hostname}\n")
+    (staging / "hostname").write_text(f"{hostname}\n")
+    mounts = {Path("/etc", name): staging / name for name in ("hosts", "hostname")}
+    for file in mounts.values():
+        file.chmod(0o644)
+    mounts[Path("/etc/resolv.conf")] = Path("/etc/resolv.conf")
+    binds = {Path("/", target): Path(source) for source, target in launch.files}
+    # Inner volumes come first, so that each is moved out of the one that contains it.
+    for number, volume in enumerate(sorted({Path("/", each) for each in launch.volumes}, reverse=True)):
+        # Only a volume inside a bind mount needs saving. The others are already in place.
+        if any(parent in binds for parent in volume.parents):
+            saved = mounts[volume] = staging / str(number)
+            # An instance that was killed during this function may have replaced the image's files already.
+            if not saved.exists():
+                original = _resolve_in_container(root, str(volume))
+                if original.is_dir():
+                    original.rename(saved)
+                saved.mkdir(exist_ok=True)
+    for target, source in sorted((mounts | binds).items(), key=lambda mount: len(mount[0].parts)):
+        _copy_into_container(source, _resolve_in_container(root, str(target)), keep_owner=keep_owner)
 
 
 def _iter_candidates(name: str, search_path: str) -> Iterator[str]:
@@ -159,11 +202,22 @@ def _look_up_user(root: Path, given: str) -> tuple[int, int, str]:
     return int(uid), int(gid), home
 
 
+def _list_groups(root: Path, given: str, gid: int) -> list[int]:
+    """Return the groups for a value of the form USER[:GROUP]. An explicit group replaces the user's own."""
+    account = [] if ":" in given else _find_entry(root, "/etc/passwd", given or "0")
+    entries = _read_entries(root, "/etc/group") if account else []
+    own = [entry[2] for entry in entries if len(entry) > 3 and account[0] in entry[3].split(",")]
+    return [gid, *(int(each) for each in own if each.isdecimal())]
+
+
 def _find_entry(root: Path, file: str, name_or_id: str) -> list[str]:
+    return next((entry for entry in _read_entries(root, file) if name_or_id in (entry[0], entry[2])), [])
+
+
+def _read_entries(root: Path, file: str) -> list[list[str]]:
     path = _resolve_in_container(root, file)
     lines = path.read_text(encoding="utf-8", errors="replace").splitlines() if path.is_file() else []
-    entries = (line.split(":") for line in lines)
-    return next((entry for entry in entries if len(entry) > 2 and name_or_id in (entry[0], entry[2])), [])
+    return [entry for line in lines if len(entry := line.split(":")) > 2]
 
 
 if __name__ == "__main__":

@@ -9,8 +9,15 @@ import pytest
 from chaos_harness.harness.api.containers import Container, Image
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.app.endpoints import is_container_app
+from chaos_harness.systems.app.config_template import substitute_placeholders
 from chaos_harness.systems.app.containers.images import _describe_launch
-from chaos_harness.systems.app.containers.launcher import _look_up_user, _resolve_in_container
+from chaos_harness.systems.app.containers.launcher import (
+    _apply_mounts,
+    _choose_hostname,
+    _list_groups,
+    _look_up_user,
+    _resolve_in_container,
+)
 from chaos_harness.systems.app.containers.reference import parse_container_command
 
 
@@ -71,3 +78,38 @@ def test_links_and_users_resolve_inside_the_image(tmp_path: Path) -> None:
     assert _resolve_in_container(tmp_path, "/../etc/hosts") == tmp_path / "config/hosts"
     assert _look_up_user(tmp_path, "app") == (1000, 50, "/home/app")
     assert _look_up_user(tmp_path, "7:8") == (7, 8, "/")
+    (tmp_path / "config/group").write_text("staff:x:50:\nkafka:x:60:other,app\nadm:x:4:apple\n")
+    assert _list_groups(tmp_path, "1000", 50) == [50, 60]
+    assert _list_groups(tmp_path, "app:8", 8) == [8]
+
+
+def test_mounts_are_layered_as_in_docker(tmp_path: Path) -> None:
+    files = (
+        "root/app/old.js root/app/node_modules/lib.js src/new.js src/node_modules/host.js src/tmp/x app.conf"
+    )
+    for name in files.split():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    mounts = "['./app.conf:/app/app.conf', '/app/node_modules', 'cache:/app/tmp', './src:/app']"
+    (tmp_path / "compose.yaml").write_text(
+        f"services:\n  billing: {{image: b, volumes: {mounts}}}\nvolumes: {{cache: {{}}}}\n"
+    )
+    container, _ = parse_container_command(f"compose://{tmp_path}/compose.yaml#billing")
+    _apply_mounts(tmp_path, _describe_launch(container, {"Cmd": ["run"]}, {}), "app2", keep_owner=False)
+    app = tmp_path / "root/app"
+    found = sorted(str(path.relative_to(app)) for path in app.rglob("*"))
+    assert found == ["app.conf", "new.js", "node_modules", "node_modules/lib.js", "tmp"]
+    assert (tmp_path / "root/etc/hosts").read_text().endswith("127.0.0.1\tapp2\n")
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"), [("", "app1 app2"), ("b", "b b-app2"), ("b.{instance}", "b.app1 b.app2")]
+)
+def test_each_instance_has_its_own_host_name(given: str, expected: str) -> None:
+    assert [_choose_hostname(given, {"instance": name}) for name in ("app1", "app2")] == expected.split()
+
+
+def test_shell_variables_are_not_placeholders() -> None:
+    text = "{group} ${group} ${G:-{group}} {other} {input}"
+    filled = substitute_placeholders(text, {"group": "g", "input": "{group}"})
+    assert filled == "g ${group} ${G:-g} {other} {group}"

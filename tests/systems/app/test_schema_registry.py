@@ -11,7 +11,12 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
+from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaReference,
+    SchemaRegistryClient,
+    header_schema_id_serializer,
+)
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
@@ -62,6 +67,18 @@ def server() -> Iterator[Any]:
             yield SimpleNamespace(url=url, registry=registry, confluent=confluent, logins=logins)
         http.shutdown()
         thread.join()
+
+
+def test_a_header_can_name_the_schema(server: Any) -> None:
+    conf = {"schema.id.serializer": header_schema_id_serializer}
+    context = SerializationContext("orders", "value", headers=[])
+    data = AvroSerializer(server.confluent, json.dumps(ORDER), conf=conf)({"id": "chaos-1"}, context)
+    with SchemaRegistryClient({"url": server.url}) as uncached:
+        assert AvroDeserializer(uncached)(data, context) == {"id": "chaos-1", "note": None}
+    for path in ("/schemas/ids/1/schema", "/subjects/orders-value/versions/latest/schema"):
+        status, definition = server.registry.handle_request("GET", path, b"")
+        assert (status, definition["fields"]) == (200, ORDER["fields"])
+    assert server.registry.handle_request("GET", "/schemas/guids/other", b"")[0] == 404
 
 
 def describe_run(url: str) -> Any:
