@@ -22,6 +22,7 @@ from . import kip890
 from .admin import find_consumer_groups_reading_topics
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
+from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
 from .producer import AiokafkaProducer
@@ -40,7 +41,8 @@ class AiokafkaLog:
     def __init__(self, brokers: Sequence[Address], host: str, config: Mapping[str, Any]) -> None:
         """Create the client. `brokers` lists the address at which this host reaches each broker."""
         make_broker_order_deterministic()
-        install_codecs()
+        add_metadata_backoff()
+        install_generated_encoders_and_decoders()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
         self._host = host
         self._config = _DEFAULTS | dict(config)

@@ -15,6 +15,7 @@ from typing import Any
 
 from aiokafka import AIOKafkaProducer
 
+from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 
 _SAME_KIND = "copy difference intersection symmetric_difference union __and__ __or__ __sub__ __xor__ __rsub__"
@@ -64,6 +65,7 @@ def make_aiokafka_deterministic() -> Iterator[None]:
     that numbers its producers is reset.
     """
     make_broker_order_deterministic()
+    add_metadata_backoff()
     AIOKafkaProducer._PRODUCER_CLIENT_ID_SEQUENCE = 0
     modules = [module for name, module in sorted(sys.modules.items()) if name.partition(".")[0] == "aiokafka"]
     for module in modules:

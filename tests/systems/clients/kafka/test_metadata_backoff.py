@@ -1,0 +1,35 @@
+"""The backoff that keeps aiokafka from looping on metadata requests."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import pytest
+from aiokafka.client import AIOKafkaClient
+
+from chaos_harness.systems.clients.kafka import metadata_backoff
+
+
+def test_only_a_loop_is_slowed_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s, times = 0.0, []
+
+    async def sleep(seconds: float) -> None:
+        nonlocal now_s
+        now_s += seconds
+
+    async def update(*args: Any) -> None:
+        times.append(now_s)
+
+    async def loop() -> None:
+        client = AIOKafkaClient(bootstrap_servers="unused")
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio.get_running_loop(), "time", lambda: now_s)
+            patch.setattr(asyncio, "sleep", sleep)
+            patch.setattr(metadata_backoff, "_update", update)
+            for _ in range(250):
+                await client._metadata_update(client.cluster, set())
+
+    metadata_backoff.add_metadata_backoff()
+    asyncio.run(loop())
+    assert (times[48], times[-1]) == (0, pytest.approx(10))
