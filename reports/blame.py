@@ -11,7 +11,7 @@ MEANINGS = {
     "server": "the servers violated their guarantee",
     "client": "this is known behaviour of the client library",
     "configuration": "these settings permit it",
-    "workload": "the application's design allows it",
+    "workload": "the application's own design causes it",
     "harness": "the test itself is at fault",
 }
 

@@ -82,16 +82,21 @@ def build_offset_table(
     sweeps: Sequence[Operation] = (),
     where: str | None = None,
     told: int | None = None,
+    records: Sequence[tuple[str, int]] = (),
 ) -> Strip | None:
     """Build the table of the values that an anomaly's operations (`proving`) saw at the affected offsets.
     Return None if the table would have fewer than two rows.
 
     `sweeps` are the run's range reads; those that cover the affected offsets are included. `where` is the
-    anomaly's partition and `told` is the offset in its summary, if known.
+    anomaly's partition and `told` is the offset in its summary, if known. `records` are the (partition,
+    offset) pairs that the anomaly concerns, if its checker lists them.
     """
     partition, focus = _affected_offsets(
         [list(iter_records_in_operation_result(o)) for o in proving[:MAX_OPS]], where, told
     )
+    if records:
+        partition = records[0][0]
+        focus = {offset for place, offset in records if place == partition}
     if partition is None or not focus:
         return None
     low, high = max(0, min(focus) - CONTEXT_OFFSETS), max(focus) + CONTEXT_OFFSETS

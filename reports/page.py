@@ -290,6 +290,8 @@ def _format_report_title(spec: Mapping[str, Any]) -> str:
         spec.get("workload"),
         "schedule" if by_hand else spec.get("nemesis"),
     ]
+    if command := (spec.get("settings") or {}).get("app.command"):
+        named[:2] = [f"chaos app {truncate_text(str(command), 60)}"]
     return " · ".join(str(name) for name in named if name)
 
 

@@ -75,9 +75,9 @@ def format_run_summary(
 
 
 def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
-    lines = [
-        f"valid: {_describe_how_much_was_tested(result, spec)}; no violation found by {_join_checker_names(result)}"
-    ]
+    # The user of `chaos app` does not choose checkers, so their names would mean nothing.
+    checked = "" if spec.get("workload") == "program" else f" by {_join_checker_names(result)}"
+    lines = [f"valid: {_describe_how_much_was_tested(result, spec)}; no violation found{checked}"]
     if (result.get("ops") or {}).get("ok") == 0:
         lines = [
             f"valid, but nothing was tested: no client operation succeeded in this run of {_describe_how_much_was_tested(result, spec)}"

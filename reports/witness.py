@@ -225,7 +225,13 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         start=start,
         end=end,
         diagram=build_space_time_diagram(story, spoken_of, active),
-        strip=build_offset_table(proving, shown.sweeps, where, _first_anomaly_offset(data)),
+        strip=build_offset_table(
+            proving,
+            shown.sweeps,
+            where,
+            _first_anomaly_offset(data),
+            _list_output_positions(data),
+        ),
         replicas=replica_table(data),
         inputs=transaction_table(data),
         copies=build_replica_values_table(data),
@@ -234,6 +240,14 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         if data
         else None,
     )
+
+
+def _list_output_positions(data: Any) -> list[tuple[str, int]]:
+    """Return the (partition, offset) of each output that an anomaly of `chaos app` concerns."""
+    try:
+        return msgspec.convert(data["outputs"], list[tuple[str, int]])
+    except (KeyError, TypeError, msgspec.ValidationError):
+        return []
 
 
 def _first_anomaly_offset(data: Any) -> int | None:

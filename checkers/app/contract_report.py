@@ -15,14 +15,18 @@ from .final_reads import Observations
 from .warm_up import PREFIX, WarmUp
 
 
-def build_contract_measures(known: Observations, warm_up: WarmUp) -> dict[str, Any]:
-    """Return the contract as data and as a line for the summary, with the number of records that it ignores."""
+def build_contract_measures(known: Observations, warm_up: WarmUp, order: str = "") -> dict[str, Any]:
+    """Return the contract as data and as a line for the summary, with the number of records that it ignores.
+
+    `order` is a clause about outputs that have no order.
+    """
     unused = len(known.unmatched)
     if known.totals is not None:
         keys = known.due.keys() | known.open.keys()
         unused = sum(keys.isdisjoint(each.of) for each in known.outputs)
     ignored, total = unused + len(known.ignored), len(known.records) + len(known.ignored)
     parts = [known.contract.describe(), f"{ignored} of {total} output records ignored"]
+    parts += [order] if order else []
     if count := _count_tombstone_only(known):
         parts.append(
             f"{count} inputs have only a tombstone, which counts as their output (override with --set app.tombstones=false)"

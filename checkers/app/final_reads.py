@@ -73,6 +73,8 @@ class Observations:
     """Partitions that were not read to their end."""
     hidden: list[str] = field(default_factory=list)
     """Partitions whose last records belong to a transaction that never ended."""
+    expired: dict[str, int] = field(default_factory=dict)
+    """The log start offset of each output partition from which the brokers have deleted records."""
     totals: list[Total] | None = None
     """The totals in the outputs, or None if the application does not aggregate."""
     numbered: bool = True
@@ -293,6 +295,8 @@ def collect_inputs_and_outputs(
     for partition, operation in last.items():
         end = {} if operation.completion is None else operation.completion.extra
         known.apart = str(end.get("apart", known.apart))
+        if operation.f == "output" and end.get("log_start"):
+            known.expired[partition] = int(end["log_start"])
         if not end.get("reached"):
             known.unread.append(partition)
         elif end["end"] < end.get("high_watermark", end["end"]):

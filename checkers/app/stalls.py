@@ -143,14 +143,17 @@ def _describe_stalled_partition(
     bound_ns: int,
 ) -> Anomaly:
     oldest, send = inputs[0], known.sends[inputs[0].id]
-    owner = find_owner_of_partition(oldest.place, context.events, known.over)
+    owner = find_owner_of_partition(oldest.place, context.events, known.over, faults)
     story = [TimelineEntry(send.start, f"{oldest.id} is written to the input", op=send.invoke.index)]
     if faults:
         story.append(TimelineEntry(max(fault.end or 0 for fault in faults), "the last fault has healed"))
     committed = (known.done or {}).get(oldest.place, 0)
     story.append(TimelineEntry(known.over, f"the committed offset of {oldest.place} is still {committed}"))
-    log = f"the log of {' or '.join(owner.instances)}" if owner.instances else "the application's log"
-    where = f" on {' or '.join(owner.instances)}" if owner.instances else ""
+    log, where = "the application's log", ""
+    if len(owner.instances) == 1:
+        log, where = f"the log of {owner.instances[0]}", f" on {owner.instances[0]}"
+    elif owner.instances:
+        log = f"the logs of {join_names_as_english_list(owner.instances)} (the brokers cannot tell which has the partition)"
     return Anomaly(
         name=STALLED,
         summary=f"{oldest.place} is stalled{where} at offset {oldest.offset} ({oldest.id}) with {len(inputs)} inputs waiting: "

@@ -15,7 +15,7 @@ from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict
 from ...harness.app.client_activity import ClientActivity
-from ...harness.app.comparison import LOST, PHANTOM, TORN, DeliveryGuarantee, Expectations, Finding
+from ...harness.app.comparison import LOST, PHANTOM, REORDERED, TORN, DeliveryGuarantee, Expectations, Finding
 from ...harness.app.endpoints import (
     OutputKind,
     get_input_topics,
@@ -36,7 +36,7 @@ from .checker import AppChecker
 from .contract_report import build_contract_measures, mark_fault_free
 from .explain.causes import common_diagnosis, find_common_cause
 from .explain.context import collect_group_facts
-from .explain.diagnosis import Diagnosis
+from .explain.diagnosis import Diagnosis, describe_output_writes
 from .explain.early_responses import diagnose_lost_request
 from .explain.external_duplicates import diagnose_external_duplicate
 from .explain.external_totals import ExternalTotalsAnalyzer
@@ -48,6 +48,7 @@ from .explain.total_causes import diagnose_wrong_total
 from .fault_reach import explain_why_no_fault_reached_app
 from .final_reads import ANY, Observations, collect_inputs_and_outputs
 from .latency import measure_input_to_output_latency
+from .order_scope import describe_unordered_outputs, select_ordering_keys
 from .output_checks import check_app_outputs_against_inputs
 from .owners import CLIENT_REPORTS_SETTING, measure_unowned_time
 from .requests import explain_unanswered_requests
@@ -56,6 +57,10 @@ from .stalls import find_stalls
 from .warm_up import check_warm_up
 
 MOST_EXPLAINED = 100
+ORDER_ADVICE = (
+    "send the outputs of each key in input order through an idempotent producer, or pass --set app.ordered=false "
+    "if their order does not matter"
+)
 UNCERTAIN = frozenset({LOST, TORN})
 """Anomalies that are certain only once no more output can arrive."""
 
@@ -74,6 +79,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         and not is_database_output(config)
         and not is_http_input(config)
         and not any(send.invoke.extra.get("unkeyed") for send in known.sends.values()),
+        keys=select_ordering_keys(known, config),
     )
     faults = find_fault_intervals(history)
     known.takeovers = list_takeovers(program, context.events, faults)
@@ -115,7 +121,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         reason=reason,
         anomalies=anomalies,
         measures=_count_inputs_and_outputs(known, found)
-        | build_contract_measures(known, warm_up)
+        | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
         | _build_metrics_and_verdict_notes(known, program, found, context),
         thin=reason is not None and not going_on and reason != warm_up.reason,
     )
@@ -126,7 +132,7 @@ def _explain_unchecked(known: Observations, program: ClientActivity, context: Ch
     output = context.config.get("app.output", "its output")
     if not known.inputs:
         return "0 inputs were read back"
-    if not known.outputs and known.unread:
+    if not known.outputs and (known.unread or known.expired):
         return _explain_partial_read(known)
     if not known.outputs and known.ignored:
         return f"the contract ignores all {len(known.ignored)} records in {output}: check its function decode"
@@ -163,6 +169,11 @@ def _explain_partial_read(known: Observations) -> str | None:
         return f"{len(known.unread)} partitions were not read to their end: {', '.join(known.unread)}"
     if known.hidden:
         return f"a transaction was still open in {', '.join(known.hidden)}, so its records cannot be read"
+    if known.expired:
+        return (
+            f"the brokers deleted the first {sum(known.expired.values())} records of {', '.join(known.expired)} before they were "
+            "checked: if their timestamps are older than the retention time, pass --set log.retention.ms=-1"
+        )
     if known.settled == "repeating":
         return "the application kept repeating outputs for longer than app.patience.ms, so its output never settled"
     if known.settled in ("", "moving"):
@@ -314,12 +325,14 @@ def _build_anomalies_from_findings(
             for finding in (*first, *(finding for finding in found if finding not in first))
         ],
         context,
-        explain=lambda instance, _: _summary_and_timeline(*examples[instance.name], known, faults, programs),
+        explain=lambda instance, _: _summary_and_timeline(
+            *examples[instance.name], known, faults, programs, program
+        ),
         faults=faults,
         out_of=lambda _: (len(known.due), "keys") if known.due else (len(known.inputs), "inputs"),
         allowed=frozenset(finding.name for finding in found if finding.allowed),
     )
-    return tuple(_attach_root_cause_to_anomaly(anomaly, examples[anomaly.name][1]) for anomaly in told)
+    return tuple(_attach_root_cause_to_anomaly(anomaly, *examples[anomaly.name]) for anomaly in told)
 
 
 def _sample_findings(findings: list[Finding]) -> list[Finding]:
@@ -343,11 +356,14 @@ def _choose_typical_finding(
     return next(pair for pair in explained if pair[1] is not None and pair[1].cause == most)
 
 
-def _attach_root_cause_to_anomaly(anomaly: Anomaly, why: Diagnosis | None) -> Anomaly:
-    anomaly = msgspec.structs.replace(anomaly, blame=Blame.WORKLOAD)
-    if why is None or not why.cause:
-        return anomaly
-    return msgspec.structs.replace(anomaly, cause=str(why.cause), remedy=why.advice)
+def _attach_root_cause_to_anomaly(anomaly: Anomaly, example: Finding, why: Diagnosis | None) -> Anomaly:
+    """Add the cause, the advice and the positions of the example's outputs. An allowed anomaly needs no advice."""
+    outputs = {"outputs": [[each.place, each.offset] for each in example.outputs]} if example.outputs else {}
+    anomaly = msgspec.structs.replace(anomaly, blame=Blame.WORKLOAD, data={**anomaly.data, **outputs})
+    advice = ORDER_ADVICE if anomaly.name == REORDERED else ""
+    if why is not None and why.cause:
+        anomaly, advice = msgspec.structs.replace(anomaly, cause=str(why.cause)), why.advice
+    return msgspec.structs.replace(anomaly, remedy=advice) if advice and not anomaly.allowed else anomaly
 
 
 def _evidence_indexes(finding: Finding, known: Observations) -> tuple[int, ...]:
@@ -363,10 +379,15 @@ def _evidence_indexes(finding: Finding, known: Observations) -> tuple[int, ...]:
 
 
 def _summary_and_timeline(
-    finding: Finding, why: Diagnosis | None, known: Observations, faults: list[Outage], programs: list[str]
+    finding: Finding,
+    why: Diagnosis | None,
+    known: Observations,
+    faults: list[Outage],
+    programs: list[str],
+    program: ClientActivity,
 ) -> Explanation:
     send = known.sends.get(finding.id)
-    beats: list[RankedEntry] = [] if why is None else list(why.beats)
+    beats = describe_output_writes(finding, program) if why is None else list(why.beats)
     if send is not None:
         beats.insert(
             0,
@@ -415,9 +436,13 @@ def _build_metrics_and_verdict_notes(
         sentences.append("the root cause is unknown: these brokers do not report client activity")
     if all(each.allowed for each in found):
         sentences += describe_state_outside_run(context.events)
+    if refusal := program.describe_refusal():
+        sentences.insert(0, refusal)
     if ends:
         codes = ", ".join(sorted({str(event.fields["code"]) for event in ends}))
-        sentences.append(
-            f"the application exited on its own {len(ends)} times, with exit code {codes}: see its log"
+        times = "once" if len(ends) == 1 else f"{len(ends)} times"
+        logs = " and ".join(sorted({event.node for event in ends}))
+        sentences.insert(
+            0, f"the application exited on its own {times}, with exit code {codes}: see the log of {logs}"
         )
     return {**late, **owners, **({"told": "; ".join(sentences)} if sentences else {})}

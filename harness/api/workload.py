@@ -102,6 +102,8 @@ class Test(msgspec.Struct, frozen=True):
     """Returns since when an application under test has made no progress without a fault being active, if that
     stall has stopped the faults.
     """
+    show_wait: Callable[[str, float], None] | None = None
+    """Shows in the progress line what the workload is waiting for, and for at most how many milliseconds."""
 
 
 class RealDefaults(msgspec.Struct, frozen=True, kw_only=True):

@@ -97,6 +97,22 @@ class UnknownTopicRequested(msgspec.Struct, frozen=True):
     client: str
 
 
+class Refused(msgspec.Struct, frozen=True):
+    """A broker closed a connection because it serves only the versions from `served[0]` to `served[1]` of
+    an API, or none.
+    """
+
+    api: str
+    version: int
+    served: tuple[int, ...]
+    client: str
+
+
+REFUSED, TRUNCATED = "client-refused", "truncated"
+EXIT_MARK = "chaos: the application exited with code"
+"""Starts the line that separates two starts in an instance's log."""
+LAST_KAFKA_3 = "3.9.1"
+"""Kafka 4.0 removed the oldest request versions (KIP-896). The bundled broker follows it."""
 KINDS: Mapping[str, type[Any]] = {
     "client-named": ClientIdentified,
     "client-read": Read,
@@ -106,6 +122,7 @@ KINDS: Mapping[str, type[Any]] = {
     "client-missed": UnknownTopicRequested,
     "client-sent-without-acks": SentWithoutAcks,
     "client-reused-sequence": SequenceReused,
+    REFUSED: Refused,
 }
 FAILED_CALL, DEDUPLICATED = "sink-call-failed", "duplicate-recognised"
 TRANSACTION, DECIDED = "txn-state", {"PrepareCommit": True, "PrepareAbort": False}
@@ -134,7 +151,10 @@ class ClientActivity:
         """The time and group of each rebalance."""
         self.failed_calls: list[tuple[int, FailedCall]] = []
         self._deduplicated: set[tuple[str, int, int]] = set()
+        self.truncations: list[NodeEvent] = []
         for event in events:
+            if event.kind == TRUNCATED:
+                self.truncations.append(event)
             if event.kind == DEDUPLICATED:
                 fields = event.fields
                 self._deduplicated.add((fields["partition"], fields["producer_id"], fields["offset"]))
@@ -184,13 +204,36 @@ class ClientActivity:
             or self.get_transaction_commit_time(commit.producer_id, time) is not None
         ]
 
+    @property
+    def used_topics(self) -> set[str]:
+        """The topics that the application has read or written."""
+        return {deed.partition.rpartition("/")[0] for _, deed in self.deeds if isinstance(deed, Read | Wrote)}
+
     def format_missing_topics(self, *there: str) -> str:
         """Return a comma-separated list of the topics that the application requested but that did not
         exist. Topics listed in the argument `there` are left out, and so are topics that it used later.
         """
-        used = {deed.partition.rpartition("/")[0] for _, deed in self.deeds if isinstance(deed, Read | Wrote)}
+        used = self.used_topics
         missed = (each.topic for _, each in self.iter_events_of_type(UnknownTopicRequested))
         return ", ".join(dict.fromkeys(topic for topic in missed if topic not in {*there, *used}))
+
+    def describe_refusal(self, api: str = "") -> str:
+        """Describe the first request that a broker refused for its version, optionally of one API, and
+        suggest a cluster that serves it. Return an empty string if there is none.
+        """
+        refused = next((each for _, each in self.iter_events_of_type(Refused) if api in ("", each.api)), None)
+        if refused is None:
+            return ""
+        request = f"the bundled broker refused {refused.api} version {refused.version} from client '{refused.client}'"
+        if not refused.served:
+            return f"{request}, because it lacks that API: test on Apache Kafka with --system kafka"
+        request += f", because it serves only versions {refused.served[0]} to {refused.served[1]}"
+        if refused.version > refused.served[1]:
+            return f"{request}: test on Apache Kafka with --system kafka, or configure the client for an older Kafka release"
+        return (
+            f"{request}, like Apache Kafka 4: test on Kafka {LAST_KAFKA_3}, which serves it, with --system kafka "
+            f"--set kafka.version={LAST_KAFKA_3}, or upgrade the client or its configured protocol version"
+        )
 
     def precedes_revocation(self, commit: Committed) -> bool:
         """Return True if a consumer made this offset commit just before a rebalance took some of the

@@ -49,6 +49,10 @@ class Expectations(msgspec.Struct, frozen=True):
     """The number of outputs per input. 0 means one or more, all different."""
     ordered: bool = True
     """True if the outputs of a key must follow the order of its inputs within one partition or file."""
+    keys: Mapping[tuple[str, int], str | None] | None = None
+    """The record key of each output, by (partition, offset). If given, only outputs with the same record key
+    have an order, because nothing else keeps them in one partition.
+    """
 
 
 class Input(msgspec.Struct, frozen=True):
@@ -119,7 +123,7 @@ def check_delivery_guarantee(
         if id not in places
     ]
     if expected.ordered:
-        found += _find_reordered_inputs(places, made)
+        found += _find_reordered_inputs(places, made, expected.keys)
     breaks = FORBIDDEN_ANOMALIES[expected.promise]
     return [msgspec.structs.replace(each, allowed=each.name not in breaks) for each in found]
 
@@ -165,14 +169,16 @@ def _check_output_count(
 
 
 def _find_reordered_inputs(
-    places: Mapping[str, Sequence[Input]], made: Mapping[str, Sequence[Output]]
+    places: Mapping[str, Sequence[Input]],
+    made: Mapping[str, Sequence[Output]],
+    keys: Mapping[tuple[str, int], str | None] | None,
 ) -> Iterable[Finding]:
     """Yield a finding for each input whose output is out of order. As few inputs as possible are reported:
     without them, the remaining outputs are in order.
 
     Only the first output of each input is considered. Later repeats are reported as duplicates instead.
     """
-    lanes: dict[tuple[str | None, str, str], list[tuple[Input, Output]]] = {}
+    lanes: dict[tuple[str | None, str, str, str | None], list[tuple[Input, Output]]] = {}
     for id, stood in places.items():
         if len(stood) > 1 or stood[0].key is None:
             continue
@@ -186,9 +192,12 @@ def _find_reordered_inputs(
             # Skip inputs with outputs in several partitions: the first one may be in another partition.
             if len(firsts) == 1:
                 [(place, output)] = firsts.items()
-                lanes.setdefault((stood[0].key, stood[0].place, place), []).append((stood[0], output))
+                own_key = None if keys is None else keys.get((place, output.offset))
+                if keys is None or own_key:
+                    lane = lanes.setdefault((stood[0].key, stood[0].place, place, own_key), [])
+                    lane.append((stood[0], output))
     told = set()
-    for (key, _, _), lane in lanes.items():
+    for (key, *_), lane in lanes.items():
         lane.sort(key=lambda pair: pair[0].offset)
         for number, other in find_out_of_order_elements([output.offset for _, output in lane]).items():
             input = lane[number][0]

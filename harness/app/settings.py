@@ -13,6 +13,7 @@ from .contract.model import INCREMENTS, RUNNING
 workload = Scope("workload")
 ADAPTIVE_WAIT = "app.adaptive.wait"
 """The setting that is false in replays of release 0.2, which waited only for silence."""
+ORDER_SCOPE = "app.order.scope"
 CHECK_SETTINGS: tuple[Setting, ...] = (
     workload(
         "app.match",
@@ -54,6 +55,12 @@ CHECK_SETTINGS: tuple[Setting, ...] = (
         "Whether a tombstone counts as the output of an input that has no other output",
     ),
     workload("app.ordered", True, "Whether the outputs of a key must be in the order of its inputs"),
+    workload(
+        ORDER_SCOPE,
+        "key",
+        "Which outputs in a topic with several partitions have an order: those with the same record key, or all that share a partition",
+        choices=("key", "partition"),
+    ),
 )
 RECHECK_CONTRACT = workload(
     "app.contract.recheck",

@@ -113,7 +113,7 @@ def format_progress_line(live: RunProgress, anomalies: int) -> str:
     found = f"  ✗ {anomalies} anomalies" if anomalies else ""
     total = "" if live.deadline_ns is None else f" of {live.deadline_ns / 1e9:.0f}"
     clock = f"{live.phase:<7} {live.now_ns / 1e9:6.1f}{total} s{' simulated' if live.simulated else ''}"
-    if live.scenario:
-        return f"{clock}{found}  {live.scenario}  {ops}"
     waiting = f"  waiting for {live.waiting_for}" if live.waiting_for else ""
+    if live.scenario:
+        return f"{clock}{found}  {live.scenario}{waiting}  {ops}"
     return f"{clock}{waiting}  {ops}{found}{faults}"

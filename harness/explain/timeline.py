@@ -256,6 +256,9 @@ class _TimelineBuilder:
                     nodes.update(said.meaning.replicas)
         if self._program or any(_is_consumer_group_operation(operation) for operation in operations):
             before = [said for said in self._groups if said.time < start][-MAX_EARLIER_GROUP_EVENTS:]
+            if self._program:
+                # An application's timeline starts with its input, and the group's past does not explain it.
+                before = []
             meanwhile = _select_events_in_time_range(self._groups, start, end + AFTERWARDS_NS)
             beats += group_entries([*before, *meanwhile])
         leaders = [

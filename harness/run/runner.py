@@ -245,6 +245,7 @@ class Runner:
             random=random.Random(f"{spec.seed}:workload"),
             is_backlogged=lambda: self._scenarios is not None and self._scenarios.is_app_backlogged(),
             get_stall_start_ns=lambda: self._scenarios.get_stall_start_ns() if self._scenarios else None,
+            show_wait=partial(self._show_wait, cluster) if self._observe else None,
         )
         self._show_wait(cluster, "the workload's setup", spec.config["setup.timeout.ms"])
         await self._set_up_workload(test)
@@ -415,6 +416,8 @@ class Runner:
             self._live.faults = injector.active
             self._live.scenario = scenarios.status if scenarios else ""
             is_complete = (ends_with_checklist or is_ticked) and faults.done()
+            if scenarios and self._observe:
+                self._live.waiting_for, self._live.deadline_ns = scenarios.describe_wait()
             end_ns = scenarios.end_ns if scenarios else deadline_ns
             if is_complete or self._interrupt.requested or cluster.now_ns() >= end_ns:
                 return True

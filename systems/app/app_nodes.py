@@ -24,6 +24,7 @@ from ...harness.app.endpoints import (
     OutputKind,
     get_output_kind,
     is_container_app,
+    is_database_output,
     output_server_address,
 )
 from ...harness.app.http_input import is_http_input, parse_http_input
@@ -129,7 +130,11 @@ class AppSystemMixin(System):
         brokers' own guarantees are not included.
         """
         often = str(config["app.promise"]).replace("-", " ")
-        return f"each input in {config['app.input']} appears in {config['app.output']} {often}"
+        is_ordered = (
+            config.get("app.ordered") and not is_database_output(config) and not is_http_input(config)
+        )
+        order = ", and the outputs of one key are in input order" if is_ordered else ""
+        return f"each input in {config['app.input']} appears in {config['app.output']} {often}{order}"
 
     def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
         """Return a note that recommends testing graceful shutdown, if the run passed and no application

@@ -9,6 +9,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -17,6 +18,7 @@ from kio.schema.errors import ErrorCode
 from kio.schema.metadata.v12.request import MetadataRequest
 
 from ...harness.api.node import Address, NodeEnvironment
+from ...harness.app.client_activity import EXIT_MARK
 from ...harness.app.endpoints import (
     RECORDER,
     REGISTRY,
@@ -82,6 +84,7 @@ async def supervise_app_instance(env: NodeEnvironment) -> None:
             began = time.monotonic()
             code = await _wait_for_process_exit(program)
             lasted = time.monotonic() - began
+            sys.stderr.write(f"{EXIT_MARK} {code}\n")
             AppExited(code, round(lasted, 1)).emit(env)
             rest_s = FIRST_REST_S if lasted > LONGEST_REST_S else min(2 * rest_s, LONGEST_REST_S)
             await asyncio.sleep(rest_s)

@@ -160,14 +160,16 @@ class BrokerNode:
         older metadata, the broker would report existing topics as unknown.
         """
         await self._replicas.caught_up.wait()
+        reports = ClientReports(self)
         self._server = await serve(
             self._env.name,
             self._env.listen,
-            ClientReports(self).with_client_events(self._handlers),
+            reports.with_client_events(self._handlers),
             on_error=self._on_request_handler_error,
             on_request=self._quotas.throttle_request_ms,
             replicate=self._fetch.of_sessions.fetch,
         )
+        self._server.on_unsupported = reports.report_refusal
         BrokerStarted(self._env.incarnation).emit(self._env)
 
     async def request_controlled_shutdown(self) -> None:

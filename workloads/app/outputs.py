@@ -39,7 +39,8 @@ from .consumer_groups import list_consumer_groups
 from .contract_session import ContractSession
 from .output_readers.sources import OutputReader, TopicOutputReader
 from .progress import ProgressTracker, may_be_buffering_outputs
-from .run_setup import describe_fix_for_missing_topics, find_missing_topics
+from .refusals import RefusalWatch
+from .run_setup import describe_fix_for_missing_topics, describe_setup_problems, find_missing_topics
 
 FEW = 10
 """The number of inputs that must be sent before the absence of any output can be an error."""
@@ -90,10 +91,12 @@ class OutputMonitor:
         self._session = session or ContractSession(test.config)
         self._match = distinct_id_extractor(self._session.contract.match)
         self._groups: dict[str, CommittedOffsets] = {}
+        self._refusals = RefusalWatch()
         self._began_ms = test.cluster.now_ns() / 1e6
 
     async def follow(self, op: Invocation) -> Completion:
         self._session.require_decodable_output()
+        self._refusals.check(self._test.cluster.events)
         if not self._awaited.any and len(self._awaited.sent) >= FEW:
             await self._raise_if_first_output_overdue()
         return await await_read_or_return_failure_result(self._poll_output())
@@ -112,8 +115,7 @@ class OutputMonitor:
             raise UserError(
                 f"the application reads {config['app.input']} and wrote nothing to "
                 f"{config['app.output']} for {silent_ms / 1000:.0f} s{asked} (--set app.first.ms)"
-                f"{describe_fix_for_missing_topics(self._test)}"
-                f"{endpoints.search_path_hint(config)}: "
+                f"{describe_setup_problems(self._test)}; "
                 f"the end of its log:\n{await self._test.cluster.last_lines('app1')}"
             )
 
@@ -133,6 +135,10 @@ class OutputMonitor:
         done = await await_read_or_return_failure_result(
             self._wait_until_stable(float(op.extra["limit_ms"]) / 1000)
         )
+        if self._test.show_wait is not None:
+            self._test.show_wait(
+                "the final reads", self._test.config["final.timeout.ms"] - float(op.extra["limit_ms"])
+            )
         if done.value in ("silent", "repeating") and self._test.config.get(ADAPTIVE_WAIT, True):
             self._reject_missing_topic()
         return done
@@ -152,6 +158,7 @@ class OutputMonitor:
                 moved = now
             silent_s, why = now - moved, ""
             progress.record_answered_inputs(now, len(self._awaited.out))
+            self._show_wait(min(max(moved, progress.committed_s) + patience_s, began + limit_s) - now)
             # Totals name no inputs, so their repetition cannot be recognized.
             repeating_s = now - progress.answered_s if self._awaited.out and is_adaptive else 0
             is_suspect = silent_s > COMPLETE_S or repeating_s > patience_s / 2
@@ -184,6 +191,15 @@ class OutputMonitor:
                 extra = await self._find_attempted_inputs() if has_stalled else {}
                 return ok(why, waited_ms=round((now - began) * 1000), seen=seen, committed=committed, **extra)
         return ok("moving", waited_ms=round(limit_s * 1000))
+
+    def _show_wait(self, remaining_s: float) -> None:
+        """Show the final wait in the progress line. Each sign of progress extends `remaining_s`."""
+        if self._test.show_wait is None:
+            return
+        # Totals name no inputs, so the number of missing ones is unknown.
+        missing = len(self._awaited.sent.difference(self._awaited.out)) if self._awaited.out else 0
+        what = f"the outputs of {missing} inputs" if missing else "the application to commit and fall idle"
+        self._test.show_wait(what, remaining_s * 1000)
 
     def _find_start_of_wait(self, now_s: float) -> float:
         """Return the time from which `app.patience.ms` counts. A stall that has stopped the checklist is not

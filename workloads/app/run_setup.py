@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import difflib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -11,7 +12,11 @@ from aiokafka.partitioner import murmur2
 from ...harness.api.capabilities import Log
 from ...harness.api.workload import Test
 from ...harness.app.client_activity import ClientActivity
-from ...harness.app.endpoints import get_input_topics, get_output_topics
+from ...harness.app.endpoints import (
+    get_input_topics,
+    get_output_topics,
+    search_path_hint,
+)
 from ...harness.app.setup_topics import PrefilledRecord, SetupTopic, list_setup_topics, read_prefilled_records
 from ..kafka.operations.topics import create_topics
 
@@ -50,9 +55,31 @@ def find_missing_topics(test: Test) -> str:
 
 
 def describe_fix_for_missing_topics(test: Test) -> str:
-    """Return a clause, starting with a semicolon, that explains how to create the missing topics, if any."""
+    """Return a clause, starting with a semicolon, that explains what to do about the missing topics, if any.
+
+    If the application has not used a topic of `--input` or `--output`, and asks for a similar name, one of the
+    two names is probably misspelt.
+    """
     missing = find_missing_topics(test).replace(" ", "")
-    return f"; add --topics {missing}, or correct --input or --output" if missing else ""
+    if not missing:
+        return ""
+    used = ClientActivity(test.cluster.events).used_topics
+    options = dict.fromkeys(get_input_topics(test.config), "--input")
+    options |= dict.fromkeys(get_output_topics(test.config), "--output")
+    for name in missing.split(","):
+        for given in difflib.get_close_matches(name, [topic for topic in options if topic not in used], n=1):
+            return f"; the application uses '{name}' where {options[given]} has '{given}': correct one of the two"
+    return f"; correct --input or --output, or add --topics {missing} if the application needs further topics"
+
+
+def describe_setup_problems(test: Test) -> str:
+    """Return clauses, each starting with a semicolon, about what may keep the application from working."""
+    refusal = ClientActivity(test.cluster.events).describe_refusal()
+    return (
+        describe_fix_for_missing_topics(test)
+        + (f"; {refusal}" if refusal else "")
+        + search_path_hint(test.config)
+    )
 
 
 async def _write_records(test: Test, topic: SetupTopic, records: Sequence[PrefilledRecord]) -> None:

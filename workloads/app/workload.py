@@ -10,6 +10,7 @@ reads back the inputs (`final-read`, with record timestamps in `times`) and then
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Collection, Mapping
 from itertools import groupby
 from typing import Any
@@ -22,7 +23,7 @@ from ...harness.api.topology import PROGRAM, Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
 from ...harness.app import endpoints
 from ...harness.app.by_topic import parse_expected_outputs_per_input
-from ...harness.app.client_activity import ClientActivity
+from ...harness.app.client_activity import EXIT_MARK, ClientActivity
 from ...harness.app.contract.validation import validate_contract
 from ...harness.app.http_input import is_http_input, parse_http_input
 from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
@@ -41,7 +42,8 @@ from .output_readers.factory import create_external_reader
 from .output_readers.sources import ExternalOutputReader, TopicOutputReader
 from .outputs import OutputMonitor, PendingOutputs
 from .progress import ReadOnceIfRepeating
-from .run_setup import describe_fix_for_missing_topics, find_missing_topics, prepare_run, validate_run_setup
+from .refusals import RefusalWatch
+from .run_setup import describe_setup_problems, find_missing_topics, prepare_run, validate_run_setup
 
 workload = Scope("workload")
 POLL_INTERVAL_S = 0.2
@@ -51,6 +53,10 @@ may use.
 """
 ENDED = "program-ended"
 MOST_ENDS = 3
+ADDRESS_ADVICE = (
+    "; if it cannot reach the brokers, make it take their addresses from the environment variable "
+    "KAFKA_BOOTSTRAP_SERVERS, or from {bootstrap} in its command line or --config file"
+)
 
 
 class AppWorkload(Workload):
@@ -146,9 +152,14 @@ class AppWorkload(Workload):
         inputs, outputs = endpoints.get_input_topics(test.config), endpoints.get_output_topics(test.config)
         await prepare_run(test)
         await create_topics(test, dict.fromkeys((*inputs, *outputs), int(test.config["app.partitions"])))
+        refusals = RefusalWatch()
+        awaited = f"the application to read {' or '.join(inputs)}" if inputs else "the application's port"
         while not await (
             is_app_reading_input_topics(test, inputs) if inputs else is_app_accepting_requests(test)
         ):
+            if test.show_wait is not None:
+                test.show_wait(awaited, (deadline - asyncio.get_running_loop().time()) * 1000)
+            refusals.check(test.cluster.events)
             missed = find_missing_topics(test)
             ends = [event for event in test.cluster.events if event.kind == ENDED]
             if len(ends) >= MOST_ENDS:
@@ -157,18 +168,19 @@ class AppWorkload(Workload):
                     what += f", after requesting {missed}, which does not exist"
                 raise await _startup_error(test, ends[0].node, what)
             if asyncio.get_running_loop().time() > deadline:
-                what = f"never read {' or '.join(inputs)}"
+                what = f"never read {' or '.join(inputs)} within {limit_s:.0f} s"
                 if not inputs:
-                    what = f"never listened on port {parse_http_input(test.config).port or '$PORT'}"
+                    what = f"never listened on port {parse_http_input(test.config).port or '$PORT'} within {limit_s:.0f} s"
                 elif missed:
-                    what += f", but requested {missed}, which does not exist,"
-                elif (
-                    test.config.get(CLIENT_REPORTS_SETTING) and not ClientActivity(test.cluster.events).deeds
-                ):
-                    what = "never contacted a broker"
+                    what += f", but requested {missed}, which does not exist"
+                elif test.config.get(CLIENT_REPORTS_SETTING) and not _has_contacted_brokers(test):
+                    what = f"never contacted a broker within {limit_s:.0f} s"
                 node = test.topology.with_role(PROGRAM)[0].name
                 raise await _startup_error(
-                    test, node, f"{what} within {limit_s:.0f} s (--set setup.timeout.ms)"
+                    test,
+                    node,
+                    what,
+                    "" if missed else "; if it only starts slowly, increase --set setup.timeout.ms",
                 )
             await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -259,10 +271,25 @@ def _retry_operation_until_success(asked: Invocation) -> Generator:
     return BySlot({0: Until(Repeat(lambda context: asked), lambda _, done: done.type == "ok", limit=3)})
 
 
-async def _startup_error(test: Test, node: str, what: str) -> UserError:
-    log = collapse_repeated_lines((await test.cluster.last_lines(node)).rstrip())
-    hint = describe_fix_for_missing_topics(test) + endpoints.search_path_hint(test.config)
-    return UserError(f"the application {what}, so it cannot be tested{hint}; the end of its log:\n{log}")
+def _has_contacted_brokers(test: Test) -> bool:
+    """Return True if the brokers have reported any activity of the application."""
+    return bool(ClientActivity(test.cluster.events).deeds)
+
+
+async def _startup_error(test: Test, node: str, what: str, advice: str = "") -> UserError:
+    log = collapse_repeated_lines(_select_last_start((await test.cluster.last_lines(node)).rstrip()))
+    hint = describe_setup_problems(test)
+    if not is_http_input(test.config) and not _has_contacted_brokers(test):
+        hint += ADDRESS_ADVICE
+    return UserError(
+        f"the application {what}, so it cannot be tested{hint}{advice}; the end of its log:\n{log}"
+    )
+
+
+def _select_last_start(log: str) -> str:
+    """Return the part of an application's log that its last start wrote."""
+    starts = [part.strip("\n") for part in re.split(rf"(?m)^.*{EXIT_MARK} -?\d+$", log) if part.strip()]
+    return starts[-1] if starts else ""
 
 
 def collapse_repeated_lines(log: str) -> str:

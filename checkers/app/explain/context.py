@@ -45,6 +45,8 @@ class DiagnosisContext:
     """The partitions that hold the outputs of each input key."""
     faults: Sequence[Outage] = ()
     """All faults of the run."""
+    sent: Mapping[str, int] = field(default_factory=dict)
+    """The time at which each input was sent."""
 
 
 def collect_group_facts(
@@ -79,6 +81,7 @@ def collect_group_facts(
             everywhere=2 * doubled > len(known.inputs),
             homes=homes,
             faults=faults,
+            sent={id: send.start for id, send in known.sends.items()},
         )
         for view in [program.keep_group_commits(group) for group in groups] or [program]
     ]

@@ -9,7 +9,7 @@ import msgspec
 
 from ....harness.api.results import TimelineEntry
 from ....harness.app.client_activity import ClientActivity, Committed, Wrote
-from ....harness.app.comparison import Input, Output
+from ....harness.app.comparison import Finding, Input, Output
 from ....harness.histories.timeline import ESSENTIAL, RankedEntry
 from .client_settings import (
     AUTO_COMMIT_INTERVALS_NS,
@@ -22,6 +22,7 @@ from .client_settings import (
 AUTO_COMMIT_NS = 5_000_000_000
 """The default auto-commit interval of most Kafka clients."""
 FEW_COMMITS = 3
+MAX_OUTPUTS_SHOWN = 3
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
@@ -158,6 +159,19 @@ def describe_output_origin(wrote: Wrote, outputs: Sequence[Output]) -> str:
     )
     how = f", by producer {wrote.producer_id}" if wrote.producer_id >= 0 else ""
     return f"offset {offset} of {wrote.partition}{how}"
+
+
+def describe_output_writes(finding: Finding, program: ClientActivity) -> list[RankedEntry]:
+    """Return a timeline entry for the write of each of a finding's first outputs, if the brokers reported it."""
+    entries = []
+    for number, output in enumerate(finding.outputs[:MAX_OUTPUTS_SHOWN]):
+        if (written := find_output_write(output, program)) is not None:
+            id = finding.swapped[number].id if finding.swapped else finding.id
+            where = describe_output_origin(written[1], [output])
+            entries.append(
+                make_anomaly_timeline_entry(written[0], f"an output of {id} is acknowledged: {where}")
+            )
+    return entries
 
 
 def describe_offset_commit(commit: Committed, input: Input) -> str:

@@ -122,11 +122,25 @@ def diagnose_unreplicated_write(
         return None
     name = f"offset {wrote.first} of {wrote.partition}"
     setting = "the producer uses acks=1, so " if wrote.acks == 1 else ""
+    truncations = [
+        make_anomaly_timeline_entry(
+            event.time,
+            f"{event.node} truncates {wrote.partition} to offset {event.fields['end']}, which removes the output",
+        )
+        for event in around.program.truncations
+        if event.time >= time
+        and event.fields["partition"] == wrote.partition
+        and event.fields["end"] <= wrote.first < event.fields["was"]
+    ]
     return Diagnosis(
         ClientMisconfiguration.LEADER_ALONE,
         f"{setting}{name} was acknowledged at {format_seconds(time)} before it was replicated, and was lost with the leader",
         _advise_acks_all(wrote.client, around),
-        (make_anomaly_timeline_entry(time, f"{name} is acknowledged, but is later missing"), *beats),
+        (
+            make_anomaly_timeline_entry(time, f"{name} is acknowledged, but is later missing"),
+            *beats,
+            *truncations[:1],
+        ),
     )
 
 

@@ -1,7 +1,7 @@
 """Identifies the application instance that owns a partition.
 
 Brokers know group members, not instances. A member cannot belong to a process that started after the member
-was first seen, which usually leaves one candidate.
+was first seen, or that was paused while the member sent heartbeats. That usually leaves one candidate.
 """
 
 from __future__ import annotations
@@ -11,10 +11,13 @@ from typing import NamedTuple
 
 from ....harness.api.node import NodeEvent
 from ....harness.app.client_activity import GENERATION
+from ....harness.histories.fault_intervals import Outage
 
 STARTED, EXITED = "program-started", "program-ended"
 ASSIGNMENT_FIELDS = {"client-owns": "partitions", "group-member-reconciled": "assigned"}
 """The kinds of events that report a member's assignment, and the field that lists its partitions."""
+IN_FLIGHT_NS = 500_000_000
+"""A heartbeat that arrives this soon after the start of a pause may have been sent before it."""
 
 
 class Owner(NamedTuple):
@@ -24,12 +27,16 @@ class Owner(NamedTuple):
     clause: str = ""
 
 
-def find_owner_of_partition(partition: str, events: Sequence[NodeEvent], until: int) -> Owner:
+def find_owner_of_partition(
+    partition: str, events: Sequence[NodeEvent], until: int, faults: Sequence[Outage] = ()
+) -> Owner:
     """Return the owner of a partition at the time `until`, as far as the events show it."""
     started: dict[str, int] = {}
     first_seen: dict[tuple[str, str], int] = {}
     assigned: dict[tuple[str, str], Sequence[str]] = {}
     was_assigned = False
+    ruled_out: dict[tuple[str, str], set[str]] = {}
+    pauses = [fault for fault in faults if fault.fault_kind_definition.leaves == "stalled"]
     for event in (event for event in events if event.time <= until):
         if event.kind == STARTED:
             started[event.node] = event.time
@@ -38,6 +45,13 @@ def find_owner_of_partition(partition: str, events: Sequence[NodeEvent], until: 
             first_seen.setdefault(member, event.time)
             assigned[member] = event.fields[ASSIGNMENT_FIELDS[event.kind]]
             was_assigned |= partition in assigned[member]
+        elif event.kind == "client-heard":
+            ruled_out.setdefault((event.fields["group"], event.fields["member"]), set()).update(
+                node
+                for pause in pauses
+                if pause.is_active_at(event.time) and pause.is_active_at(event.time - IN_FLIGHT_NS)
+                for node in pause.targets
+            )
         elif event.kind == GENERATION:
             group, members = event.fields["group"], event.fields["members"]
             assigned = {key: own for key, own in assigned.items() if key[0] != group or key[1] in members}
@@ -50,6 +64,7 @@ def find_owner_of_partition(partition: str, events: Sequence[NodeEvent], until: 
     [(group, name)] = owners
     candidates = {
         member: {node for node, time in started.items() if time <= first_seen[member]}
+        - ruled_out.get(member, set())
         for member in assigned
         if member[0] == group
     }

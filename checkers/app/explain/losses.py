@@ -24,7 +24,7 @@ from .diagnosis import (
     is_auto_commit,
     make_anomaly_timeline_entry,
 )
-from .failed_writes import diagnose_failed_write, diagnose_unreplicated_write
+from .failed_writes import SEND_DELAY_NS, diagnose_failed_write, diagnose_unreplicated_write
 
 MAX_PROCESSING_NS = 3_000_000_000
 """How long after a commit a fast application may still be processing the committed records."""
@@ -58,7 +58,7 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
     beats = [make_anomaly_timeline_entry(time, counted)]
     what = "all of its outputs" if finding.name == TORN else "an output"
     since = _find_previous_commit_time(input, time, program)
-    if (written := _find_lost_write(input, time, around)) is not None:
+    if (written := _find_lost_write(input, since, time, around)) is not None:
         return diagnose_unreplicated_write(*written, beats, around)
     if (failed := diagnose_failed_write(input, since, time, beats, around)) is not None:
         return failed
@@ -71,12 +71,16 @@ def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisCon
     at = f"offset {commit.offsets[input.place]} was committed at {format_seconds(time)}"
     unhurt = _kept_committing(input, done, around, taken_over=later is not None)
     handed_over = _committed_on_revoke(input, done, around)
-    if (
-        starts
-        and not aborted
-        and not handed_over
-        and (unhurt or (around.writes_first and not is_auto_commit(commit, program)))
-    ):
+    is_innocent = unhurt or (around.writes_first and not is_auto_commit(commit, program))
+    # A client that commits offsets late, too low or without waiting writes outside its commit interval.
+    earliest, latest = around.sent.get(input.id, since), time + SEND_DELAY_NS
+    if (written := _find_lost_write(input, earliest, latest if is_innocent else time, around)) is not None:
+        return diagnose_unreplicated_write(*written, beats, around)
+    if starts and not aborted and not handed_over and is_innocent:
+        # Outputs without a key can go to any partition, so any lost write may have been this one.
+        is_scattered = len(around.homes.get(input.key, ())) > 1
+        if is_scattered and any(earliest <= lost_ns <= latest for lost_ns, _ in around.gone):
+            return None
         why = (
             "no fault hit the instance that was processing the input"
             if unhurt
@@ -165,22 +169,18 @@ def _iter_written_offsets(wrote: Wrote) -> Iterator[Place]:
     return ((wrote.partition, offset) for offset in range(wrote.first, wrote.first + wrote.count))
 
 
-def _find_lost_write(input: Input, committed_ns: int, around: DiagnosisContext) -> tuple[int, Wrote] | None:
-    """Among the acknowledged writes that the brokers lost, return the write that was probably this input's
-    output, or None.
-
-    The write must fall between the commits before and after the input, in a partition that holds outputs of
-    the input's key.
+def _find_lost_write(
+    input: Input, since: int, until: int, around: DiagnosisContext
+) -> tuple[int, Wrote] | None:
+    """Among the acknowledged writes that the brokers lost, return the first between two times that went to a
+    partition with outputs of the input's key, or None.
     """
-    since, homes = (
-        _find_previous_commit_time(input, committed_ns, around.program),
-        around.homes.get(input.key),
-    )
+    homes = around.homes.get(input.key)
     return next(
         (
             (time, wrote)
             for time, wrote in around.gone
-            if since <= time <= committed_ns and (not homes or wrote.partition in homes)
+            if since <= time <= until and (not homes or wrote.partition in homes)
         ),
         None,
     )

@@ -70,6 +70,8 @@ class AppMonitor:
         self._sending: dict[object, tuple[_Partition, int]] = {}
         self._committed: dict[tuple[str, str], int] = {}
         self.last_output_ns = self.last_exit_ns = -1
+        self.exits = 0
+        """How often an instance has exited on its own."""
         self.last_progress_ns = -1
         """When an input last got its first output, or a committed offset last reached a new maximum."""
         self._highest: dict[tuple[str, str], int] = {}
@@ -121,7 +123,7 @@ class AppMonitor:
         if event.kind == GENERATION:
             self.members[fields["group"]] = tuple(fields["members"])
         elif event.kind == "program-ended":
-            self.last_exit_ns = event.time
+            self.last_exit_ns, self.exits = event.time, self.exits + 1
         elif not event.kind.startswith("client-") or HARNESS.fullmatch(fields.get("client", "")):
             return
         elif event.kind == "client-joined":

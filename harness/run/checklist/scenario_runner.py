@@ -54,6 +54,10 @@ def _waits_for_takeover(steps: Sequence[_Step]) -> bool:
     return any(step.pacing.until == "takeover" for step in steps)
 
 
+def _describe_exits(count: int) -> str:
+    return f"the application exited {'once' if count == 1 else f'{count} times'}"
+
+
 class ScenarioRunner:
     """The driver of all faults of a schedule that belong to scenarios."""
 
@@ -85,12 +89,34 @@ class ScenarioRunner:
         self._executions = [Execution(name=steps[0].pacing.name) for steps in self._scenarios]
         self._is_awaiting_trigger = False
         self._stalled_since_ns: int | None = None
+        self._waits: list[Callable[[], tuple[str, int]]] = []
+        """For each wait in progress, a function that returns its subject and the time at which it ends."""
         self.status = WARM_UP
         """The runner's current activity, for the progress line."""
 
     @property
     def executions(self) -> list[Execution]:
         return [self._warm_up, *self._executions]
+
+    def describe_wait(self) -> tuple[str, int | None]:
+        """Return what the runner is waiting for, if anything, and the time at which it gives up."""
+        if not self._waits:
+            return "", None
+        what, until_ns = self._waits[-1]()
+        exits = f" ({_describe_exits(self._monitor.exits)} so far)" if self._monitor.exits else ""
+        return what + exits, min(until_ns, self.end_ns)
+
+    @contextlib.contextmanager
+    def _showing(self, wait: Callable[[], tuple[str, int]]) -> Iterator[None]:
+        self._waits.append(wait)
+        try:
+            yield
+        finally:
+            self._waits.remove(wait)
+
+    def _describe_wait_for_progress(self, since_ns: int) -> tuple[str, int]:
+        remaining_ns = self._stall_limit_ms * 1_000_000 - self._monitor.measure_stall_ns(since_ns)
+        return f"the application to make progress{self._locate_lag(since_ns)}", self._now_ns() + remaining_ns
 
     def is_app_backlogged(self) -> bool:
         """Return True if the workload should hold back its inputs. A trigger may need new inputs to occur."""
@@ -192,10 +218,13 @@ class ScenarioRunner:
         monitor, began_ns = self._monitor, self._now_ns()
         latest_ns = began_ns + (self._deadline_ns - began_ns) // 3
         try:
-            await self._wait_until(lambda: monitor.last_output_ns >= 0)
-            await self._wait_until(
-                lambda: self._now_ns() >= latest_ns or self._is_working_or_stalled(began_ns + WARM_UP_NS)
-            )
+            first_ns = began_ns + int(self._config.get("app.first.ms", self._limit_ms)) * 1_000_000
+            with self._showing(lambda: ("the first output", first_ns)):
+                await self._wait_until(lambda: monitor.last_output_ns >= 0)
+            with self._showing(lambda: self._describe_wait_for_progress(began_ns + WARM_UP_NS)):
+                await self._wait_until(
+                    lambda: self._now_ns() >= latest_ns or self._is_working_or_stalled(began_ns + WARM_UP_NS)
+                )
             if self._now_ns() < latest_ns and not monitor.is_working_since(began_ns + WARM_UP_NS):
                 self._stalled_since_ns = began_ns + WARM_UP_NS
                 self._warm_up.shortfall, self._warm_up.stalled = self._describe_stall(), True
@@ -215,10 +244,13 @@ class ScenarioRunner:
     def _stall_limit_ms(self) -> int:
         return max(int(self._config["app.patience.ms"]), self._session_timeout_ms + 2 * TAKEOVER_MS)
 
-    def _describe_stall(self) -> str:
-        names = self._monitor.list_lagging_partitions(self._stalled_since_ns or 0)
+    def _locate_lag(self, since_ns: int) -> str:
+        names = self._monitor.list_lagging_partitions(since_ns)
         where = f" in {names[0]}" if names else ""
-        where += f" and {len(names) - 1} more" if len(names) > 1 else ""
+        return where + (f" and {len(names) - 1} more" if len(names) > 1 else "")
+
+    def _describe_stall(self) -> str:
+        where = self._locate_lag(self._stalled_since_ns or 0)
         return f"the application made no progress{where} for {self._stall_limit_ms / 1000:g} s (--set app.patience.ms)"
 
     def _is_working_or_stalled(self, since_ns: int) -> bool:
@@ -258,14 +290,15 @@ class ScenarioRunner:
             notes.append("extends the run past its time limit")
         execution.note = "; ".join(notes)
         self.status = f"{label} ({execution.note})" if notes else label
-        execution.shortfall = INTERRUPTED
+        execution.shortfall, exits_before = INTERRUPTED, self._monitor.exits
         try:
             await self._inject_and_undo_faults(steps, execution)
-            self.status = f"{label}: waiting for the application to recover"
             if failure := await self._wait_for_recovery():
                 execution.shortfall, execution.stalled = failure, True
         finally:
             execution.seconds = (self._now_ns() - began_ns) / SECOND_NS
+            if exits := self._monitor.exits - exits_before:
+                execution.note = "; ".join([*notes, _describe_exits(exits)])
 
     def _describe_session_timeout(self) -> str:
         if self._known_session_timeout_ms:
@@ -327,7 +360,9 @@ class ScenarioRunner:
                 hold = None if pacing.delay_ms or fault.kind == "stop" else injected
                 accept = self._choose_trigger_filter(step)
                 self._is_awaiting_trigger = True
-                node = await wait_for_trigger(self._cluster, pacing.after, fault.selector, hold, accept)
+                until_ns = self._now_ns() + int(TRIGGERS[pacing.after].wait_s * SECOND_NS)
+                with self._showing(lambda: (f"the application's next {pacing.after}", until_ns)):
+                    node = await wait_for_trigger(self._cluster, pacing.after, fault.selector, hold, accept)
                 self._is_awaiting_trigger = False
             if node is not None and pacing.after == "produce":
                 fault = msgspec.structs.replace(fault, selector=node)
@@ -371,7 +406,9 @@ class ScenarioRunner:
         if step.fault.duration_ms is None:
             return
         began_ns = self._now_ns()
-        await asyncio.sleep(step.fault.duration_ms / 1000)
+        wait = f"the {step.fault.kind} fault to end", began_ns + step.fault.duration_ms * 1_000_000
+        with self._showing(lambda: wait):
+            await asyncio.sleep(step.fault.duration_ms / 1000)
         if step.pacing.until == "next-fault":
             await asyncio.shield(successor)
         elif step.pacing.until == "takeover":
@@ -385,12 +422,13 @@ class ScenarioRunner:
         earliest_ns = since_ns + (self._known_session_timeout_ms or 0) * 1_000_000
         extra_ms = TAKEOVER_MS if len(self._instances) > 1 else 1_000
         latest_ns = since_ns + (self._session_timeout_ms + extra_ms) * 1_000_000
-        await self._wait_until(
-            lambda: (
-                self._now_ns() >= latest_ns
-                or (self._now_ns() >= earliest_ns and self._monitor.has_taken_over_since(since_ns))
+        with self._showing(lambda: ("the paused instance's session to expire", latest_ns)):
+            await self._wait_until(
+                lambda: (
+                    self._now_ns() >= latest_ns
+                    or (self._now_ns() >= earliest_ns and self._monitor.has_taken_over_since(since_ns))
+                )
             )
-        )
 
     async def _wait_for_recovery(self) -> str:
         """Wait until the cluster is healthy and the application works again. Return an empty string, or a
@@ -399,7 +437,8 @@ class ScenarioRunner:
         monitor, since_ns = self._monitor, self._now_ns()
         limit_s = self._config["recovery.timeout.ms"] / 1000
         healthy = False
-        with contextlib.suppress(TimeoutError):
+        wait = "the cluster to recover", since_ns + int(limit_s * SECOND_NS)
+        with contextlib.suppress(TimeoutError), self._showing(lambda: wait):
             await await_with_timeout(
                 self._system.recovered(self._cluster), limit_s, simulated=self._injector.site.simulated
             )
@@ -416,17 +455,20 @@ class ScenarioRunner:
     async def _wait_until_app_works(self, since_ns: int) -> bool:
         """Wait until the application has shown that it works after `since_ns`. Return False if it stalls."""
         monitor = self._monitor
-        await self._wait_until(lambda: self._is_working_or_stalled(since_ns))
+        with self._showing(lambda: self._describe_wait_for_progress(since_ns)):
+            await self._wait_until(lambda: self._is_working_or_stalled(since_ns))
         if not monitor.is_working_since(since_ns):
             self._stalled_since_ns = since_ns
             return False
         backlog_end_ns = self._now_ns() - INPUT_CYCLE_NS
-        await self._wait_until(
-            lambda: (
-                monitor.member_count >= self._members
-                and monitor.last_output_ns > since_ns
-                and monitor.has_caught_up_to(backlog_end_ns)
-            ),
-            REJOIN_S,
-        )
+        wait = "all instances to rejoin and catch up", self._now_ns() + int(REJOIN_S * SECOND_NS)
+        with self._showing(lambda: wait):
+            await self._wait_until(
+                lambda: (
+                    monitor.member_count >= self._members
+                    and monitor.last_output_ns > since_ns
+                    and monitor.has_caught_up_to(backlog_end_ns)
+                ),
+                REJOIN_S,
+            )
         return True

@@ -178,9 +178,15 @@ def copy_with_log_append_time(batch: bytes, timestamp_ms: int) -> bytes:
     """Return a copy of the batch stamped with the broker's time, for
     `message.timestamp.type=LogAppendTime`.
     """
+    return copy_with_max_timestamp(batch, timestamp_ms, log_append_time=True)
+
+
+def copy_with_max_timestamp(batch: bytes, timestamp_ms: int, *, log_append_time: bool = False) -> bytes:
+    """Return a copy of the batch with the given maximum timestamp and timestamp type."""
     changed = bytearray(batch)
     (attributes,) = struct.unpack_from(">h", batch, _ATTRIBUTES_AT)
-    struct.pack_into(">h", changed, _ATTRIBUTES_AT, attributes | _LOG_APPEND_TIME)
+    attributes = attributes | _LOG_APPEND_TIME if log_append_time else attributes & ~_LOG_APPEND_TIME
+    struct.pack_into(">h", changed, _ATTRIBUTES_AT, attributes)
     struct.pack_into(">q", changed, _MAX_TIMESTAMP_AT, timestamp_ms)
     _CRC.pack_into(changed, _CRC_AT, crc32c.crc32c(memoryview(changed)[_CRC_COVERS_FROM:]))
     return bytes(changed)

@@ -241,7 +241,11 @@ class Log:
         a rarely written log.
         """
         segment = self._segments[-1]
-        if segment.size and now_ms - segment.first_timestamp > age_ms:
+        created_ms = segment.first_timestamp
+        if (
+            segment.size
+            and (now_ms - created_ms if created_ms >= 0 else segment.measure_age_ms(now_ms)) > age_ms
+        ):
             self._start_new_segment(self.end_offset)
 
     async def delete_old_segments(self) -> int:

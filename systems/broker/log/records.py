@@ -7,8 +7,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from .batch import HEADER_BYTES, BatchHeader
+from .batch import HEADER_BYTES, BatchHeader, copy_with_max_timestamp
 from .compression import decompress
+
+MAX_BATCH_SPAN_MS = 60_000
+"""The largest plausible difference between the first and the maximum timestamp of a batch."""
 
 
 class BadRecords(Exception):
@@ -60,6 +63,19 @@ def _parse_record(base_offset: int, body: bytes, position: int) -> tuple[RawReco
         base_offset + offset_delta, timestamp_delta, key, value_size >= 0, body[start], body[after:end]
     )
     return record, end
+
+
+def correct_max_timestamp(header: BatchHeader, batch: bytes) -> bytes:
+    """Return the batch with the largest timestamp of its records in the header. Raises `BadRecords` or
+    `BadCompression`.
+
+    Some clients, such as Sarama before 1.45.1, leave the field unset. Apache Kafka recomputes it for every
+    batch. Parsing every record is too slow in Python, so a plausible value is trusted.
+    """
+    if 0 <= header.max_timestamp - header.base_timestamp <= MAX_BATCH_SPAN_MS and header.max_timestamp > 0:
+        return batch
+    timestamps = (header.base_timestamp + record.timestamp_delta for record in iter_records(header, batch))
+    return copy_with_max_timestamp(batch, max(timestamps, default=-1))
 
 
 def find_record_by_time(header: BatchHeader, batch: bytes, timestamp_ms: int) -> tuple[int, int]:

@@ -43,7 +43,7 @@ def compute_retention_start(
     for segment in segments:
         if not segment.size or segment.end_offset > end_offset:
             break
-        too_old = limits.milliseconds >= 0 and now_ms - segment.max_timestamp > limits.milliseconds
+        too_old = limits.milliseconds >= 0 and segment.measure_age_ms(now_ms) > limits.milliseconds
         too_much = excess - segment.size >= 0
         if not too_old and not too_much:
             break

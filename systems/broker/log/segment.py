@@ -41,6 +41,8 @@ class Segment:
         self._ends = array("q")
         self._positions = array("q")
         self._timestamps = array("q")
+        self._modified = (-1, 0)
+        """The segment's size, and the time at which `measure_age_ms` first saw that size."""
 
     def load_and_recover(self, bugs: frozenset[str] = frozenset()) -> list[BatchHeader]:
         """Check every CRC, truncate the file at the first corrupt batch, and return the headers of the
@@ -154,6 +156,16 @@ class Segment:
     @property
     def max_timestamp(self) -> int:
         return max(self._timestamps, default=-1)
+
+    def measure_age_ms(self, now_ms: int) -> int:
+        """Return the age of the newest record. If no record has a timestamp, count from the last append, as
+        Kafka does with the file's modification time.
+        """
+        if (newest_ms := self.max_timestamp) >= 0:
+            return now_ms - newest_ms
+        if self._modified[0] != self.size:
+            self._modified = self.size, now_ms
+        return now_ms - self._modified[1]
 
     @property
     def first_timestamp(self) -> int:

@@ -8,13 +8,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from kio.schema.errors import ErrorCode
+from kio.schema.index import api_key_map
 
 from ....harness.app import steps
 from ..groups.assignment_codec import decode_assignment, decode_owned_partitions
 from ..interfaces import Broker, Handler, RequestContext
 from ..log.batch import CorruptBatch, parse_batch_header
 from ..protocol.messages import to_milliseconds
-from ..protocol.server import Throttled
+from ..protocol.server import Throttled, UnsupportedRequest
 from ..requests.fetch import READ_COMMITTED
 from .events import (
     ClientCommitted,
@@ -24,6 +25,7 @@ from .events import (
     ClientNamed,
     ClientOwns,
     ClientRead,
+    ClientRefused,
     ClientReusedSequence,
     ClientSentWithoutAcks,
     ClientWrote,
@@ -80,6 +82,12 @@ class ClientReports:
             key: (versions, _wrap_handler_with_listeners(handler, askers.get(key), listeners.get(key)))
             for key, (versions, handler) in handlers.items()
         }
+
+    def report_refusal(self, request: UnsupportedRequest) -> None:
+        if self._broker.env.config.get(SETTING):
+            name = api_key_map.get(request.api_key, "").title().replace("_", "") or f"API {request.api_key}"
+            served = [request.served[0], request.served[-1]] if request.served else []
+            ClientRefused(name, request.version, served, request.client_id or "").emit(self._broker.env)
 
     def _signal_received_records(self, context: RequestContext, request: Any) -> None:
         steps.signal_step_if_client_is_app(self._broker.env, context.client_id, steps.PRODUCE)

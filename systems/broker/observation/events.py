@@ -562,6 +562,19 @@ class ClientMissed(Event, tag="client-missed"):
     client: str
 
 
+class ClientRefused(Event, tag="client-refused"):
+    """The event emitted when a broker closes a connection because it does not serve a request's version.
+    `served` holds the lowest and highest version that it serves, and is empty for an unknown API.
+    """
+
+    words = "{node} does not serve {api} version {version}, which client {client} sends"
+    minor = True
+    api: str
+    version: int
+    served: list[int]
+    client: str
+
+
 class ClientRead(Event, tag="client-read"):
     """The event emitted when a consumer starts reading a partition, or seeks backward in it (`again`)."""
 

@@ -50,6 +50,14 @@ class Throttled(NamedTuple):
     throttle_ms: int
 
 
+class UnsupportedRequest(WireError):
+    """Raised for an API or version that the server does not serve. `served` is empty for an unknown API."""
+
+    def __init__(self, api_key: int, version: int, client_id: str | None, served: range) -> None:
+        super().__init__(f"API {api_key} version {version} is not served here")
+        self.api_key, self.version, self.client_id, self.served = api_key, version, client_id, served
+
+
 class CloseConnection(Exception):
     """Raised by a handler if the protocol requires closing the connection instead of responding."""
 
@@ -214,6 +222,8 @@ class _Connection(asyncio.Protocol):
             request, handler = self._server.decode_request_and_find_handler(frame)
         except WireError as error:
             log.warning("%s: closing the connection of %s: %s", self._server.name, self._peer, error)
+            if isinstance(error, UnsupportedRequest):
+                self._server.on_unsupported(error)
             return False
         context = self._build_request_context(request, len(frame))
         try:
@@ -302,6 +312,7 @@ class Server:
         self.on_request = on_request
         self.connections: dict[_Connection, asyncio.Task[None]] = {}
         self.replicate = replicate
+        self.on_unsupported: Callable[[UnsupportedRequest], None] = lambda request: None
         self._handlers = handlers
         self._listener: asyncio.AbstractServer | None = None
 
@@ -334,7 +345,7 @@ class Server:
         api_key, version, correlation_id, client_id, end = header
         entry = self._handlers.get(api_key)
         if entry is None:
-            raise WireError(f"API {api_key} version {version} is not served here")
+            raise UnsupportedRequest(api_key, version, client_id, range(0))
         versions, handler = entry
         if api_key == FETCH and version == FOLLOWER_VERSION:
             fetch = decode_follower_fetch(frame, end)
@@ -342,7 +353,7 @@ class Server:
                 return Request(api_key, version, correlation_id, client_id, fetch), handler
         if version not in versions:
             if api_key != API_VERSIONS:
-                raise WireError(f"API {api_key} version {version} is not served here")
+                raise UnsupportedRequest(api_key, version, client_id, versions)
             # Always respond to ApiVersions, in version 0 and regardless of the body, so that a newer client
             # learns the supported versions. The handler sees the requested version and reports the error.
             empty = load_request_schema(API_VERSIONS, 0)()

@@ -25,7 +25,7 @@ from ..log.batch import (
     with_offset_and_epoch,
 )
 from ..log.compression import BadCompression
-from ..log.records import BadRecords, iter_records
+from ..log.records import BadRecords, correct_max_timestamp, iter_records
 from ..observation.events import DuplicateRecognised, TxnBegunAgain
 from .in_sync import InSync
 from .producer_state import Duplicate
@@ -211,6 +211,14 @@ class Producing(InSync):
                 raise KafkaError(ErrorCode.invalid_record, f"{self.name}: a client sent a control batch")
             if from_client and self._partition.config.compacts:
                 self._check_records_have_keys(header, batch)
+        if from_client:
+            [(header, batch)] = found
+            try:
+                corrected = correct_max_timestamp(header, batch)
+            except (BadRecords, BadCompression) as error:
+                raise KafkaError(ErrorCode.corrupt_message, f"{self.name}: {error}") from None
+            if corrected is not batch:
+                return split_batches(corrected, check_crc=False)
         return found
 
     def _check_records_have_keys(self, header: BatchHeader, batch: bytes) -> None:

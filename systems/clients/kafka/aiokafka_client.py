@@ -42,7 +42,7 @@ class AiokafkaLog:
         """Create the client. `brokers` lists the address at which this host reaches each broker."""
         make_broker_order_deterministic()
         add_metadata_backoff()
-        install_generated_encoders_and_decoders()
+        install_codecs()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
         self._host = host
         self._config = _DEFAULTS | dict(config)

@@ -159,6 +159,14 @@ LOST: dict[str, Story] = {
         {},
         "left-out",
     ),
+    "lost with the leader, by a client that commits one offset too low": (
+        "1 2 3",
+        "1 3",
+        50,
+        "1 A reads 0, 5 writes 0, 5.1 A commits 0, 6 writes 1, 6.1 A commits 1, 10 writes 1, 10.1 A commits 1, 10.5 A commits 2, 14 A commits 3",
+        {},
+        "leader-alone",
+    ),
     "its transaction committed, and its output is gone": (
         "1 2 3",
         "1 3",

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from chaos_harness.systems.broker.log.batch import copy_with_max_timestamp, parse_batch_header
 from chaos_harness.systems.broker.log.log import Log
+from chaos_harness.systems.broker.log.records import correct_max_timestamp
 from chaos_harness.systems.broker.log.retention import RetentionLimits
 from tests.systems.broker.batches import at, batch
 from tests.systems.broker.memory_environment import MemoryDisk
@@ -107,6 +110,19 @@ def test_retention_by_time_takes_whole_old_segments_only() -> None:
     assert beyond.reason == "time"
     assert 0 < beyond.start_offset <= 15, "nothing younger than ten seconds"
     assert log.retention_start_offset(limits, T0 + 5_000, 30) is None
+
+
+@pytest.mark.parametrize("declared", [-1, 0, T0, T0 * 1000])
+def test_the_maximum_timestamp_comes_from_the_records(declared: int) -> None:
+    sent = copy_with_max_timestamp(batch(2, timestamp=T0), declared)
+    assert correct_max_timestamp(parse_batch_header(sent), sent) == batch(2, timestamp=T0)
+
+
+def test_records_without_timestamps_age_from_their_append() -> None:
+    log, limits = _open(MemoryDisk()), RetentionLimits(10_000, -1)
+    log.append(*at(batch(timestamp=-1), 0))
+    assert log.retention_start_offset(limits, T0, 1) is None
+    assert log.retention_start_offset(limits, T0 + 10_001, 1) == (1, "time")
 
 
 def test_retention_by_size_never_falls_below_the_limit() -> None:

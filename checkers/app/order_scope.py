@@ -1,0 +1,54 @@
+"""Decides which outputs must be in the order of their inputs.
+
+Kafka orders the records of a partition, and only a record key keeps related records in one partition. Records
+without a key, or with different keys, meet there by chance, and a correct retry can send one of them elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...harness.app.comparison import Expectations
+from ...harness.app.settings import ORDER_SCOPE
+from .final_reads import Observations
+
+
+def select_ordering_keys(
+    known: Observations, config: Mapping[str, Any]
+) -> dict[tuple[str, int], str | None] | None:
+    """Return the value of `Expectations.keys`: None if all outputs in a partition or file have an order."""
+    if not known.is_in_kafka or config.get(ORDER_SCOPE) == "partition" or config.get("app.partitions") == 1:
+        return None
+    keys: dict[tuple[str, int], str | None] = {place: record.key for place, record in known.records.items()}
+    # A key that appears in several partitions of a topic does not select the partition.
+    homes: dict[tuple[str, str | None], set[str]] = {}
+    for (place, _), key in keys.items():
+        homes.setdefault((place.rpartition("/")[0], key), set()).add(place)
+    return {
+        (place, offset): key if len(homes[place.rpartition("/")[0], key]) == 1 else None
+        for (place, offset), key in keys.items()
+    }
+
+
+def describe_unordered_outputs(known: Observations, expected: Expectations) -> str:
+    """Return a clause for the contract line if the record keys exempt outputs from the order check."""
+    if not expected.ordered or expected.keys is None or known.totals is not None:
+        return ""
+    input_keys = {input.id: input.key for input in known.inputs}
+    output_keys: dict[tuple[str | None, str], set[str | None]] = {}
+    keyless = scattered = 0
+    for output in known.outputs:
+        if output.of and (place := (output.place, output.offset)) in known.records:
+            keyless += not known.records[place].key
+            scattered += not expected.keys[place]
+            lane = input_keys.get(output.of[0]), output.place.rpartition("/")[0]
+            output_keys.setdefault(lane, set()).add(expected.keys[place])
+    override = f"(inferred: --set {ORDER_SCOPE})"
+    if keyless:
+        return f"outputs without a key have no order {override}"
+    if scattered:
+        return f"outputs whose key appears in several partitions have no order {override}"
+    if any(len(keys) > 1 for keys in output_keys.values()):
+        return f"outputs with different keys have no order {override}"
+    return ""
