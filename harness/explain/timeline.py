@@ -204,7 +204,7 @@ class _TimelineBuilder:
         self._said = {key: annotate_write_acks(key, said, self._reloads) for key, said in self._said.items()}
         # The leader of a group's offsets partition may serve the group before it announces that it is the
         # coordinator.
-        self._groups += [said for said in led if said.subject in logs]
+        self._groups += [said for said in led if said.subject in logs and not self._program]
         self._groups = mark_generation_resets(sorted(self._groups, key=lambda said: said.time))
 
     def explain_anomaly(self, anomaly: Anomaly) -> Anomaly:
@@ -237,9 +237,11 @@ class _TimelineBuilder:
                 beats += example
             if anomaly.name == counters.UNDONE and operations:
                 beats += self._explain_lost_update(operations[0], subject, end)
-            beats += self._entries_for_location(
-                subject, start, end, offsets, aside=anomaly.name in GROUP_ANOMALIES
-            )
+            # The subject of an application's anomaly is its input, whose replication explains nothing.
+            if not (self._program and anomaly.blame is Blame.WORKLOAD):
+                beats += self._entries_for_location(
+                    subject, start, end, offsets, aside=anomaly.name in GROUP_ANOMALIES
+                )
             for operation in operations:
                 for served in self._find_server_responses(operation, subject):
                     beats.append(RankedEntry(TimelineEntry(served.time, served.text, node=served.node)))
