@@ -73,8 +73,6 @@ class Observations:
     """Partitions that were not read to their end."""
     hidden: list[str] = field(default_factory=list)
     """Partitions whose last records belong to a transaction that never ended."""
-    expired: dict[str, int] = field(default_factory=dict)
-    """The log start offset of each output partition from which the brokers have deleted records."""
     totals: list[Total] | None = None
     """The totals in the outputs, or None if the application does not aggregate."""
     numbered: bool = True
@@ -138,6 +136,8 @@ class Observations:
     """The time spans in which an instance may have taken over each input partition."""
     is_in_kafka: bool = True
     """True if the outputs are in topics."""
+    expired: dict[str, int] = field(default_factory=dict)
+    """The log start offset of each output partition from which the brokers have deleted records."""
 
     @property
     def has_output_matching_any_input(self) -> bool:
