@@ -4,8 +4,8 @@ total.
     transfer           {"from": a, "to": b, "amount": n}; has a key if there are several banks
     read, final-read   returns {account: balance} or a list of balances; a balance is a number or a decimal string
 
-The expected total is `bank.accounts` times `bank.balance`. If these are not configured, it is the total that
-most reads saw. A transfer never changes the total, whatever its outcome, so each read is checked
+The expected total is `bank.balance` times the number of accounts. Without `bank.balance`, it is the total that
+most reads saw. Sums are exact (see `sums`). A transfer never changes the total, whatever its outcome, so each read is checked
 independently (as in Jepsen's bank test). Some external workloads close empty accounts, so in an imported
 history a missing account counts as 0 if the total is correct.
 
@@ -30,7 +30,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.tables import TableHistory
 from ..harness.api.results import Result
-from .sums import are_sums_equal_within_tolerance, round_away_float_summation_error
+from .sums import Exact, measure_tolerance, parse_exact, to_plain
 from .tables.bank import sum_balances
 from .tables.checker import TableChecker
 from .transactions.checker import get_consistency_model
@@ -41,7 +41,7 @@ READS = frozenset({"read", "final-read"})
 MAX_ACCOUNTS_SHOWN = 12
 NO_AMOUNT: Final = object()
 _DECIMAL: Final = re.compile(r"-?\d+(?:\.\d+)?", re.ASCII)
-Balances = Mapping[Any, float | None]
+Balances = Mapping[Any, Exact | None]
 
 
 class _Coverage(NamedTuple):
@@ -51,7 +51,7 @@ class _Coverage(NamedTuple):
 
     reads: int
     transfers: int
-    totals: list[float]
+    totals: list[Exact]
     """The expected total of each bank."""
     read_once: int
     """The number of banks that have a single read."""
@@ -79,25 +79,32 @@ class BankChecker(TableChecker):
         transfers = [o for o in history.operations if o.f == "transfer" and o.outcome != "fail"]
         overdraft = bool(context.config.get("bank.negative", False))
         come_and_go = context.foreign and context.config.get("bank.accounts") is None
-        totals: list[float] = []
+        totals: list[Exact] = []
         once = 0
         found: list[Violation] = []
-        for of_one in group_operations_by_key(reads).values():
+        amounts = {
+            key: [o.invoke.value.get("amount") if isinstance(o.invoke.value, Mapping) else None for o in own]
+            for key, own in group_operations_by_key(transfers).items()
+        }
+        for key, of_one in group_operations_by_key(reads).items():
             balances = [_parse_balances(read) for read in of_one]
-            total, accounts = (
-                _get_expected_total_balance(context, map(_sum_balances, balances)),
-                _get_expected_account_names(context, balances),
+            total = _get_expected_total_balance(context, map(_sum_balances, balances), map(len, balances))
+            accounts = _get_expected_account_names(context, balances)
+            tolerance = measure_tolerance(
+                amounts.get(key, ()),
+                [balance for read in of_one for balance in _get_recorded_balances(read).values()],
+                max(map(len, balances)),
             )
             totals.append(total)
             once += len(of_one) == 1
             for read, seen in zip(of_one, balances, strict=True):
                 whole = (
                     come_and_go
-                    and are_sums_equal_within_tolerance(_sum_balances(seen), total)
+                    and abs(_sum_balances(seen) - total) <= tolerance
                     and None not in seen.values()
                 )
                 found += _find_violations_in_balance_read(
-                    read, seen, total, [*seen] if whole else accounts, overdraft
+                    read, seen, total, [*seen] if whole else accounts, overdraft, tolerance
                 )
         last_end = max((o.completion.index for o in reads if o.completion is not None), default=0)
         too_early = bool(transfers) and last_end < transfers[0].invoke.index
@@ -117,7 +124,10 @@ class BankChecker(TableChecker):
         sums: dict[int, list[int]] = {}
         for key, total in zip(table.key[reads].tolist(), summary.totals.tolist(), strict=True):
             sums.setdefault(key, []).append(total)
-        totals = {key: _get_expected_total_balance(context, own) for key, own in sums.items()}
+        totals = {
+            key: _get_expected_total_balance(context, own, [len(summary.accounts)])
+            for key, own in sums.items()
+        }
         overdraft = bool(context.config.get("bank.negative", False))
         expected = np.array([totals.get(key, 0) for key in range(len(table.keys))])[table.key[reads]]
         suspects = reads[(summary.totals != expected) | (summary.is_overdrawn & (not overdraft))]
@@ -156,7 +166,7 @@ class BankChecker(TableChecker):
             measures={
                 "reads": reads,
                 "transfers": transfers,
-                "total": round_away_float_summation_error(sum(totals)) if totals else None,
+                "total": to_plain(sum(totals)) if totals else None,
             },
             allowed=frozenset(self.anomalies) - {"missing-account"} if weak else frozenset(),
         )
@@ -164,9 +174,7 @@ class BankChecker(TableChecker):
 
 def _parse_balances(read: Operation) -> Balances:
     """Return the balances that `read` returned, by account. Raise `UserError` if the value is malformed."""
-    value = read.value
-    if isinstance(value, list | tuple):
-        value = dict(enumerate(value))
+    value = _get_recorded_balances(read)
     if isinstance(value, Mapping):
         found = {account: _parse_balance(balance) for account, balance in value.items()}
         if all(balance is not NO_AMOUNT for balance in found.values()):
@@ -178,22 +186,34 @@ def _parse_balances(read: Operation) -> Balances:
     )
 
 
+def _get_recorded_balances(read: Operation) -> Any:
+    return dict(enumerate(read.value)) if isinstance(read.value, list | tuple) else read.value
+
+
 def _parse_balance(balance: Any) -> Any:
-    if isinstance(balance, str) and _DECIMAL.fullmatch(balance):
-        balance = float(balance)
-        return int(balance) if balance.is_integer() else balance
-    return balance if balance is None or type(balance) in (int, float) else NO_AMOUNT
+    if type(balance) in (int, float) or (isinstance(balance, str) and _DECIMAL.fullmatch(balance)):
+        return parse_exact(balance)
+    return None if balance is None else NO_AMOUNT
 
 
-def _get_expected_total_balance(context: CheckContext, totals: Iterable[float]) -> float:
+def _get_expected_total_balance(
+    context: CheckContext, totals: Iterable[Exact], sizes: Iterable[int]
+) -> Exact:
+    """Return the total that a bank must have, given the total and the number of accounts in each read."""
     accounts, balance = (context.config.get(f"bank.{key}") for key in ("accounts", "balance"))
-    if accounts is not None and balance is not None:
-        return int(accounts) * int(balance)
-    return Counter(totals).most_common(1)[0][0]
+    if balance is None:
+        return Counter(totals).most_common(1)[0][0]
+    counts = sorted(set(sizes)) if accounts is None else [int(accounts)]
+    if len(counts) > 1:
+        raise UserError(
+            f"bank.balance is set, but the reads list between {counts[0]} and {counts[-1]} accounts, so the expected "
+            "total is unknown: pass the initial number of accounts with --set bank.accounts=N"
+        )
+    return counts[0] * int(balance)
 
 
-def _sum_balances(balances: Balances) -> float:
-    return round_away_float_summation_error(sum(balance or 0 for balance in balances.values()))
+def _sum_balances(balances: Balances) -> Exact:
+    return sum(balance or 0 for balance in balances.values())
 
 
 def _get_expected_account_names(context: CheckContext, reads: list[Balances]) -> list[Any]:
@@ -205,7 +225,12 @@ def _get_expected_account_names(context: CheckContext, reads: list[Balances]) ->
 
 
 def _find_violations_in_balance_read(
-    read: Operation, balances: Balances, total: float, accounts: list[Any], overdraft: bool
+    read: Operation,
+    balances: Balances,
+    total: Exact,
+    accounts: list[Any],
+    overdraft: bool,
+    tolerance: Exact = 0,
 ) -> Iterator[Violation]:
     who = f"process {read.process}"
     missing = [a for a in accounts if balances.get(a) is None]
@@ -219,18 +244,18 @@ def _find_violations_in_balance_read(
         )
         return
     seen = _sum_balances(balances)
-    if not are_sums_equal_within_tolerance(seen, total):
+    if not abs(seen - total) <= tolerance:  # NaN is a wrong total too.
         yield _make_balance_read_violation(
             "wrong-total",
             read,
-            f"{who} read a total of {seen}, expected {total}: {_format_balances(balances)}",
+            f"{who} read a total of {to_plain(seen)}, expected {to_plain(total)}: {_format_balances(balances)}",
         )
     if overdraft:
         return
     for account, balance in balances.items():
-        if balance is not None and balance < 0 and not are_sums_equal_within_tolerance(balance, 0):
+        if balance is not None and balance < -tolerance:
             yield _make_balance_read_violation(
-                "negative-balance", read, f"{who} read a balance of {balance} in account {account}"
+                "negative-balance", read, f"{who} read a balance of {to_plain(balance)} in account {account}"
             )
             return
 
@@ -251,4 +276,6 @@ def _format_account_list(accounts: list[Any]) -> str:
 
 
 def _format_balances(balances: Balances) -> str:
-    return _format_account_list([f"{account} has {balance}" for account, balance in balances.items()])
+    return _format_account_list(
+        [f"{account} has {to_plain(balance or 0)}" for account, balance in balances.items()]
+    )

@@ -40,7 +40,7 @@ from .counter_results import (
     infer_update_results,
     parse_numeric_result,
 )
-from .sums import are_sums_equal_within_tolerance, round_away_float_summation_error
+from .sums import Exact, measure_tolerance, parse_exact, to_plain
 from .tables.checker import TableChecker
 from .tables.counters import build_counter_table
 from .violations import (
@@ -93,9 +93,7 @@ class CounterChecker(TableChecker):
         )
         meant = (
             infer_update_results(
-                answers,
-                initial,
-                lambda: [_to_observation(o) for o in every if o.outcome != "fail"],
+                answers, initial, lambda: [_to_observation(o) for o in every if o.outcome != "fail"]
             )
             if answers
             else ResultInterpretation(UpdateResultKind.NOTHING)
@@ -114,8 +112,7 @@ class CounterChecker(TableChecker):
             bool(found),
             lambda without: (
                 not find_counter_bound_violations(
-                    (o for o in every if not (without and _affected_no_rows(o))),
-                    UpdateResultKind.NOTHING,
+                    (o for o in every if not (without and _affected_no_rows(o))), UpdateResultKind.NOTHING
                 )
             ),
         )
@@ -195,7 +192,7 @@ class _PrefixSums:
     invoked updates and one for acknowledged updates.
     """
 
-    def __init__(self, changes: list[tuple[Operation, float]]) -> None:
+    def __init__(self, changes: list[tuple[Operation, Exact]]) -> None:
         begun = sorted((o.invoke.index, amount) for o, amount in changes)
         done = sorted(
             (o.completion.index, amount)
@@ -205,82 +202,70 @@ class _PrefixSums:
         self._begun = [place for place, _ in begun], [0, *accumulate(a for _, a in begun)]
         self._done = [place for place, _ in done], [0, *accumulate(a for _, a in done)]
 
-    def sum_updates_invoked_before_index(self, place: int) -> float:
+    def sum_updates_invoked_before_index(self, place: int) -> Exact:
         return self._begun[1][bisect_left(self._begun[0], place)]
 
-    def sum_acknowledged_before(self, place: int) -> float:
+    def sum_acknowledged_before(self, place: int) -> Exact:
         return self._done[1][bisect_left(self._done[0], place)]
 
 
 def _find_out_of_bounds_reads(
     key: object, operations: list[Operation], strict: bool, initial: float, meant: UpdateResultKind
 ) -> list[Violation]:
-    changes = [
-        (o, _get_signed_update_amount(o)) for o in select_operations_not_failed(operations, *ADDS, *TAKES)
-    ]
+    changes = [(o, _get_exact_amount(o)) for o in select_operations_not_failed(operations, *ADDS, *TAKES)]
     more = _PrefixSums([(o, amount) for o, amount in changes if amount > 0])
     less = _PrefixSums([(o, amount) for o, amount in changes if amount < 0])
     found: list[Violation] = []
-    looks: list[tuple[Operation, Any, float, float]] = [
+    looks: list[tuple[Operation, Any, Exact, Exact]] = [
         (read, read.value or 0, 0, 0)
         for read in select_successful_operations(operations, "read", "final-read")
     ]
-    for look, said, least_more, most_more in [
-        *looks,
-        *_iter_returned_values(changes, meant),
-    ]:
+    looks += _iter_returned_values(changes, meant)
+    tolerance = measure_tolerance(
+        [_get_argument(o) for o, _ in changes], [initial, *(result for _, result, _, _ in looks)]
+    )
+    base = parse_exact(initial) or 0
+    for look, result, least_more, most_more in looks:
         assert look.completion is not None
-        value, start, end = (
-            _parse_counter_value_as_number(look, said),
-            look.invoke.index,
-            look.completion.index,
-        )
+        value, start, end = (_parse_exact_value(look, result), look.invoke.index, look.completion.index)
         exact = strict or look.f == "final-read"
         least = (
-            initial
+            base
             + less.sum_updates_invoked_before_index(end)
             + (more.sum_acknowledged_before(start) if exact else 0)
             + least_more
         )
         most = (
-            initial
+            base
             + more.sum_updates_invoked_before_index(end)
             + (less.sum_acknowledged_before(start) if exact else 0)
             + most_more
         )
-        if (
-            least <= value <= most
-            or are_sums_equal_within_tolerance(value, least)
-            or are_sums_equal_within_tolerance(value, most)
-        ):
+        if least - tolerance <= value <= most + tolerance:
             continue
         found.append(_make_out_of_bounds_violation(key, look, value, least, most, exact=exact))
     return found
 
 
 def _make_out_of_bounds_violation(
-    key: object, look: Operation, value: float, least: float, most: float, *, exact: bool
+    key: object, look: Operation, value: Exact, least: Exact, most: Exact, *, exact: bool
 ) -> Violation:
     under = value < least
-    beyond = (
-        f"at least {round_away_float_summation_error(least)}"
-        if under
-        else f"at most {round_away_float_summation_error(most)}"
-    )
+    beyond = f"at least {to_plain(least)}" if under else f"at most {to_plain(most)}"
     if under and exact:
         beyond += ", given the updates acknowledged before it"
     return Violation(
         name="counter-under" if under else "counter-over",
         where=describe_key(key, "counter"),
-        sentence=f"process {look.process}'s {look.f} returned {quote_value(value)}, but it must be {beyond}",
+        sentence=f"process {look.process}'s {look.f} returned {quote_value(to_plain(value))}, but it must be {beyond}",
         operations=(look,),
-        value=value,
+        value=to_plain(value),
     )
 
 
 def _iter_returned_values(
-    changes: list[tuple[Operation, float]], meant: UpdateResultKind
-) -> Iterator[tuple[Operation, Any, float, float]]:
+    changes: list[tuple[Operation, Exact]], meant: UpdateResultKind
+) -> Iterator[tuple[Operation, Any, Exact, Exact]]:
     """Yield each update that returned the counter's value, as (update, returned value, lower-bound
     adjustment, upper-bound adjustment). The adjustments account for the update's own amount.
     """
@@ -326,10 +311,22 @@ def _get_value_returned_by_update(change: Operation) -> Any:
 
 
 def _get_signed_update_amount(operation: Operation) -> float:
-    amount = _parse_counter_value_as_number(
-        operation, 1 if operation.invoke.value is None else operation.invoke.value
-    )
+    amount = _parse_counter_value_as_number(operation, _get_argument(operation))
     return -amount if operation.f in TAKES else amount
+
+
+def _get_exact_amount(operation: Operation) -> Exact:
+    amount = _parse_exact_value(operation, _get_argument(operation))
+    return -amount if operation.f in TAKES else amount
+
+
+def _get_argument(update: Operation) -> Any:
+    return 1 if update.invoke.value is None else update.invoke.value
+
+
+def _parse_exact_value(operation: Operation, value: Any) -> Exact:
+    number = parse_exact(value)
+    return _parse_counter_value_as_number(operation, value) if number is None else number
 
 
 def _parse_counter_value_as_number(operation: Operation, value: Any) -> float:

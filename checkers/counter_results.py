@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from ..harness.api.errors import UserError
 from ..harness.histories.normalize.numbers_as_text import parse_if_numeric_string
-from .sums import are_sums_equal_within_tolerance
+from .sums import Exact, are_sums_equal_within_tolerance
 
 _ROW_COUNTS: Final = frozenset({0, 1, 2})
 """The results that could be row counts. MySQL reports 2 for an upsert of an existing row."""
@@ -26,15 +26,18 @@ class UpdateResultKind(Enum):
     AFTER = "the sum with it"
     BEFORE = "the sum without it"
 
-    def is_consistent_result(self, answer: Any, before: float, after: float) -> bool:
+    def is_consistent_result(
+        self, answer: Any, before: Any, after: Any, tolerance: Exact | None = None
+    ) -> bool:
         """Return True if `answer` is a possible result of an update that changed the counter from `before`
         to `after`.
         """
-        seen = parse_numeric_result(answer)
         return (
             self is UpdateResultKind.NOTHING
-            or seen is None
-            or are_sums_equal_within_tolerance(seen, after if self is UpdateResultKind.AFTER else before)
+            or parse_numeric_result(answer) is None
+            or are_sums_equal_within_tolerance(
+                answer, after if self is UpdateResultKind.AFTER else before, tolerance
+            )
         )
 
 
@@ -121,7 +124,8 @@ def _infer_from_updates(changes: Mapping[tuple[float, Any], int], initial: float
     """
     answers = [(amount, parse_numeric_result(answer), times) for (amount, answer), times in changes.items()]
     answered = [(amount, answer, times) for amount, answer, times in answers if answer is not None]
-    if all(answer in (abs(amount), amount, 1) for amount, answer, _ in answered):
+    # `amount` is signed, so a decrement echoes its opposite, whatever the sign of its argument.
+    if all(answer in (amount, -amount, 1) for amount, answer, _ in answered):
         return UpdateResultKind.NOTHING
     least = initial + sum(amount * times for amount, _, times in answers if amount < 0)
     most = initial + sum(amount * times for amount, _, times in answers if amount > 0)

@@ -4,7 +4,8 @@
     delete       key; the completion has the field `revision` unless nothing was deleted
     watch        value: the first revision that the watcher expects. It returns [revision, key, value] for each
                  change, with the value null for a deletion. The optional field `progress` is a revision up to which
-                 the server then claimed to have sent everything
+                 the server then claimed to have sent everything. It must not lie behind the watcher's position,
+                 because a client that resumes from it would receive old changes again
     final-watch  a `watch` that waits for the revision in its field `until`
 
 Each `watch` states where it continues, so a resumed stream is checked like an uninterrupted one. A `watch` that
@@ -272,6 +273,12 @@ def _find_gaps_and_reorderings(
             sentence = f"{batch.watcher} received revision {change.revision} when it expected revision {reached + 1} or later"
             yield _make_violation("watch-reordered", sentence, change.revision, batch.operation)
         reached = max(reached, change.revision)
+    if batch.progress is not None and batch.progress < reached:
+        sentence = (
+            f"{batch.watcher} was notified of progress up to revision {batch.progress} when it expected revision "
+            f"{reached + 1} or later"
+        )
+        yield _make_violation("watch-reordered", sentence, batch.progress, batch.operation)
     delivered = {change.revision for change in batch.changes}
     covered = revisions[bisect_right(revisions, batch.start - 1) : bisect_right(revisions, batch.reached)]
     if missing := [revision for revision in covered if revision not in delivered]:

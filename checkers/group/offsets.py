@@ -3,9 +3,14 @@
 An offset fetch must not return less than any commit acknowledged before the fetch began. The exception is a
 commit with an unknown outcome, which may arrive late over an abandoned connection and lower the offset. The
 first attempt of a commit that succeeded on a retry is such a commit too. The group then continues from that
-offset, and earlier commits no longer count. Such a commit must have exactly the fetched offset and must have
-begun before the fetch ended. A turn that never reported its result may have committed any offset that it had
-read.
+offset, and earlier commits no longer count.
+
+Such a commit must have exactly the fetched offset, and must have begun before the fetch ended. It cannot
+overwrite another member's commit of a later generation, because the coordinator rejects it from then on.
+
+A turn that never reported its result does not explain a lower offset by itself. Its member commits only what it
+has read since it fetched the committed offset as the partition's owner. Commits of earlier owners are therefore
+lower, and once a later owner has committed, the member is fenced.
 """
 
 from __future__ import annotations
@@ -29,14 +34,14 @@ def find_offset_regressions(turns: Sequence[Turn]) -> list[Violation]:
 def _find_regressions(partition: str, turns: Sequence[Turn]) -> list[Violation]:
     acknowledged = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "ok"]
     unknown = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "unknown"]
-    untold = [t for t in turns if not t.told]
+    unreported = [t for t in turns if not t.told]
     fetches = sorted(
         (r for t in turns for r in t.resumed if r.partition == partition),
         key=lambda r: r.operation.invoke.index,
     )
     acknowledged.sort(key=lambda c: _completion_index(c))
     found: list[Violation] = []
-    place = 0
+    first = place = 0
     bound: Commit | None = None
     for fetch in fetches:
         while (
@@ -48,29 +53,50 @@ def _find_regressions(partition: str, turns: Sequence[Turn]) -> list[Violation]:
             place += 1
         if bound is None or (fetch.committed is not None and fetch.committed >= bound.offset):
             continue
-        if not _may_be_unconfirmed(fetch, unknown, untold):
+        if not _is_explained_by_late_commit(fetch, acknowledged[first:place], unknown, unreported):
             found.append(
                 _regression_violation(bound, fetch, _find_backward_commit(acknowledged, bound, fetch))
             )
         # Whatever the cause, the acknowledged commit is gone and the group continues from the fetched offset.
-        bound = None
+        bound, first = None, place
     return found
+
+
+def _is_explained_by_late_commit(
+    fetch: ResumePoint, acknowledged: Sequence[Commit], unknown: Sequence[Commit], unreported: Sequence[Turn]
+) -> bool:
+    """Return True if one of the `unknown` commits can have overwritten the higher `acknowledged` ones."""
+    if fetch.committed is None:
+        return False
+    higher = [commit for commit in acknowledged if commit.offset > fetch.committed]
+    for late in unknown:
+        if ended_before_start(fetch.operation, late.operation) or any(
+            _fences(commit, late) for commit in higher
+        ):
+            continue
+        # A turn that did not report may have fetched the lowered offset, read on and committed.
+        if late.offset == fetch.committed or (
+            late.offset < fetch.committed
+            and any(
+                not ended_before_start(turn.operation, late.operation)
+                and not ended_before_start(fetch.operation, turn.operation)
+                for turn in unreported
+            )
+        ):
+            return True
+    return False
+
+
+def _fences(accepted: Commit, late: Commit) -> bool:
+    """Return True if the coordinator must reject `late` once it has accepted the other commit."""
+    # A commit without a generation is accepted whenever the group is empty.
+    return accepted.operation.process != late.operation.process and 0 <= late.generation < accepted.generation
 
 
 def _completion_index(commit: Commit) -> int:
     completion = commit.operation.completion
     assert completion is not None, "an acknowledged commit must belong to a completed operation"
     return completion.index
-
-
-def _may_be_unconfirmed(fetch: ResumePoint, unknown: Sequence[Commit], untold: Sequence[Turn]) -> bool:
-    if fetch.committed is None:
-        return False
-    late = any(
-        commit.offset == fetch.committed and not ended_before_start(fetch.operation, commit.operation)
-        for commit in unknown
-    )
-    return late or any(not ended_before_start(fetch.operation, turn.operation) for turn in untold)
 
 
 def _find_backward_commit(acknowledged: Sequence[Commit], bound: Commit, fetch: ResumePoint) -> Commit | None:

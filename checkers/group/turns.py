@@ -57,7 +57,7 @@ class Turn(msgspec.Struct, frozen=True):
     lives: bool
     """Whether the member is still in the group after this turn."""
     told: bool
-    """Whether the turn reported its commits. If not, it may have committed anything."""
+    """Whether the turn reported its commits. If not, it may have committed what it read."""
 
     @property
     def process(self) -> Process:

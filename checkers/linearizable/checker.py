@@ -48,7 +48,7 @@ from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.normalize.conventions import match_operation_name
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
 from ...harness.histories.normalize.type_mismatches import check_matching_types
-from ..counter_results import ResultInterpretation
+from ..counter_results import ResultInterpretation, UpdateResultKind
 from ..lock_values import AUTO, LOCK_VALUE, NAME, check_keyless_history, get_lock_value_setting
 from ..tables.reader import read_columnar_history
 from . import native_kernel
@@ -56,6 +56,7 @@ from .cas_results import CAS_RESULT, check_cas_readings
 from .counter_results import (
     fail_zero_updates,
     infer_returns_total,
+    measure_counter_tolerance,
 )
 from .counterexamples import find_earliest_counterexample
 from .custom_model import load_custom_model
@@ -209,7 +210,9 @@ class LinearizableChecker(Checker):
         calls, foreign = extract_supported(columns, kind)
         if context.foreign and kind.name == "counter":
             meant = infer_returns_total(calls, context.options.get("initial"))
-            plain, kind = (calls, kind), make_totals_model(kind, meant.told)
+            tolerance = measure_counter_tolerance(calls, context.options.get("initial"))
+            plain = calls, make_totals_model(kind, UpdateResultKind.NOTHING, tolerance)
+            kind = make_totals_model(kind, meant.told, tolerance)
             calls, foreign = extract_supported(columns, kind)
         _reject_unknown_operations(calls, columns, kind)
         decided = check_all_keys(calls, columns, kind, context)

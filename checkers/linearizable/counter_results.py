@@ -18,6 +18,7 @@ from ..counter_results import (
     infer_update_results,
     parse_numeric_result,
 )
+from ..sums import Exact, measure_tolerance
 from .models import get_counter_delta
 from .partition import Calls
 
@@ -29,6 +30,15 @@ def infer_returns_total(calls: Calls, initial: Any) -> ResultInterpretation:
         for f, asked, answered in _iter_counter_calls(calls.select_rows(changed))
     )
     return infer_update_results(answers, initial or 0, lambda: _iter_counter_observations(calls))
+
+
+def measure_counter_tolerance(calls: Calls, initial: Any) -> Exact:
+    """Return the largest error that binary floats can explain in the results of `calls`."""
+    amounts = [calls.values[asked] for asked in calls.asked[calls.f != calls.fs.index("read")].tolist()]
+    results = [calls.values[answered] for answered in np.unique(calls.answered[calls.outcome == OK]).tolist()]
+    return measure_tolerance(
+        [1 if amount is None else amount for amount in amounts], [initial or 0, *results]
+    )
 
 
 def fail_zero_updates(calls: Calls) -> Calls:

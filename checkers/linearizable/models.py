@@ -17,7 +17,7 @@ from ...harness.api.errors import UserError, make_unknown_name_error
 from ...harness.api.history.pairs import make_hashable
 from ...harness.histories.normalize.numbers_as_text import parse_if_numeric_string
 from ..counter_results import UpdateResultKind
-from ..sums import are_sums_equal_within_tolerance, round_away_float_summation_error
+from ..sums import Exact, are_sums_equal_within_tolerance, parse_exact, to_plain
 from .custom_model import load_built_in_model_files
 from .specification import ILLEGAL, Call, Model
 
@@ -90,16 +90,23 @@ def _unobserved_transactions(calls: Sequence[Call]) -> Callable[[Call], bool]:
 
 
 def _apply_counter_operation(
-    state: Any, call: Call, answers: UpdateResultKind = UpdateResultKind.NOTHING
+    state: Any,
+    call: Call,
+    answers: UpdateResultKind = UpdateResultKind.NOTHING,
+    tolerance: Exact | None = None,
 ) -> Any:
     if call.f == "read":
+        value = call.answered or 0
         return (
-            state
-            if are_sums_equal_within_tolerance(parse_if_numeric_string(call.answered) or 0, state)
-            else ILLEGAL
+            state if value == state or are_sums_equal_within_tolerance(value, state, tolerance) else ILLEGAL
         )
-    after = round_away_float_summation_error(state + get_counter_delta(call.f, call.asked))
-    return after if not call.certain or answers.is_consistent_result(call.answered, state, after) else ILLEGAL
+    if type(state) is int and type(call.asked) is int:
+        after = state + (call.asked if call.f == "add" else -call.asked)
+    else:
+        amount: Any = parse_exact(1 if call.asked is None else call.asked)
+        after = to_plain(parse_exact(state) + (amount if call.f == "add" else -amount))
+    is_legal = not call.certain or answers.is_consistent_result(call.answered, state, after, tolerance)
+    return after if is_legal else ILLEGAL
 
 
 def get_counter_delta(f: str, asked: Any) -> Any:
@@ -107,12 +114,13 @@ def get_counter_delta(f: str, asked: Any) -> Any:
     return amount if f == "add" else -amount
 
 
-def make_totals_model(counter: Model, told: UpdateResultKind) -> Model:
-    """Return a variant of the counter model whose updates return the counter's total."""
-    if told is UpdateResultKind.NOTHING:
-        return counter
+def make_totals_model(counter: Model, told: UpdateResultKind, tolerance: Exact | None = None) -> Model:
+    """Return a variant of the counter model whose updates return `told`, and whose results may be off by
+    `tolerance`.
+    """
+    step = partial(_apply_counter_operation, answers=told, tolerance=tolerance)
     return msgspec.structs.replace(
-        counter, step=partial(_apply_counter_operation, answers=told), echoes=False
+        counter, step=step, echoes=counter.echoes and told is UpdateResultKind.NOTHING
     )
 
 
@@ -226,11 +234,7 @@ _ALL: Final = (
     Model(
         name="set",
         description="a set with 'add' and 'remove' operations; reads return all its elements",
-        functions={
-            **_READ,
-            **dict.fromkeys(("add", "broadcast", "write"), "add"),
-            "remove": "remove",
-        },
+        functions={**_READ, **dict.fromkeys(("add", "broadcast", "write"), "add"), "remove": "remove"},
         step=_apply_set_operation,
         observers=frozenset({"read"}),
         idle=_unread_adds,

@@ -47,6 +47,8 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
     else:
         proof = _skipping_poll_step(place, ops[-1], finding)
         proven = f"process {ops[-1].process} had read past the record's offset by {format_seconds(ops[-1].time)} without receiving the record"
+        if writing.outcome != "ok" and place.seen.foreign and place.seen.begins is None:
+            proven += " (if consumers start at the end of the log, pass --set auto.offset.reset=latest)"
     if "retention_ms" in finding.detail:
         age_s, limit_s = (finding.detail[key] / 1000 for key in ("removed_within_ms", "retention_ms"))
         proven = f"the log start offset had moved past it within {age_s:.1f} s, although "

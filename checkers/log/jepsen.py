@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ...harness.api.errors import UserError
 from ...harness.api.history.ops import Process
-from .observations import Observations, Partition
+from .observations import Observations, Partition, is_transaction
 
 
 def reject_sends_without_partition(seen: Observations) -> None:
@@ -34,7 +34,7 @@ def clear_unacknowledged_offsets(seen: Observations) -> None:
     for partition in seen.partitions.values():
         writes = partition.writes
         for row, (outcome, operation) in enumerate(zip(writes.outcome, writes.operation, strict=True)):
-            whole = operation in seen.proven_transfers and seen.operations[operation].f == "txn"
+            whole = operation in seen.proven_transfers and is_transaction(seen.operations[operation])
             if outcome != "ok" and not whole:
                 writes.offset[row] = None
 
@@ -48,8 +48,7 @@ def find_fully_read_partitions(seen: Observations) -> frozenset[str]:
     came_to: dict[tuple[Process, str], int] = {}
     for poll in seen.polls:
         process = seen.operations[poll.operation].process
-        if poll.anywhere:
-            came_to = {at: offset for at, offset in came_to.items() if at[0] != process}
+        poll.forget_positions(came_to, process)
         came_to |= dict.fromkeys(((process, name) for name in poll.from_beginning), 0)
         for name, offset, _ in poll.records:
             if (process, name) in came_to:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from functools import cache, partial
 from math import isinf
 
 import msgspec
@@ -31,15 +32,16 @@ def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
     passed its offset after the acknowledgement. Otherwise it is `unseen`.
     """
     findings: list[Finding] = []
-    passages: dict[str, list[PolledRange]] | None = None
+    get_passages = cache(partial(_collect_polled_offset_ranges, seen))
     for partition in seen.partitions.values():
         absent = _find_missing_writes(seen, partition)
         if partition.final is not None:
             findings += [_classify_by_final_read(seen, partition, partition.final, row) for row in absent]
-        elif absent:
-            if passages is None:
-                passages = _collect_polled_offset_ranges(seen)
-            findings += _classify_by_polls(seen, partition, absent, passages.get(partition.name, []))
+            continue
+        for outcome in ("ok", "info"):
+            if rows := [row for row in absent if partition.writes.outcome[row] == outcome]:
+                passages = get_passages(outcome == "info").get(partition.name, [])
+                findings += _classify_by_polls(seen, partition, rows, passages)
     return findings
 
 
@@ -214,19 +216,18 @@ def _last_spanning_polls(passages: list[PolledRange], offsets: list[int]) -> dic
     return painted
 
 
-def _collect_polled_offset_ranges(seen: Observations) -> dict[str, list[PolledRange]]:
+def _collect_polled_offset_ranges(seen: Observations, unacknowledged: bool) -> dict[str, list[PolledRange]]:
     """Return the offset ranges that polls and final reads (even incomplete ones) covered, per partition
-    and in invocation order.
+    and in invocation order. `unacknowledged` is passed to `StartPositions`.
     """
     stood: dict[tuple[Process, str], int] = {}
     passages: dict[str, list[PolledRange]] = {}
-    beginnings = StartPositions(seen) if seen.foreign else None
+    beginnings = StartPositions(seen, unacknowledged=unacknowledged) if seen.foreign else None
     for name, low, high, reading in seen.read_back:
         passages.setdefault(name, []).append((low, high, reading))
     for poll in seen.polls:
         process = seen.operations[poll.operation].process
-        if poll.anywhere:
-            stood = {at: offset for at, offset in stood.items() if at[0] != process}
+        poll.forget_positions(stood, process)
         for name, start in (*(poll.assigned or ()), *((name, 0) for name in poll.from_beginning)):
             stood[process, name] = start
         first: dict[str, int] = {}

@@ -127,6 +127,14 @@ class Poll:
     """Partitions in which the consumer seeked to the beginning before this poll."""
     rebalanced: frozenset[str] = frozenset()
     """Partitions that a group assigned or revoked during this poll."""
+    kept: frozenset[str] = frozenset()
+    """Partitions in which the consumer keeps its position despite `anywhere`, because an `assign` lists them again."""
+
+    def forget_positions(self, positions: dict[tuple[Process, str], Any], process: Process) -> None:
+        """Remove from `positions` those of `process` that are unknown at the start of this poll."""
+        if self.anywhere:
+            for place in [at for at in positions if at[0] == process and at[1] not in self.kept]:
+                del positions[place]
 
 
 @dataclass(slots=True)
@@ -227,15 +235,10 @@ def _add_log_operation_to_index(
             (seen.subscribed.add if operation.f == "subscribe" else seen.subscribed.discard)(
                 operation.process
             )
-            seen.polls.append(
-                Poll(
-                    position,
-                    None,
-                    [],
-                    anywhere=True,
-                    from_beginning=_rewound_partitions(operation),
-                )
-            )
+            reset = _rewound_partitions(operation)
+            listed = operation.invoke.value if operation.f == "assign" and not reset else None
+            kept = frozenset(map(str, listed if isinstance(listed, list | tuple) else ()))
+            seen.polls.append(Poll(position, None, [], anywhere=True, from_beginning=reset, kept=kept))
         case "send" | "poll" if is_micro_op_list(operation.invoke.value):
             _index_transaction(seen, position, operation)
         case "send":
@@ -315,14 +318,13 @@ def _index_transaction(seen: Observations, position: int, operation: Operation) 
     for f, *rest in operation.value or ():
         if f == "send":
             offset, sent = rest[1] if isinstance(rest[1], list) else (None, rest[1])
-            at_once = operation.f == "txn"
             _add_write_to_partition(
                 seen.get_or_add_partition(str(rest[0])),
                 to_hashable(sent),
                 position,
                 operation.outcome,
                 offset,
-                at_once,
+                is_transaction(operation),
             )
         elif f == "poll" and rest:
             polls += 1
@@ -367,6 +369,17 @@ def _rewound_partitions(operation: Operation) -> tuple[str, ...]:
     if operation.f != "assign" or operation.invoke.extra.get("seek-to-beginning?") is not True:
         return ()
     return tuple(str(name) for name in operation.value or ())
+
+
+def is_transaction(operation: Operation) -> bool:
+    """Return True if the micro-operations of `operation` are atomic.
+
+    Jepsen names a transaction `send` or `poll` if it has only that kind of micro-operation. Without
+    transactions, each of its operations has exactly one.
+    """
+    return operation.f == "txn" or (
+        is_micro_op_list(operation.invoke.value) and len(operation.invoke.value) > 1
+    )
 
 
 def is_micro_op_list(value: Any) -> bool:

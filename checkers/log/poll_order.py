@@ -33,7 +33,8 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
 
     These cases are not anomalies:
 
-    - A jump across an assignment (reported in `assigned`), or before the first one.
+    - A jump across an assignment (reported in `assigned`), or before the first one. Jepsen's `assign` keeps the
+      position in each partition that it lists again.
     - A gap that contains no known record, or only aborted records.
     - A forward jump to a record that is not at that offset in the version order, since the log was truncated.
     - A skip of records below the log start offset, which may have been removed before the consumer reached
@@ -50,8 +51,7 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
     findings: list[Finding] = []
     for poll in seen.polls:
         process = seen.operations[poll.operation].process
-        if poll.anywhere:
-            stood = {at: place for at, place in stood.items() if at[0] != process}
+        poll.forget_positions(stood, process)
         unsure = set(poll.rebalanced)
         for name, start in poll.assigned or ():
             if poll.several and (process, name) in stood:

@@ -48,6 +48,7 @@ def find_reordered_sends(
     while row < count:
         operation, after = writes.operation[row], row
         process = seen.operations[operation].process
+        is_ordered = not writes.transactional[row] or seen.operations[operation].f == "send"
         before, inside = highest.get(process), None
         while after < count and writes.operation[after] == operation:
             offset = unread[after] if after in unread else _find_write_offset(partition, order, at, after)
@@ -58,7 +59,7 @@ def find_reordered_sends(
                             seen, partition, "nonmonotonic-send", before, (offset, after), unread
                         )
                     )
-                if inside is not None and offset < inside[0] and not writes.transactional[after]:
+                if inside is not None and offset < inside[0] and is_ordered:
                     findings.append(
                         _make_send_order_finding(
                             seen, partition, "int-nonmonotonic-send", inside, (offset, after), unread

@@ -4,6 +4,10 @@ Jepsen's workload considers an acknowledged record lost if it was never read alt
 is correct for consumers that start at the beginning of the log, or where another member of their group
 stopped. A consumer that starts at the end of the log (Kafka's default) skips the existing records. However, a
 consumer that read a record acknowledged before it joined cannot have started at the end.
+
+A send with an unknown outcome is weaker evidence, because it may arrive after it has timed out. It is used only
+for the rest of a transaction that was read in part, where that read shows independently that consumers started
+before the transaction.
 """
 
 from __future__ import annotations
@@ -35,7 +39,8 @@ def starts_at_zero(config: Mapping[str, Any]) -> bool | None:
 class StartPositions:
     """An estimator of consumers' start positions. Polls must be passed to it in history order."""
 
-    def __init__(self, seen: Observations) -> None:
+    def __init__(self, seen: Observations, *, unacknowledged: bool = False) -> None:
+        """If `unacknowledged` is true, sends with an unknown outcome count as written when they ended."""
         self._seen = seen
         self._came: dict[Process | None, int] = {}
         """The history index of the first consumer operation of each process that assigns its own
@@ -46,14 +51,13 @@ class StartPositions:
         """The history index from which a poll with an unknown outcome may have consumed records."""
         for operation in seen.operations:
             if _is_consumer_operation(operation):
-                self._came.setdefault(
-                    self._assigning_process(operation.process),
-                    operation.invoke.index,
-                )
+                self._came.setdefault(self._assigning_process(operation.process), operation.invoke.index)
                 if operation.outcome == "info" and operation.f not in ("assign", "subscribe"):
                     self._in_doubt = min(self._in_doubt, operation.invoke.index)
         self._read = {name: sorted(set(found.reads.offset)) for name, found in seen.partitions.items()}
-        self._ends = {name: _acknowledged_ends(seen, found) for name, found in seen.partitions.items()}
+        self._ends = {
+            name: _acknowledged_ends(seen, found, unacknowledged) for name, found in seen.partitions.items()
+        }
         self._committed: dict[str, int] = {}
         """The lowest offset of a partition that a member of a group has read."""
 
@@ -99,12 +103,19 @@ def _is_consumer_operation(operation: Operation) -> bool:
     return operation.f in _CONSUMER_OPERATIONS
 
 
-def _acknowledged_ends(seen: Observations, partition: Partition) -> tuple[list[int], list[int]]:
+def _acknowledged_ends(
+    seen: Observations, partition: Partition, unacknowledged: bool
+) -> tuple[list[int], list[int]]:
     """Return the history indices of the acknowledgements, and the end offset known after each one."""
     writes = partition.writes
-    told = sorted(
-        (seen.history_index_of_completion(operation), offset + 1)
-        for offset, operation, outcome in zip(writes.offset, writes.operation, writes.outcome, strict=True)
-        if outcome == "ok" and offset is not None
+    read = dict(zip(partition.reads.value, partition.reads.offset, strict=True)) if unacknowledged else {}
+    offsets = (
+        offset if outcome == "ok" else read.get(value)
+        for value, offset, outcome in zip(writes.value, writes.offset, writes.outcome, strict=True)
     )
-    return [done for done, _ in told], list(accumulate((end for _, end in told), max))
+    ends = sorted(
+        (seen.history_index_of_completion(operation), offset + 1)
+        for offset, operation in zip(offsets, writes.operation, strict=True)
+        if offset is not None
+    )
+    return [done for done, _ in ends], list(accumulate((end for _, end in ends), max))

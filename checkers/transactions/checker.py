@@ -298,7 +298,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     given_up = consistency in settled.given_up or bool(bad.intersection(found.cut))
     undecided = found.left_out or (given_up and consistency not in settled.fits)
     standing = (
-        describe_ruled_out(names, settled.given_up)
+        describe_ruled_out(names, settled.given_up, str(context.config.get("isolation", "")))
         if consistency in MODELS
         else f"isolation  checked only for {consistency}; other consistency models were not evaluated"
     )
@@ -371,9 +371,9 @@ def _find_all_anomalies(txns: Transactions, context: CheckContext, faults: Seque
     )
 
 
-def describe_ruled_out(names: set[str], given_up: Collection[str] = ()) -> str:
+def describe_ruled_out(names: set[str], given_up: Collection[str] = (), isolation: str = "") -> str:
     """Summarize which consistency models the anomalies rule out and which remain possible. Models in
-    `given_up` are reported as undecided.
+    `given_up` are reported as undecided. `isolation` is the level that the database was set to.
     """
     undecided = f"; not decided: {', '.join(given_up)}" if given_up else ""
     standing = strongest_remaining(names)
@@ -381,6 +381,9 @@ def describe_ruled_out(names: set[str], given_up: Collection[str] = ()) -> str:
         return f"isolation  nothing rules out {standing[0]} ({PREDICATE_CAVEAT}){undecided}"
     out = list_violated_models(names)
     first = [name for name in out if not any(weaker in out for weaker in MODELS[name].weaker)]
+    if isolation == "repeatable-read" and "snapshot-isolation" not in out:
+        # The database's level of this name is snapshot isolation, and it holds.
+        first = ["Adya's PL-2.99 (no write skew)" if name == isolation else name for name in first]
     left = " and ".join(standing) or "none of the models"
     return (
         f"isolation  ruled out: {', '.join(first)} and all stronger models; not ruled out: {left}{undecided}"

@@ -327,7 +327,7 @@ TABLE: Mapping[str, Row] = {
         "a watch advanced past a change without delivering it or reporting an error", _GONE
     ),
     "watch-reordered": _contradicted(
-        "a watch delivered a change twice, after a later change, or from before the revision at which it started"
+        "a watch delivered a change twice, or a change or progress notification after a later one or from before its start"
     ),
     # Liveness failures
     "lso-stuck": _stuck(

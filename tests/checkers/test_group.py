@@ -194,7 +194,7 @@ def naive_shared(history: History) -> set[int]:
 
 def naive_regressions(history: History) -> set[int]:
     """Fetches in order of their beginning: too low against every acknowledgement that counts still, and no commit of
-    unknown outcome that began before the fetch ended says the same offset."""
+    unknown outcome that began before the fetch ended, and that no later generation fenced, has the same offset."""
     done = [o for o in history.operations if o.completion is not None]
     commits = [
         (o, c["offsets"][0][1], c["outcome"])
@@ -217,7 +217,14 @@ def naive_regressions(history: History) -> set[int]:
             if not counting or (committed is not None and committed >= max(offset for _, offset in counting)):
                 continue
             late = any(
-                outcome == "unknown" and offset == committed and o.invoke.index < fetch.completion.index
+                outcome == "unknown"
+                and offset == committed
+                and o.invoke.index < fetch.completion.index
+                and not any(
+                    higher > offset
+                    and other.completion.extra["generation"] > o.completion.extra["generation"]
+                    for other, higher in counting
+                )
                 for o, offset, outcome in commits
             )
             if not late or committed is None:

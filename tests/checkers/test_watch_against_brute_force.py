@@ -84,6 +84,7 @@ def is_slice_of_log(watch: Operation, log: list[tuple[int, Operation]]) -> bool:
         watch.value == [[at, write.invoke.key, write.invoke.value] for at, write in sent]
         and not any(precedes(watch, write) for _, write in sent)
         and all(at > get_end(watch).extra.get("progress", 0) for at, _ in unsent)
+        and get_end(watch).extra.get("progress", 99) >= max([watch.invoke.value - 1, *(at for at, _ in sent)])
     )
 
 

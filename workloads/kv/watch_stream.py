@@ -69,7 +69,7 @@ class WatchStream:
                 raise item
             if isinstance(item, WatchEvent):
                 changes.append(item)
-            elif item.revision >= last:
+            elif not reached <= item.revision < last:  # A notification that goes back must be recorded too.
                 return self._finish_batch(changes, item)
             if item.revision > reached:
                 reached, deadline = item.revision, loop.time() + silence_s

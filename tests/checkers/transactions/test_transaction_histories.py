@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from chaos_harness.checkers.transactions import ElleChecker
-from chaos_harness.checkers.transactions.checker import ANOMALIES
+from chaos_harness.checkers.transactions.checker import ANOMALIES, describe_ruled_out
 from chaos_harness.checkers.transactions.models import (
     CAUSAL,
     MODELS,
@@ -184,3 +184,8 @@ def test_levels_have_the_names_of_other_tools(given: str, meant: str) -> None:
 
 def test_a_synonym_is_that_of_a_level() -> None:
     assert {parse_consistency_model(name).name for name in SYNONYMS} <= {*MODELS, "causal"}
+
+
+def test_write_skew_does_not_rule_out_the_level_that_a_database_calls_repeatable_read() -> None:
+    assert "ruled out: Adya's PL-2.99" in describe_ruled_out({"G2-item"}, isolation="repeatable-read")
+    assert "ruled out: repeatable-read" in describe_ruled_out({"G2-item"})

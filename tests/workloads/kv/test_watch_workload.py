@@ -52,6 +52,8 @@ class MemoryFeed:
             position = oldest
         if self.bug == "resumes-early":
             position = max(0, position - 1)
+        if self.bug == "old-progress":
+            yield Progress(start - 2)
         while self.rng.random() > 0.01:
             if self.bug == "early-progress":
                 yield Progress(2 * len(self.log))
@@ -85,6 +87,7 @@ def test_a_correct_feed_is_valid_despite_compaction_and_broken_streams() -> None
         ("silent-compaction", "watch-gap"),
         ("early-progress", "watch-gap"),
         ("resumes-early", "watch-reordered"),
+        ("old-progress", "watch-reordered"),
     ],
 )
 def test_a_bug_in_the_feed_is_found(bug: str, anomaly: str) -> None:
@@ -105,6 +108,16 @@ def test_changes_that_arrived_before_an_error_are_returned_first() -> None:
         with pytest.raises(Compacted):
             await stream.take_available(60)
         assert await stream.seek(4)
+        await stream.close()
+
+    asyncio.run(watch())
+
+
+def test_a_final_watch_records_a_notification_that_goes_back() -> None:
+    async def watch() -> None:
+        stream = WatchStream(MemoryFeed(random.Random(0), "old-progress"))
+        await stream.seek(5)
+        assert await stream.take_until(9, 60) == ([], 3)
         await stream.close()
 
     asyncio.run(watch())
