@@ -28,6 +28,8 @@ nav:
       - Overview: index.md
       - Installation: installation.md
       - Tutorial: tutorial.md
+      - Choosing a command: how-to/choose-a-command.md
+      - Choosing a nemesis: how-to/choose-a-nemesis.md
       - Concepts and glossary: glossary.md
       - Comparison with other tools: explanation/comparison.md
       - Coming from Jepsen: explanation/from-jepsen.md
@@ -54,7 +56,6 @@ nav:
       - SSH hosts: how-to/run-on-your-hosts.md
       - Power loss and corruption: how-to/inject-disk-faults.md
       - Other Kafka clients: how-to/use-other-clients.md
-      - Redis clients: how-to/use-redis-clients.md
   - Check a history:
       - Quick start: how-to/check-a-history.md
       - Choosing a model or checker: how-to/choose-a-checker.md
@@ -95,14 +96,16 @@ nav:
       - Verifying faults: explanation/faults-that-bite.md
       - Checker algorithms: explanation/checker-algorithms.md
       - Exactly-once semantics: explanation/exactly-once.md
-      - Rules of the bundled systems: explanation/rules.md
-      - Membership changes: explanation/ring.md
       - Experiment results: results.md
       - Benchmarks: benchmarks/RESULTS.md
   - Contribute:
       - Contributing: CONTRIBUTING.md
       - Adding a workload: how-to/add-a-workload.md
+      - Adding a checker: how-to/add-a-checker.md
       - Adding a nemesis: how-to/add-a-nemesis.md
       - Adding a kind of fault: how-to/add-a-fault.md
+      - Rules of the bundled systems: explanation/rules.md
+      - The quorum store's ring: explanation/ring.md
+      - The quorum store and Redis clients: how-to/use-redis-clients.md
       - Compatibility and releases: compatibility.md
       - Changelog: CHANGELOG.md

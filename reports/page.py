@@ -18,8 +18,7 @@ from ..harness.run import repro
 from . import needs
 from .blame import explain_invalid_verdict
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
-from .excerpt import MAX_OPERATIONS_SHOWN
-from .excerpt import select_history_around_anomalies as part_of
+from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
@@ -114,8 +113,8 @@ class Page(msgspec.Struct, frozen=True):
     cluster: bool
     """Whether there is any information about a cluster or faults to show."""
     tested: list[tuple[str, str]] = []
-    checklist: list[ChecklistRow] = []
     """(label, text) pairs about the faults, the replicas read and the rate reached."""
+    checklist: list[ChecklistRow] = []
     server_failures: list[str] = []
     server_logs: dict[int, LogExcerpt] = {}
     """The servers' log lines around each anomaly, by the anomaly's number."""
@@ -130,7 +129,7 @@ def build_report_template_data(run: Run) -> Page:
     drawn, excerpt = operations, run.excerpt
     if len(operations) > MAX_OPERATIONS_SHOWN and not excerpt:
         drawn, excerpt = (
-            part_of(run.history, _anomaly_indices(anomalies)).operations,
+            select_history_around_anomalies(run.history, _anomaly_indices(anomalies)).operations,
             True,
         )
     found = group_anomalies_by_name(

@@ -8,8 +8,8 @@ import subprocess
 import time
 from pathlib import Path
 
-SERIES = "0.2"
-"""Increase this when the same seed can produce a different run."""
+SERIES = "0.4"
+"""Increase this when the same seed can produce a different run. `tests/compatibility/test_series.py` checks that."""
 
 
 def _committed() -> int:

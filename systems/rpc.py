@@ -239,7 +239,7 @@ class Link:
     A call that times out closes the connection. An unresponsive peer cannot be distinguished from a stalled
     stream, and on a new connection the next call does not wait behind the stalled bytes.
 
-    Nodes create links with `create_link`, so that faults can delay their messages by type.
+    Nodes create links with `create_rpc_link_to_peer`, so that faults can delay their messages by type.
     """
 
     def __init__(

@@ -56,7 +56,7 @@ class _KernelOutput(ctypes.Structure):
 
 def search(history: EncodedHistory, step: Step, most: int, late: Callable[[], bool]) -> KernelResult:
     """Search for a linearization with the C kernel, with the same interface as the Python kernel. Requires
-    `is_available()`.
+    `is_c_search_available()`.
     """
     raised: list[BaseException] = []
 

@@ -84,7 +84,7 @@ def describe_unavailable_replicas(
 ) -> str:
     """Describe the other replicas that were unavailable at time `at`, such as ` while b2 and b3 were paused`.
 
-    Faults that hit the leader itself are described by `describe_loss_cause`.
+    Faults that hit the leader itself are described by `describe_cause_of_record_loss`.
     """
     states: dict[str, list[str]] = {}
     for node in replicas.nodes:

@@ -28,7 +28,7 @@ def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
     be present too.
 
     Records below the log start offset were removed by retention or DeleteRecords and are not lost (but see
-    `find_removed_too_early`). Without a complete final read, a missing record is lost only if a consumer
+    `find_early_deletions`). Without a complete final read, a missing record is lost only if a consumer
     passed its offset after the acknowledgement. Otherwise it is `unseen`.
     """
     findings: list[Finding] = []

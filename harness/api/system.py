@@ -372,7 +372,7 @@ class System(ABC):
 
 
 def get_system_capabilities(system: System, config: Mapping[str, Any]) -> frozenset[str]:
-    """Return `system.get_capabilities(config)`. Kept for compatibility with older workloads."""
+    """Return `system.offers(config)`. Kept for compatibility with older workloads."""
     return system.offers(config)
 
 

@@ -42,7 +42,7 @@ class ReportingNode(Protocol):
 class FaultVerifier:
     def __init__(self, look: Callable[[], None] = lambda: None) -> None:
         """Create a fault verifier. The callback `look` must poll the nodes for new events and pass each
-        node state report to `record_report`.
+        node state report to `record_node_state_report`.
         """
         self._look = look
         self._numbers = itertools.count(1)

@@ -2,7 +2,7 @@
 its code (see `Cluster.arm`).
 
 A node that reaches an armed step suspends itself and emits an event. The event monitor then calls
-`run_actions`, and resumes the node unless it was killed.
+`run_failpoint_actions`, and resumes the node unless it was killed.
 """
 
 from __future__ import annotations

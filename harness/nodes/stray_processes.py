@@ -1,6 +1,6 @@
 """Ends the processes that wrapper scripts and daemonizing servers leave behind.
 
-`python -m chaos_harness.harness.nodes.stray_processes NAME VALUE` calls `kill_tagged_processes`.
+`python -m chaos_harness.harness.nodes.stray_processes NAME VALUE` calls `kill_marked_processes`.
 """
 
 from __future__ import annotations

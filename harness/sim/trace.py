@@ -1,7 +1,7 @@
 """The execution trace of a simulation: a running hash of all events and, optionally, a full log.
 
 The hash covers every executed callback (time, process) and every delivered segment (connection, length). Two
-runs are identical if their hashes are equal. `find_first_difference` locates where two logs diverge.
+runs are identical if their hashes are equal. `first_differing_line` locates where two logs diverge.
 """
 
 from __future__ import annotations

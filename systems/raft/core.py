@@ -4,7 +4,7 @@ changes to persist and commits.
 It follows Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), with pre-vote
 and check-quorum (Ongaro's thesis, 9.6 and 6.2). The caller must:
 
-- persist the changes from `take_unsaved()` in order and then call `mark_saved`. A request in `outbox`, or a
+- persist the changes from `take_unsaved_changes()` in order and then call `mark_changes_durable`. A request in `outbox`, or a
   reply, may be sent only after all earlier changes are durable;
 - call `tick` no later than `deadline_ms`. Times are milliseconds on any monotonic clock.
 

@@ -19,7 +19,7 @@ MAX_ENTRIES: Final = 256
 
 class Observers:
     """Serves the committed Raft log to non-voting nodes (observers). After every commit and role change,
-    the owner must update `applied` and call `wake_waiting_requests`.
+    the owner must update `applied` and call `wake_waiting_observer_requests`.
     """
 
     def __init__(self, core: RaftCore, snapshot: Callable[[], bytes]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -38,10 +39,8 @@ def test_a_simulated_run_replays_as_another_one_and_the_version_is_named(data: P
     """The simulated network has learnt how Linux ends connections since."""
     run = call("replay", "run")
     assert run.returncode == 3, run.stdout
-    assert (
-        "a different run, because the chaos version changed: it was recorded with chaos 0.1.0, now 0.2."
-        in run.stdout
-    )
+    change = f"it was recorded with chaos 0.1.0, now {version('chaos-harness')}"
+    assert f"a different run, because the chaos version changed: {change}" in run.stdout
 
 
 @pytest.mark.long

@@ -90,7 +90,7 @@ class TransactionWorkload(Workload):
     """Base class for workloads in which each operation is a transaction made of several reads and writes.
 
     A subclass implements `generate_transaction`, and `reset` to clear the state of an earlier run.
-    `record_commit` is called for each committed transaction, and the keys from `get_final_read_keys` are read
+    `record_committed_transaction` is called for each committed transaction, and the keys from `get_final_read_keys` are read
     after recovery.
     """
 

@@ -120,7 +120,7 @@ class SuiteRunner:
         shows an anomaly that the original test does not expect.
 
         If an entry from another build does not fail, nearby seeds and timings are searched. To leave time
-        for the tests, a search pauses when half of the budget is spent. `resume_paused_corpus_searches` then has its result.
+        for the tests, a search pauses when half of the budget is spent. `resume_searches` then has its result.
         """
         tests = {test.name: test for test in self._suite.tests}
         replays = [_Replay(name, entry, tests.get(entry.test)) for name, entry in corpus]

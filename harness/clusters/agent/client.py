@@ -44,7 +44,7 @@ class AgentClient:
     """The harness's connection to one agent, the helper process on a node's machine. Several requests may
     be in progress at once.
 
-    The `streams` must pass incoming data to `feed_output`. The `heard` callback receives unsolicited messages
+    The `streams` must pass incoming data to `process_agent_output`. The `heard` callback receives unsolicited messages
     from the agent.
     """
 

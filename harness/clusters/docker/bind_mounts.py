@@ -74,7 +74,7 @@ class BindMountCopies:
 
     def build_docker_mounts(self, container: Container, labels: Mapping[str, str]) -> list[Any]:
         """Return the Docker mounts of a container. A writable directory that only this node mounts becomes
-        an anonymous volume, which `copy_into_container` fills later.
+        an anonymous volume, which `copy_unshared_mounts` fills later.
         """
         from docker.types import Mount
 

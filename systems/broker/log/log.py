@@ -53,7 +53,7 @@ class Log:
     ) -> None:
         """Open and recover the log in `folder`.
 
-        `sent_from_file_bytes` is the minimum size for zero-copy reads (see `read_for_sending`). None disables
+        `sent_from_file_bytes` is the minimum size for zero-copy reads (see `read_batches_for_fetch_response`). None disables
         them.
         """
         self.folder = folder
@@ -217,7 +217,7 @@ class Log:
         """Advance the log start offset and drop the epochs and aborted transactions below it. Return True if
         it moved.
 
-        The segment files are deleted later, by `remove_old_segments`.
+        The segment files are deleted later, by `delete_old_segments`.
         """
         if offset <= self.start_offset:
             return False

@@ -1,0 +1,21 @@
+"""Programs written against releases 0.2 and 0.3, and the data that they stored, still work."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
+RELEASED = Path(__file__).parents[1] / "released"
+
+
+@pytest.mark.parametrize(("release", "checks"), [("0.2", 11), ("0.3", 10)])
+def test_programs_and_data(release, checks):
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
+    command = ["bash", RELEASED / release / "try.sh", Path(sys.executable).parent]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout.splitlines()[-1:]) == (0, [f"{checks} of {checks} held"]), (
+        done.stdout + done.stderr
+    )
