@@ -72,11 +72,23 @@ def test_the_examples_of_the_python_page_run() -> None:
     names: dict[str, Any] = {}
     for text in examples(REFERENCE / "python.md", "python"):
         exec(text, names)
-    reads = [
-        {"process": 0, "type": kind, "f": "read", "value": v} for v in (2, 1) for kind in ("invoke", "ok")
-    ]
-    result = names["Monotonic"]().check(build_history(reads), CheckContext())
-    assert [anomaly.summary for anomaly in result.anomalies] == ["1 after 2"]
+
+
+def test_the_example_checker_orders_only_consecutive_reads_of_a_key() -> None:
+    names: dict[str, Any] = {}
+    [text] = examples(ROOT / "docs" / "how-to" / "add-a-checker.md", "python")
+    exec(text, names)
+
+    def find(*events):
+        fields = ("process", "type", "key", "value")
+        history = build_history([dict(zip(fields, event, strict=True), f="read") for event in events])
+        return [anomaly.summary for anomaly in names["Monotonic"]().check(history, CheckContext()).anomalies]
+
+    first = (0, "invoke", "x", None), (0, "ok", "x", 2)
+    second = (1, "invoke", "x", None), (1, "ok", "x", 1)
+    assert find(*first, *second) == ["1 after 2"]
+    assert find(first[0], second[0], first[1], second[1]) == []
+    assert find(*first, (1, "invoke", "y", None), (1, "ok", "y", 1)) == []
 
 
 def check(schedule: Schedule) -> None:
