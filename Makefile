@@ -7,7 +7,7 @@ PYTEST := $(BIN)/pytest $(TEST_FLAGS)
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
-	check-properties check-audit check-published-bugs check-sanitizers docs site clean
+	check-properties check-audit check-published-bugs check-sanitizers docs screenshots site clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -108,6 +108,10 @@ check-sanitizers: $(VENV)/installed
 # Regenerate the reference pages from the code.
 docs: $(VENV)/installed
 	$(BIN)/python docs/reference/generate.py
+
+# Regenerate the screenshots of the manual. Requires Chromium and ChromeDriver.
+screenshots: $(VENV)/installed
+	$(BIN)/python docs/images/generate.py
 
 # Build the manual as a website in site/. A broken link or anchor fails the build.
 site: $(VENV)/installed

@@ -20,7 +20,7 @@ def largest_antichain_size(elements: Sequence[int], past: Sequence[int]) -> int:
     for element in elements:
         below = past[element] & inside
         while below:
-            lowest = below & -below
+            lowest = below & -below  # the lowest set bit, in two's complement
             above[lowest.bit_length() - 1].append(element)
             below ^= lowest
     lower_of: dict[int, int] = {}
@@ -45,6 +45,7 @@ def _augment_matching(
             if upper in lower_of:
                 stack.append(lower_of[upper])
                 continue
+            # `upper` is unmatched, so flipping every pair on the path back to `start` adds one pair.
             while True:
                 lower = came_from[upper]
                 previous = upper_of.get(lower)

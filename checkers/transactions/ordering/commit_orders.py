@@ -31,6 +31,8 @@ def order_reads_and_commits(
     `graph` must contain no cycle that the isolation level forbids. If the level allows snapshots, other
     transactions may commit between the two entries.
     """
+    # This is Kahn's topological sort on a graph with two nodes per transaction: node t is the read of
+    # transaction t, and node n + t is its commit. Each commit starts with one predecessor, its own read.
     n = len(txns)
     after: list[list[int]] = [[] for _ in range(2 * n)]
     missing = [0] * n + [1] * n
@@ -51,10 +53,12 @@ def order_reads_and_commits(
             missing[target] += 1
     invoked = txns.invoked.tolist()
     timed = level.layer == "-realtime"
+    # Real-time edges can be quadratic in number, so they are not built. `ends` instead keeps the earliest
+    # completion that is not yet scheduled on top, and no read that was invoked after it may go first.
     ends = sorted((int(txns.completed[t]), t) for t in np.flatnonzero(committed).tolist()) if timed else []
     ends = [end for end in reversed(ends) if end[0] != NEVER]
     done = [False] * n
-    found: list[int] = []
+    schedule: list[int] = []
     ready: list[tuple[int, int]] = []
     for txn in np.flatnonzero(committed).tolist():
         if not missing[txn]:
@@ -67,14 +71,14 @@ def order_reads_and_commits(
             ends.pop()
         if node < n and ends and ends[-1][0] < invoked[node]:
             break
-        found.append(node % n)
+        schedule.append(node % n)
         if node >= n:
             done[node - n] = True
         for following in (*after[node], *([node + n] if node < n else ())):
             missing[following] -= 1
             if not missing[following]:
                 heappush(ready, (-1 if following >= n else invoked[following], following))
-    return found
+    return schedule
 
 
 def verify_schedule(

@@ -40,23 +40,25 @@ def try_serial_execution(txns: Transactions) -> SerialExecutionStats | None:
     if library(SOURCE) is None:
         return None
     micros, keys = len(txns.kind), len(txns.keys)
-    place = np.empty(micros, dtype=np.int64)
+    positions = np.empty(micros, dtype=np.int64)
     committed, unread = np.empty(len(txns), dtype=np.bool_), np.zeros(1, dtype=np.int64)
     columns = (txns.txn, txns.key, txns.kind, txns.value, txns.start, txns.length, txns.elements, txns.first)
-    given = (*columns, txns.outcome, place, committed, unread)
+    arrays = (*columns, txns.outcome, positions, committed, unread)
     sizes = (len(txns), micros, keys, len(txns.elements))
-    room, edges = 2 * micros, -1
+    # The C function returns the number of edges plus one, even if they do not fit, and 0 if it gives up. So a
+    # second call with the exact capacity is enough.
+    capacity, edges = 2 * micros, -1
     while True:
-        source, target = np.empty(room, dtype=np.int64), np.empty(room, dtype=np.int64)
+        source, target = np.empty(capacity, dtype=np.int64), np.empty(capacity, dtype=np.int64)
         edges = (
             loops.call_c_function(
-                "chaos_list_dependencies", *sizes, room, *given, source, target, source=SOURCE
+                "chaos_list_dependencies", *sizes, capacity, *arrays, source, target, source=SOURCE
             )
             - 1
         )
-        if edges <= room:
+        if edges <= capacity:
             break
-        room = edges
+        capacity = edges
     if edges < 0:
         return None
     order = sort_transactions(
@@ -64,7 +66,7 @@ def try_serial_execution(txns: Transactions) -> SerialExecutionStats | None:
     )
     if order is None:
         return None
-    carried_out = (order, committed, txns.first, txns.count, txns.key, txns.kind, txns.length, place)
-    if not loops.call_c_function("chaos_replay_serially", len(txns), keys, *carried_out, source=SOURCE):
+    replayed = (order, committed, txns.first, txns.count, txns.key, txns.kind, txns.length, positions)
+    if not loops.call_c_function("chaos_replay_serially", len(txns), keys, *replayed, source=SOURCE):
         return None
     return SerialExecutionStats(int(committed.sum()), edges, int(unread[0]))
