@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from ..harness.api.nemesis import get_failover_ms
 from ..harness.api.schedule import Fault
 from ..harness.api.topology import PROGRAM, Topology
 from ..harness.app.endpoints import is_database_output
@@ -156,7 +157,7 @@ class Aim(NamedTuple):
     @property
     def session_timeout_ms(self) -> int:
         """The time after which an unresponsive node is considered dead."""
-        return int(self.config.get("failover.ms", self.config.get("broker.session.timeout.ms", 3_000)))
+        return get_failover_ms(self.config)
 
     @property
     def max_allowed_replica_lag_ms(self) -> int:

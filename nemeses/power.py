@@ -1,7 +1,7 @@
 """Power loss: a node crashes and loses the data that it had not fsynced. The last write may be torn.
 
 The safe configuration tolerates min.insync.replicas - 1 simultaneous power losses, so `power` hits one node
-at a time and lets it catch up. `power-all` hits all nodes at once, which only synchronous flushing survives.
+at a time, and waits until it has caught up. `power-all` hits all nodes at once, which only synchronous flushing survives.
 It usually slows the disks first, to widen the window between an early acknowledgement and the fsync.
 """
 
@@ -17,7 +17,12 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_episodes
+from .rhythm import (
+    Range,
+    choose_weighted_random_value,
+    schedule_episodes,
+    wait_until_restored,
+)
 
 CATCH_UP_MS = Range(7_000, 10_000)
 RESTARTED_MS = Range(2_000, 5_000)
@@ -36,7 +41,10 @@ class Power(Nemesis):
     ) -> Schedule:
         aim = Aim(topology, rng, config)
         return schedule_episodes(
-            time_limit_ms, rng, lambda: _draw_single_node_power_loss(aim), quiet_ms=CATCH_UP_MS
+            time_limit_ms,
+            rng,
+            lambda: wait_until_restored(_draw_single_node_power_loss(aim)),
+            quiet_ms=CATCH_UP_MS,
         )
 
 

@@ -12,7 +12,8 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from ..harness.api.schedule import Fault, Schedule
+from ..harness.api.fault_kind import get_fault_kind
+from ..harness.api.schedule import Condition, Fault, Schedule
 
 T = TypeVar("T")
 
@@ -68,6 +69,19 @@ def schedule_episodes(
         faults += [_shift_and_scale_fault_times(f, start, min(1.0, left / wanted)) for f in episode]
         start += min(wanted, left) + quiet_ms.draw_random_value(rng)
     return Schedule(tuple(sorted(faults, key=lambda f: f.at_ms)))
+
+
+def wait_until_restored(episode: list[Fault]) -> list[Fault]:
+    """Make an episode that destroys data wait until the nodes that lost data earlier have caught up.
+
+    The destructive fault waits too, because another nemesis may strike after the episode has begun.
+    """
+    return [
+        msgspec.structs.replace(fault, start_when=Condition("restored"))
+        if fault is episode[0] or get_fault_kind(fault.kind).forgets
+        else fault
+        for fault in episode
+    ]
 
 
 def get_duration_of_fault_group_ms(episode: Iterable[Fault]) -> int:

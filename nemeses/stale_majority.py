@@ -17,7 +17,7 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, schedule_episodes
+from .rhythm import Range, schedule_episodes, wait_until_restored
 
 ALL_DOWN_MS = Range(300, 1_000)
 SERVING_MS = Range(2_000, 3_000)
@@ -44,7 +44,9 @@ class StaleMajority(Nemesis):
         aim = Aim(topology, rng, config)
         if len(_list_data_nodes(aim)) < 3:
             return Schedule()
-        return schedule_episodes(time_limit_ms, rng, lambda: self._draw_episode(aim), quiet_ms=CATCH_UP_MS)
+        return schedule_episodes(
+            time_limit_ms, rng, lambda: wait_until_restored(self._draw_episode(aim)), quiet_ms=CATCH_UP_MS
+        )
 
     def _draw_episode(self, aim: Aim) -> list[Fault]:
         names = _list_data_nodes(aim)

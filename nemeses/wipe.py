@@ -1,6 +1,6 @@
 """Disk loss: a node crashes and restarts under the same name with an empty disk.
 
-One node is wiped at a time, with time to catch up, so a system that stores acknowledged writes on a majority
+One node is wiped at a time, once the previous one has caught up, so a system that stores acknowledged writes on a majority
 survives. Controllers are never wiped: a voter that loses its state may vote twice, which breaks any consensus
 protocol.
 """
@@ -16,7 +16,12 @@ from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_episodes
+from .rhythm import (
+    Range,
+    choose_weighted_random_value,
+    schedule_episodes,
+    wait_until_restored,
+)
 
 CATCH_UP_MS = Range(7_000, 10_000)
 
@@ -31,7 +36,10 @@ class Wipe(Nemesis):
     ) -> Schedule:
         aim = Aim(topology, rng, config)
         return schedule_episodes(
-            time_limit_ms, rng, lambda: [_draw_disk_wipe_fault(aim)], quiet_ms=CATCH_UP_MS
+            time_limit_ms,
+            rng,
+            lambda: wait_until_restored([_draw_disk_wipe_fault(aim)]),
+            quiet_ms=CATCH_UP_MS,
         )
 
 

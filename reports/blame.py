@@ -7,6 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ..harness.api.results import EXCESS
+
 MEANINGS = {
     "server": "the servers violated their guarantee",
     "client": "this is known behaviour of the client library",
@@ -28,12 +30,21 @@ def explain_invalid_verdict(
     `promise` and `guarantees_anything` describe the guarantee, and `anomalies` are the violations, all in the
     format of `result.json`.
     """
+    anomalies = list(anomalies)
     blamed = {str(anomaly.get("blame")) for anomaly in anomalies}
     if blamed == {"configuration"}:
         return "The run is still invalid: clients saw incorrect data. No server misbehaved, but these settings allow the anomaly."
+    if blamed == {"harness"} and all(map(get_excess, anomalies)):
+        return "The run is still invalid: clients saw incorrect data. No server or setting is to blame, because the faults were more than the system must survive."
     if promise and not guarantees_anything and "server" in blamed:
         return "The run is still invalid: a server did something that no settings allow."
     return ""
+
+
+def get_excess(anomaly: Mapping[str, Any]) -> str:
+    """Return how the faults before an anomaly exceeded what the configuration tolerates, or an empty string."""
+    data = anomaly.get("data")
+    return str(data.get(EXCESS, "")) if isinstance(data, Mapping) else ""
 
 
 def describe_blame(anomaly: Mapping[str, Any]) -> str:
@@ -43,6 +54,8 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
     told = MEANINGS.get(str(anomaly.get("blame")), "")
     if anomaly.get("proof"):
         return f"{told}: {anomaly['proof']}"
+    if excess := get_excess(anomaly):
+        return f"{told}: {excess}"
     choice, weighed = anomaly.get("permitted_by"), anomaly.get("weighed") or {}
     if isinstance(choice, Mapping):
         told += f": {choice.get('setting')}={choice.get('value')}"

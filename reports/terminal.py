@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ..harness.api.settings import format_setting_value as as_written
-from .blame import describe_blame
+from .blame import describe_blame, get_excess
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
 from .needs import describe_needed_faults
@@ -114,7 +114,7 @@ def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str,
         lines.append(f"  {_replace_control_characters(failure)}")
     if worst:
         lines += format_anomaly(worst[0])
-        if any(worst[0].get(known) for known in ("permitted_by", "weighed", "proof")):
+        if get_excess(worst[0]) or any(worst[0].get(known) for known in ("permitted_by", "weighed", "proof")):
             lines.append(
                 f"  blame      {_replace_control_characters(str(worst[0].get('blame')))}: {_replace_control_characters(describe_blame(worst[0]))}"
             )

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from ..harness.api.generators import is_unthrottled
+from ..harness.faults.pacing import Wait
 from ..harness.run.tested import FaultTally, ReplicaTally, Tested
 from ..harness.run.verdict import UNRECOVERED
+
+MAX_MISSED_CONDITIONS = 3
 
 
 def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str, str]]:
@@ -30,6 +33,7 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
             "untested",
             "; ".join(_describe_ineffective(k, tally) for k, tally in faults if not tally.effective),
         ),
+        *_describe_waits(tested.waits or ()),
         ("replicas", _describe_final_reads(tested)),
     ]
     if load is not None and is_unthrottled(load.requested):
@@ -65,6 +69,28 @@ def _describe_ineffective(kind: str, tally: FaultTally) -> str:
     if tally.fired:
         return f"{kind} had no known effect ({tally.fired} started)"
     return f"{kind} never fired ({tally.scheduled or 'none'} scheduled)"
+
+
+def _describe_waits(waits: Sequence[Wait]) -> list[tuple[str, str]]:
+    held = [wait for wait in waits if wait.outcome == "held"]
+    names = ", ".join(dict.fromkeys(wait.condition for wait in held))
+    missed = [_describe_missed_condition(wait) for wait in waits if wait.outcome != "held"]
+    if len(missed) > MAX_MISSED_CONDITIONS:
+        more = len(missed) - MAX_MISSED_CONDITIONS
+        missed[MAX_MISSED_CONDITIONS:] = [f"and {more} more (see tested.waits in result.json)"]
+    return [
+        ("waited", f"{sum(wait.seconds for wait in held):.1f} s in total for: {names}" if held else ""),
+        ("never held", "; ".join(missed)),
+    ]
+
+
+def _describe_missed_condition(wait: Wait) -> str:
+    consequence = {
+        "run-ended": "when the run ended",
+        "stop": "so no further fault started",
+        "skip": "so it was left out" if wait.edge == "start" else "so it ended anyway",
+    }.get(wait.outcome, f"so it {wait.edge}ed anyway")
+    return f"fault {wait.fault} ({wait.kind}) had waited {wait.seconds:.1f} s for '{wait.condition}', {consequence}"
 
 
 def _describe_final_reads(tested: Tested) -> str:

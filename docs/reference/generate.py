@@ -28,6 +28,7 @@ from chaos_harness.harness.campaign import exit_codes
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.published_bugs.record import load_track_record
 from chaos_harness.harness.cli import group
+from chaos_harness.harness.faults.conditions import CONDITIONS
 from chaos_harness.harness.run import timeouts
 from chaos_harness.harness.run.repro import format_repro_command
 
@@ -129,7 +130,7 @@ API_SECTIONS = {
         "Workload Test Client Invocation Completion ok fail info DefiniteFailure Indeterminate Read "
         "Generator Context BySlot Once Phases Rate Repeat Stateless Until Wait"
     ),
-    "Nemeses and faults": "Nemesis Schedule Fault FaultKind ActiveFault Parameter Evidence fault_kinds",
+    "Nemeses and faults": "Nemesis Schedule Fault Condition FaultKind ActiveFault Parameter Evidence fault_kinds",
 }
 """Maps a section title to its names. All other names are listed under `OTHER_API_SECTION`."""
 OTHER_API_SECTION = "Systems, nodes and backends"
@@ -342,10 +343,16 @@ A selector chooses the target nodes of a fault. chaos resolves a selector to spe
 | `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` | In the quorum store: the nodes that store a key, its first owner, or the nodes without a copy |
 | `leader(KEY)` | In the quorum store with consensus enabled: the leader of the key's range |
 | `spares` | The nodes that are not currently members of the cluster |
+| `previous`, `faulty`, `healed` | The targets of the latest fault, of all active faults, or of the fault that ended last |
+| `former-leader(orders/0)` | The most recent leader, other than the current one, that led when a fault started |
+| `most-behind` | The node that has missed the most writes while it was down or cut off |
 | `one-of(SELECTOR)` | One of the nodes that another selector matches |
 | `SELECTOR+SELECTOR`, `SELECTOR-SELECTOR` | The union or the difference of two selections |
 
 If you omit the argument of a selector function, chaos picks one of the run's partitions or IDs at random."""
+
+WAITS = """\
+`start_when` and `end_when` make a fault [wait for a condition](../how-to/replay.md#wait-for-a-condition)."""
 
 STEPS = """\
 A protocol step is a named point in a server's code at which a fault can be triggered. For example,
@@ -380,6 +387,12 @@ def _render_nemeses() -> str:
             _format_table(("Kind", "Effect", "Healed by", "Parameters"), kinds),
             "## Selectors",
             SELECTORS,
+            "## Conditions",
+            WAITS,
+            _format_table(
+                ("Condition", "Holds when"),
+                [(f"`{name}`", each.description) for name, each in CONDITIONS.items()],
+            ),
             "## Protocol steps",
             STEPS,
             *_format_system_tables("steps", "###", ("Step", "State when the step is reached")),

@@ -17,6 +17,11 @@ from .schedule import Schedule
 from .topology import Topology
 
 
+def get_failover_ms(config: Mapping[str, Any]) -> int:
+    """Return the time after which the system considers an unresponsive node dead."""
+    return int(config.get("failover.ms", config.get("broker.session.timeout.ms", 3_000)))
+
+
 class Nemesis(ABC):
     """A generator of fault schedules. A nemesis must take all randomness from `rng`, so that a seed reproduces
     the schedule.

@@ -91,6 +91,9 @@ MISSING_OUTPUTS = "missing_outputs"
 Each item is [partition, offset, start time of the operation that wrote the record].
 """
 
+EXCESS = "excess"
+"""Key in `Anomaly.data` for the sentence that says how the faults exceeded what the configuration tolerates."""
+
 LEFT_OUT = "left_out"
 """Key in `Result.measures` for the parts of the input that the checker had to skip, one line per part."""
 

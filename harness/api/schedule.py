@@ -1,7 +1,8 @@
 """Fault schedules: plain data that a nemesis produces and the fault injector executes.
 
 A fault's kind (`FaultKind`) defines its effect and its `params`, and its selector defines its targets. The
-fault is undone after `duration_ms`, or at the end of the run if that is None.
+fault is undone after `duration_ms`, or at the end of the run if that is None. `start_when` and `end_when` make
+its start and its end wait for conditions.
 
 The history records a fault as an `invoke` and `ok` pair of process `nemesis`, with the kind as `f`. A second
 pair, with the kind's `undo` as `f`, records its end. `value` is an object with `fault` (the schedule
@@ -59,8 +60,23 @@ class ScenarioStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """
 
 
+class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A state of the cluster, such as `healthy`, for which the start or end of a fault waits."""
+
+    condition: str
+    of: str = ""
+    """The selector of the nodes, or the partition or group, that the condition is about."""
+    count: int = 1
+    pattern: str = ""
+    timeout_ms: int = 60_000
+    otherwise: Literal["skip", "continue", "stop"] = "skip"
+    """What happens at the deadline: the fault is left out, it starts anyway, or no further fault starts. A
+    fault that waits to end always ends at the deadline.
+    """
+
+
 class Fault(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One injected failure. Times are milliseconds since the workload began."""
+    """One injected failure. Times are milliseconds since the workload began, excluding waits for conditions."""
 
     at_ms: int
     kind: str
@@ -68,6 +84,22 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     duration_ms: int | None = None
     params: dict[str, Any] = msgspec.field(default_factory=dict)
     scenario: ScenarioStep | msgspec.UnsetType = msgspec.UNSET
+    start_when: Condition | tuple[Condition, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The conditions for which the fault waits, one after another, once `at_ms` has come."""
+    end_when: Condition | tuple[Condition, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The conditions for which the end of the fault waits once `duration_ms` has passed."""
+
+    @property
+    def start_conditions(self) -> tuple[Condition, ...]:
+        return (self.start_when,) if isinstance(self.start_when, Condition) else tuple(self.start_when or ())
+
+    @property
+    def end_conditions(self) -> tuple[Condition, ...]:
+        return (self.end_when,) if isinstance(self.end_when, Condition) else tuple(self.end_when or ())
+
+    @property
+    def conditions(self) -> tuple[Condition, ...]:
+        return (*self.start_conditions, *self.end_conditions)
 
 
 class Schedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -10,6 +10,7 @@ A selector is resolved against the cluster's state when the fault starts. It is 
 - a function of a log: `leader(orders/0)`, `followers(orders/0)`, `isr(orders/0)`, `replicas(orders/0)`,
   `outside-isr(orders/0)`, `coordinator(TXN)`, `group-coordinator(GROUP)`, `controller`
 - a function of a store: `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` and, with consensus, `leader(KEY)`
+- a function of the run's past: `previous`, `faulty`, `healed`, `most-behind`, `former-leader(orders/0)`
 
 A function without an argument (`leader`) uses a random subject of the run. Without an argument, `minority`
 and `majority` sample each role separately, so `minority` never breaks a quorum.
@@ -43,6 +44,8 @@ FUNCTIONS = (
     "controller",
 )
 """Selector functions that always parse, in addition to those in `Topology.subjects`."""
+PAST_FUNCTIONS = ("previous", "faulty", "healed", "most-behind", "former-leader")
+"""Selector functions that the fault injector evaluates, for every system."""
 
 
 class Name(msgspec.Struct, frozen=True):
@@ -106,7 +109,7 @@ class _Parser:
             | {node.name for node in topology.nodes}
             | set(topology.clients)
         )
-        self._functions = set(FUNCTIONS) | set(topology.subjects)
+        self._functions = {*FUNCTIONS, *PAST_FUNCTIONS, *topology.subjects}
 
     def make_syntax_error(self, what: str) -> UserError:
         return UserError(f"selector '{self.text}': {what} at position {self.position + 1}")

@@ -128,6 +128,8 @@ class System(ABC):
     """
     exits_when_removed: bool = False
     """True if a node's program exits by itself once the node has been removed from the cluster."""
+    reports_leaders: bool = True
+    """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
     unprivileged: bool = False
     """True if the external programs refuse to run as root."""
 

@@ -19,6 +19,7 @@ from ..app.options import (
     to_test_options,
 )
 from ..app.scenarios import is_checklist_run
+from ..run.overtime import DEFAULT_MS, OVERTIME
 from .definition import Test, apply_options_to_test, parse_test_options, with_merged_fields
 from .fitting_defaults import compatible_defaults
 from .ineffective_options import describe_ineffective_options
@@ -71,7 +72,20 @@ def build_test_from_user_options(
         warnings += describe_ineffective_options(test, fields)
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None
+    if _should_allow_overtime(test, fields):
+        test = msgspec.structs.replace(test, settings={OVERTIME.name: DEFAULT_MS, **test.settings})
     return Resolution(test, tuple(explanation for *_, explanation in choices), tuple(warnings))
+
+
+def _should_allow_overtime(test: Test, given: Options) -> bool:
+    """Return True for a test with faults on a real backend whose time limit is the default. The test of an
+    application is paced by its checklist instead.
+    """
+    has_faults = (
+        test.nemesis != "none" if test.schedule is None else any(f.conditions for f in test.schedule.faults)
+    )
+    is_open_ended = "time_limit_ms" not in given and test.time_limit_ms == Test().time_limit_ms
+    return is_open_ended and has_faults and test.backend != "sim" and test.workload != "program"
 
 
 def build_app_test(

@@ -9,6 +9,7 @@ import msgspec
 
 from ..api.anomalies import severity_sort_key
 from ..api.history.history import History
+from ..api.history.ops import READ_ONLY_FUNCTIONS
 from ..api.results import Anomaly, Blame, Result, Verdict
 from ..run.execute import Outcome
 from ..run.tested import Tested
@@ -143,10 +144,6 @@ def _find_faults_involved_in_anomaly(
     events = [history.ops[index].value for index in fewest if index < len(history.ops)]
     named = {event["fault"] for event in events if isinstance(event, dict) and "fault" in event}
     return tuple(sorted(named))
-
-
-READ_ONLY_FUNCTIONS = frozenset({"poll", "read", "get", "end-offset", "committed", "replicas"})
-"""Read-only operations. Operations of the final phase are recognized separately, by the prefix `final-`."""
 
 
 def run_metrics(results: Iterable[Result]) -> Measures:

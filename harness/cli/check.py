@@ -326,6 +326,7 @@ def _recheck_stored_run(
         # Drop earlier checker errors, because the checkers run again.
         of_checkers = {f"{result.checker}: {result.reason}" for result in before.results}
         recording.problems = [p for p in before.problems if p.reason not in of_checkers]
+        recording.excess = before.excess or None
     else:
         recording.problems = [
             Problem("the run was killed before it finished: only the recorded part was checked")

@@ -156,6 +156,9 @@ class RealCluster(Generic[Node]):
     async def last_lines(self, node: str) -> str:
         return await self._nodes[node].last_lines(LAST_LOG_LINES)
 
+    def get_log_path(self, node: str) -> Path | None:
+        return self._nodes[node].log if node in self._nodes else None
+
     def started_with(self, node: str) -> NodeFile:
         return self._files[node]
 

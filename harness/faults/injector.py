@@ -1,6 +1,6 @@
 """The fault injector, which executes a schedule against a cluster and records each fault in the history.
 
-Each fault's targets are resolved when it starts. Its `FaultKind` then applies it, and undoes it after its
+A fault may wait for conditions (`pacing`). Its targets are resolved when it starts. Its `FaultKind` then applies it, and undoes it after its
 duration. `harness.api.schedule` describes the history events. Errors are recorded as `info` and reported to
 the runner, because a fault that may not have taken effect must not count as tested.
 """
@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import random
 import traceback
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from ..api import registry
@@ -21,10 +21,15 @@ from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
 from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS
+from ..api.nemesis import get_failover_ms
 from ..api.schedule import Fault, Schedule
-from ..api.selectors import parse_node_selector, resolve_selector_to_hosts
+from ..api.selectors import PAST_FUNCTIONS, parse_node_selector, resolve_selector_to_hosts
 from ..api.system import ClusterView, System
 from ..api.topology import PROGRAM, Link, Topology
+from .conditions import ConditionWaiter, get_selector, validate_condition
+from .observer import FaultObserver, ViewWithoutPast, destroys_data
+from .pacing import Pacer
+from .tolerance import Tolerance
 
 _STEP_WAIT_FRACTION = 0.25
 """The fraction of a fault's duration for which it waits for its protocol step."""
@@ -50,8 +55,21 @@ def validate_fault_definition(fault: Fault, topology: Topology, view: ClusterVie
     if fault.scenario and not topology.with_role(PROGRAM):
         raise UserError("a scenario needs an application under test: use this schedule with `chaos app`")
     kind.check(fault.params)
-    for selector in (fault.selector, *kind.get_param_values(fault.params, "selector")):
+    for condition in fault.conditions:
+        validate_condition(condition, topology)
+    view = ViewWithoutPast(view)
+    for selector in _list_selectors(fault):
         resolve_selector_to_hosts(parse_node_selector(selector, topology), topology, view, random.Random(0))
+
+
+def _list_selectors(fault: Fault) -> list[str]:
+    in_params = _look_up_fault_kind(fault).get_param_values(fault.params, "selector")
+    return [fault.selector, *in_params, *filter(None, map(get_selector, fault.conditions))]
+
+
+def _needs_observer(fault: Fault) -> bool:
+    uses_past = any(name in selector for selector in _list_selectors(fault) for name in PAST_FUNCTIONS)
+    return uses_past or bool(fault.conditions) or destroys_data(fault.kind)
 
 
 def _look_up_fault_kind(fault: Fault) -> FaultKind:
@@ -77,10 +95,22 @@ class Injector:
         administered: System | None = None,
         change_timeout_s: float = 60.0,
         simulated: bool = False,
+        config: Mapping[str, Any] | None = None,
     ) -> None:
+        self._observer = None
+        if any(map(_needs_observer, schedule.faults)):
+            declared = getattr(administered, "declared_events", ())
+            self._observer = FaultObserver(
+                cluster,
+                view,
+                writer.ops,
+                declared,
+                trusts_events=simulated,
+                failover_ms=get_failover_ms(config or {}),
+            )
         self.site = FaultContext(
             cluster,
-            view,
+            self._observer or view,
             self._append_fault_event_to_history,
             system=administered,
             change_timeout_s=change_timeout_s,
@@ -103,6 +133,11 @@ class Injector:
         self._loop = asyncio.get_running_loop()
         self._closed = False
         self.unproven_heals: list[str] = []
+        self._waiter = ConditionWaiter(self.site, self._observer) if self._observer else None
+        self.pacer = Pacer(schedule.faults, self._waiter)
+        self.tolerance = None
+        if administered is not None and config is not None:
+            self.tolerance = Tolerance(administered, config, cluster.topology)
 
     @property
     def active(self) -> tuple[str, ...]:
@@ -113,6 +148,7 @@ class Injector:
         """Inject every fault at its scheduled time, measured from this call, and return when all are
         finished. Faults that belong to scenarios are left to `scenarios`, which runs concurrently.
         """
+        self.pacer.start_clock()
         tasks = [
             asyncio.ensure_future(self._run_scheduled_fault(i, f))
             for i, f in enumerate(self._schedule.faults)
@@ -121,8 +157,9 @@ class Injector:
         if scenarios is not None:
             tasks.insert(0, asyncio.ensure_future(scenarios()))
         try:
-            for task in tasks:
-                await task
+            with self._watch_recovery():
+                for task in tasks:
+                    await task
         finally:
             self._closed = True
             for task in tasks:
@@ -130,6 +167,14 @@ class Injector:
             for task in tasks:
                 with contextlib.suppress(asyncio.CancelledError):
                     await task
+
+    def _watch_recovery(self) -> contextlib.AbstractContextManager[None]:
+        """Check in the background whether real nodes that lost data have caught up, if a later fault cares."""
+        faults = self._schedule.faults
+        cares = sum(destroys_data(fault.kind) for fault in faults) > 1 or any(f.conditions for f in faults)
+        if self._waiter is None or self.site.system is None or self.site.simulated or not cares:
+            return contextlib.nullcontext()
+        return self._waiter.watch_recovery()
 
     async def begin(self, position: int, fault: Fault) -> None:
         """Inject a fault immediately, outside the schedule. `position` is the index that identifies the
@@ -145,12 +190,15 @@ class Injector:
             await self._anticipate_and_wait_for_fault(position, fault, lead_ms)
         else:
             await asyncio.sleep(fault.at_ms / 1000)
+        if not await self.pacer.wait_to_start(position, fault):
+            return
         began, took = await self._inject_fault_at_its_step(position, fault)
-        if fault.duration_ms is None:
+        if fault.duration_ms is None and not fault.end_conditions:
             return
         # Exclude the injection time from the duration: killing a container can take longer than the whole
         # fault.
-        await asyncio.sleep(began + fault.duration_ms / 1000 + took - self._loop.time())
+        await asyncio.sleep(began + (fault.duration_ms or 0) / 1000 + took - self._loop.time())
+        await self.pacer.wait_to_end(position, fault)
         await asyncio.shield(self.end(position))
 
     async def _inject_fault_at_its_step(self, position: int, fault: Fault) -> tuple[float, float]:
@@ -300,6 +348,8 @@ class Injector:
             )
             return
         self._active[position] = active
+        if self._observer is not None:
+            self._observer.previous = active.targets
         if kind.changes_cluster:
             self._changes[position] = asyncio.ensure_future(self._run_change(active, what))
         else:
@@ -386,6 +436,11 @@ class Injector:
         self, type: Any, f: str, value: dict[str, Any], *, error: str | None = None
     ) -> None:
         self._writer.append(NEMESIS, type, f, value=value, error=error)
+        if self._observer is None:
+            return
+        self._observer.record_fault_event(type, f, value)
+        if self.tolerance is not None and type == "ok" and destroys_data(f):
+            self.tolerance.record_loss(self._writer.ops[-1].time, value["targets"], self._observer.losses)
 
 
 def _evidence_fields(links: Sequence[Link], evidence: Evidence) -> dict[str, Any]:

@@ -54,6 +54,7 @@ class TickedInjector(Injector):
     async def run(self, scenarios: Callable[[], Awaitable[None]] | None = None) -> None:
         """Tick until `end_ms`."""
         start_s = self._loop.time()
+        self.pacer.start_clock()
         try:
             while True:
                 if self._on_tick is not None:
@@ -78,10 +79,11 @@ class TickedInjector(Injector):
 
     def _start_and_end_due_faults(self) -> None:
         for position, injected_ms in list(self.injected_ms.items()):
-            duration_ms = self.faults[position].duration_ms
-            if duration_ms is not None and injected_ms + duration_ms <= self.now_ms:
+            fault = self.faults[position]
+            has_end = fault.duration_ms is not None or fault.end_conditions
+            if has_end and injected_ms + (fault.duration_ms or 0) <= self.now_ms:
                 del self.injected_ms[position]
-                asyncio.ensure_future(self.end(position)).add_done_callback(self._check_task)
+                asyncio.ensure_future(self._end_fault(position, fault)).add_done_callback(self._check_task)
         if len(self._started) < len(self.faults):
             for position, fault in enumerate(self.faults):
                 if fault.at_ms <= self.now_ms and position not in self._started:
@@ -91,8 +93,13 @@ class TickedInjector(Injector):
                     task.add_done_callback(self._check_task)
 
     async def _start_fault(self, position: int, fault: Fault) -> None:
-        await self._inject_fault_at_its_step(position, fault)
-        self.injected_ms[position] = self.now_ms
+        if await self.pacer.wait_to_start(position, fault):
+            await self._inject_fault_at_its_step(position, fault)
+            self.injected_ms[position] = self.now_ms
+
+    async def _end_fault(self, position: int, fault: Fault) -> None:
+        await self.pacer.wait_to_end(position, fault)
+        await self.end(position)
 
     def _check_task(self, task: asyncio.Future[None]) -> None:
         self._tasks.pop(task, None)

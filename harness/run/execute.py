@@ -32,6 +32,7 @@ from ..app.scenarios import list_scenarios
 from ..client_log import ClientLog, capture_client_log
 from ..explain.timeline import add_server_events
 from ..faults.ticks import TickedInjector
+from ..faults.tolerance import blame_schedule
 from ..files.server_logs import find_server_failures
 from ..nodes.external import STARTED
 from . import repro, store
@@ -178,6 +179,7 @@ def _summarize_faults_reads_and_load(plan: Plan, history: History, recording: Re
         leaders_unread=recording.leaders_unread,
         rate=load,
         history_full=recording.history_full,
+        waits=recording.waits or msgspec.UNSET,
     )
 
 
@@ -233,6 +235,9 @@ def check_and_explain(
     result.promise = system.describe_guarantee(spec.config)
     result.guarantees_anything = system.guarantees_anything(spec.config)
     result.remarks = tuple(system.get_verdict_notes(spec, history, result.anomalies))
+    if recording.excess is not None:
+        result.excess = recording.excess
+        result.results = blame_schedule(result.results, recording.excess, history)
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
     told = (event.fields.get("version") for event in recording.events if event.kind == STARTED)

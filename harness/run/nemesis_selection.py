@@ -26,6 +26,7 @@ from ..api.spec import Spec
 from ..api.system import System
 from ..api.topology import PROGRAM, Topology
 from ..api.workload import Workload
+from ..faults.conditions import explain_unobservable
 from ..faults.injector import validate_fault_schedule
 from ..nodes.faketime import can_skew_clocks, reject_unsupported_clock_faults
 from .app_fault_spacing import space_out_app_faults
@@ -99,6 +100,13 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         `nemesis` could generate.
         """
         validate_fault_schedule(schedule, self.topology, self.system.view(self.topology))
+        for position, fault in enumerate(schedule.faults):
+            for condition in fault.conditions:
+                if reason := explain_unobservable(condition, self.system, self.topology, self.spec.backend):
+                    raise UserError(
+                        f"fault {position} ({fault.kind} at {fault.at_ms} ms): the condition "
+                        f"'{condition.condition}' cannot be observed, because {reason}: choose another condition"
+                    )
         for name, one in _load_nemeses(nemesis):
             one.validate(self.topology, self.config)
             if one.needs_leaders and not self.topology.subjects.get("leader"):

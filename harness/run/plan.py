@@ -30,6 +30,7 @@ from .disk_images import enable_disk_images_if_needed
 from .episodes import Episode, build_schedule_from_fault_groups
 from .high_load import choose_event_loop, validate_load_options
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
+from .overtime import OVERTIME, wait_for_writes_between_episodes
 from .random_settings import draw_random_settings
 from .replica_reads import validate_final_reads_setting
 from .run_secrets import expand_environment_references
@@ -142,6 +143,8 @@ def resolve_plan(spec: Spec) -> Plan:
         schedule, episodes = build_schedule_from_fault_groups(
             spec.seed, spec.episodes, lambda seed: breaking.generate_schedule(nemeses(seed), seed)
         )
+        if config[OVERTIME.name] and not config["ops.limit"]:
+            schedule = wait_for_writes_between_episodes(schedule)
         breaking.validate_schedule(schedule, nemesis)
     else:
         nemesis, schedule, episodes = spec.nemesis, spec.schedule, ()

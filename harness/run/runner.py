@@ -34,7 +34,9 @@ from ..api.workload import Invocation, Test
 from ..app.scenarios import ROUNDS
 from ..faults import ticks
 from ..faults.injector import Injector
-from . import high_load, replica_catch_up, replica_reads
+from ..faults.pacing import Wait
+from ..faults.tolerance import Excess
+from . import high_load, overtime, replica_catch_up, replica_reads
 from .burst_worker import BurstWorker
 from .checklist.app_monitor import AppMonitor
 from .checklist.results import Execution
@@ -128,6 +130,8 @@ class Recording(msgspec.Struct):
 
     history_full: bool = False
     """True if the main phase ended early, because it reached `rate.max.ops`."""
+    waits: list[Wait] = msgspec.field(default_factory=list)
+    excess: Excess | None = None
 
 
 class Runner:
@@ -260,7 +264,9 @@ class Runner:
             administered=plan.system,
             change_timeout_s=spec.config["membership.timeout.ms"] / 1000,
             simulated=self._simulated,
+            config=spec.config,
         )
+        self._recording.waits = injector.pacer.waits
         draws = random.Random(f"{spec.seed}:generator")
         create_remote_client = await self._prepare_clients_for_high_load(cluster)
         workers = [
@@ -411,6 +417,7 @@ class Runner:
         faults = asyncio.ensure_future(self._await_and_record_any_error("nemesis", injection))
         ends_with_checklist = scenarios is not None and all(f.scenario for f in self._plan.schedule.faults)
         max_events = high_load.get_max_history_events(self._plan.spec)
+        overtime_ns = test.config.get(overtime.OVERTIME.name, 0) * 1_000_000
 
         def is_main_phase_over() -> bool:
             self._live.faults = injector.active
@@ -419,16 +426,19 @@ class Runner:
             if scenarios and self._observe:
                 self._live.waiting_for, self._live.deadline_ns = scenarios.describe_wait()
             end_ns = scenarios.end_ns if scenarios else deadline_ns
+            end_ns += overtime_ns and min(overtime_ns, int(injector.pacer.delay_s * 1e9))
             if is_complete or self._interrupt.requested or cluster.now_ns() >= end_ns:
                 return True
             assert self._writer is not None
             self._recording.history_full = len(self._writer.ops) >= max_events
             return self._recording.history_full
 
-        await self._run_client_workers(cluster, test, workers, generator, is_main_phase_over, deadline_ns)
+        latest_ns = deadline_ns + overtime_ns
+        await self._run_client_workers(cluster, test, workers, generator, is_main_phase_over, latest_ns)
         faults.cancel()
         await asyncio.wait([faults])
         self._recording.phases.main_end_ns = cluster.now_ns()
+        self._recording.excess = injector.tolerance.excess if injector.tolerance else None
         self._live.scenario = ""
         self._recording.scenarios = scenarios.executions if scenarios else []
 

@@ -12,6 +12,7 @@ from ..api.generators import is_unthrottled
 from ..api.history.history import History
 from ..api.history.ops import Operation
 from ..api.schedule import Fault
+from ..faults.pacing import Wait
 from .checklist.results import ScenarioResult
 from .fault_windows import effective_spans, get_fault_index_in_schedule
 from .replica_reads import AS_LEADER
@@ -68,6 +69,8 @@ class Tested(msgspec.Struct, kw_only=True):
     rate: Load | None = None
     checklist: list[ScenarioResult] | msgspec.UnsetType = msgspec.UNSET
     """The result of each scenario, if the run had a checklist."""
+    waits: list[Wait] | msgspec.UnsetType = msgspec.UNSET
+    """The conditions that did not hold at once, if there were any."""
 
     history_full: bool = False
     """True if the main phase ended early, because it reached `rate.max.ops`."""

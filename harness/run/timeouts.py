@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..api.settings import Scope, Setting
 from ..faults import ticks
-from . import fault_frequency, high_load, replica_catch_up, replica_reads
+from . import fault_frequency, high_load, overtime, replica_catch_up, replica_reads
 
 harness = Scope("harness")
 
@@ -50,6 +50,7 @@ SETTINGS: tuple[Setting, ...] = (
     replica_catch_up.SETTING,
     fault_frequency.SETTING,
     ticks.SETTING,
+    overtime.OVERTIME,
     *high_load.SETTINGS,
     harness(
         "ops.limit",

@@ -24,6 +24,7 @@ from ..api.formatting import format_value
 from ..api.history.history import History
 from ..api.results import Anomaly, Result, Verdict, combine_verdicts, ignore_low_coverage
 from ..explain.target_nodes import annotate_target_nodes
+from ..faults.tolerance import Excess
 from ..files.server_logs import LogLine
 from ..histories.normalize.booleans import separate_booleans
 from ..histories.normalize.conventions import normalize_history, reject_unknown_operations
@@ -98,6 +99,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     version: int = FORMAT_VERSION
     server_failures: tuple[LogLine, ...] = ()
     """The panics and failed assertions in the logs of third-party servers. They do not affect the verdict."""
+    excess: Excess | msgspec.UnsetType = msgspec.UNSET
+    """Set if the faults exceeded what the configuration must tolerate."""
 
     @property
     def anomalies(self) -> list[Anomaly]:

@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.results import Blame as Blame
     from chaos_harness.harness.api.results import Result as Result
     from chaos_harness.harness.api.results import Verdict as Verdict
+    from chaos_harness.harness.api.schedule import Condition as Condition
     from chaos_harness.harness.api.schedule import Fault as Fault
     from chaos_harness.harness.api.schedule import Schedule as Schedule
     from chaos_harness.harness.api.settings import Setting as Setting
@@ -115,7 +116,7 @@ HOMES = {
     "harness.api.nemesis": "Nemesis",
     "harness.api.node": "NodeEnvironment NodeEvent",
     "harness.api.results": "Anomaly Blame Result Verdict",
-    "harness.api.schedule": "Fault Schedule",
+    "harness.api.schedule": "Condition Fault Schedule",
     "harness.api.settings": "Setting",
     "harness.api.spec": "Spec",
     "harness.api.system": "System",

@@ -101,8 +101,9 @@ def check(schedule: Schedule) -> None:
 
 @pytest.mark.parametrize("page", ["tutorial.md", "how-to/replay.md"])
 def test_schedules_in_the_docs_can_be_carried_out(page: str) -> None:
-    [text] = examples(ROOT / "docs" / page, "json")
-    check(msgspec.json.decode(text, type=Schedule))
+    first, *others = examples(ROOT / "docs" / page, "json")
+    for text in (first, *others):
+        check(msgspec.json.decode(text, type=Schedule))
 
 
 def test_the_nemesis_in_the_docs_makes_a_schedule() -> None:

@@ -74,6 +74,7 @@ class SingleFileSystem(ExternalSystem):
         self.capabilities = self.adapter.capabilities
         self.changes = list_supported_changes(self.adapter)
         self.exits_when_removed = self.adapter.get("exits_when_removed") is True
+        self.reports_leaders = callable(self.adapter.get("role"))
         self.admin_actions = describe_admin_actions(self.adapter)
         self.settings = (*self.adapter.settings, READY, self.adapter.failover_duration_setting)
         declared = self.adapter.get(zero_token.NAME)

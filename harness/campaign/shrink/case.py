@@ -33,7 +33,7 @@ class Size(msgspec.Struct, frozen=True, order=True, kw_only=True):
     fault_ms: int
     """The total duration of all faults."""
     details: int
-    """The number of non-default settings, bugs, rates and fault parameters."""
+    """The number of non-default settings, bugs, rates, fault parameters and conditions."""
     digits: int
     """The total number of significant digits in all times."""
 
@@ -81,7 +81,7 @@ class Case(msgspec.Struct, frozen=True):
             details=len([k for k in spec.settings if k != OPS_LIMIT])
             + (spec.rate != 0)
             + len(spec.bugs)
-            + sum(len(f.params) for f in faults),
+            + sum(len(f.params) + len(f.conditions) for f in faults),
             digits=sum(count_significant_digits(ms) for ms in times),
         )
 

@@ -211,7 +211,7 @@ def propose_runs_with_fewer_settings(case: Case) -> Iterator[Spec]:
 
 
 def propose_runs_with_simpler_faults(case: Case) -> Iterator[Spec]:
-    """Yield variants of a failing run in which one fault has fewer parameters, a shorter duration or a
+    """Yield variants of a failing run in which one fault has fewer parameters or conditions, a shorter duration or a
     rounder start time.
     """
     for at, fault in enumerate(_get_scheduled_faults(case)):
@@ -227,6 +227,10 @@ def _generate_simpler_faults(fault: Fault) -> Iterator[Fault]:
     for name in fault.params:
         left = {k: v for k, v in fault.params.items() if k != name}
         yield msgspec.structs.replace(fault, params=left)
+    if fault.start_when:
+        yield msgspec.structs.replace(fault, start_when=msgspec.UNSET)
+    if fault.end_when:
+        yield msgspec.structs.replace(fault, end_when=msgspec.UNSET)
     for ms in _list_shorter_rounded_durations(fault.duration_ms or 0):
         yield msgspec.structs.replace(fault, duration_ms=ms)
     for ms in (0, *_list_shorter_rounded_durations(fault.at_ms)):

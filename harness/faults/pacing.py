@@ -1,0 +1,155 @@
+"""Postpones the faults of a schedule while an earlier fault waits for a condition.
+
+The schedule's clock stops during a wait, so all later starts and ends keep their order and their distances.
+There is one exception: while a fault waits for the cluster to recover, the active faults end on time, because
+they may be what prevents the recovery.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Literal
+
+import msgspec
+
+from ..api.schedule import Condition, Fault
+from .conditions import CONDITIONS, ConditionWaiter
+
+Edge = Literal["start", "end"]
+
+
+class Wait(msgspec.Struct, kw_only=True):
+    """A wait for a condition that did not hold at once. Stored under `tested.waits` in `result.json`."""
+
+    fault: int
+    kind: str
+    edge: Edge
+    condition: str
+    seconds: float = 0.0
+    outcome: Literal["held", "skip", "continue", "stop", "run-ended"] = "run-ended"
+    """`held`, the `otherwise` of a condition whose deadline passed, or `run-ended` if the run ended first."""
+
+
+class _Gate:
+    """The start or end of a fault that has conditions."""
+
+    def __init__(self, order: tuple[int, int, bool], conditions: Sequence[Condition]) -> None:
+        self.order = order
+        self.conditions = conditions
+        self.awaits_recovery = False
+        self.is_waiting = False
+        self.delay_s = 0.0
+        """How long after its scheduled time the gate opened, if it had to wait."""
+        self.reached = asyncio.Event()
+        """Set when the gate opens, or begins to wait for recovery."""
+        self.opened = asyncio.Event()
+
+
+class Pacer:
+    """Decides when the faults of one schedule start and end, given that their scheduled time has come."""
+
+    def __init__(self, faults: Sequence[Fault], waiter: ConditionWaiter | None) -> None:
+        self.waits: list[Wait] = []
+        self.is_stopped = False
+        """True if a condition with `otherwise: stop` has timed out, so that no further fault starts."""
+        self._waiter = waiter
+        self._loop = asyncio.get_running_loop()
+        self._began_s = self._loop.time()
+        gates = {
+            (position, edge): _Gate(_get_order(position, fault, edge), conditions)
+            for position, fault in enumerate(faults)
+            for edge, conditions in _list_edges(fault)
+            # A fault without a duration has no scheduled end that later faults could follow.
+            if conditions and not fault.scenario and (edge == "start" or fault.duration_ms is not None)
+        }
+        self._gates = dict(sorted(gates.items(), key=lambda item: item[1].order))
+
+    def start_clock(self) -> None:
+        self._began_s = self._loop.time()
+
+    @property
+    def delay_s(self) -> float:
+        """How far the schedule is behind its scheduled times."""
+        delays = (self._measure_delay(g) if g.is_waiting else g.delay_s for g in self._gates.values())
+        return max(delays, default=0.0)
+
+    async def wait_to_start(self, position: int, fault: Fault) -> bool:
+        """Wait for the earlier gates and the fault's own conditions. Return False if it must be skipped."""
+        if not fault.scenario:
+            await self._follow_gates(position, fault, "start")
+        may_start = not self.is_stopped and await self._pass_gate(position, fault, "start")
+        if not may_start:
+            for edge, _ in _list_edges(fault):
+                self._open_gate(position, edge)
+        return may_start
+
+    async def wait_to_end(self, position: int, fault: Fault) -> None:
+        """Wait for the earlier gates and the conditions that end the fault."""
+        if fault.duration_ms is not None and not fault.scenario:
+            await self._follow_gates(position, fault, "end")
+        await self._pass_gate(position, fault, "end")
+
+    async def _follow_gates(self, position: int, fault: Fault, edge: Edge) -> None:
+        order, start, delay_s = _get_order(position, fault, edge), _get_order(position, fault, "start"), 0.0
+        for gate in self._gates.values():
+            if gate.order >= order:
+                break
+            await gate.reached.wait()
+            if gate.awaits_recovery and gate.order > start:
+                break
+            await gate.opened.wait()
+            delay_s = max(delay_s, gate.delay_s)
+        left_s = self._began_s + order[0] / 1000 + delay_s - self._loop.time()
+        if delay_s and left_s > 0 and not self.is_stopped:
+            await asyncio.sleep(left_s)
+
+    async def _pass_gate(self, position: int, fault: Fault, edge: Edge) -> bool:
+        gate = self._gates.get((position, edge)) or _Gate(
+            (0, position, False), dict(_list_edges(fault))[edge]
+        )
+        try:
+            for condition in gate.conditions:
+                assert self._waiter is not None, "a schedule with conditions has an observer"
+                if self.is_stopped or self._waiter.holds_now(condition):
+                    continue
+                gate.is_waiting = True
+                if CONDITIONS[condition.condition].awaits_recovery:
+                    gate.awaits_recovery = True
+                    gate.reached.set()
+                wait = Wait(fault=position, kind=fault.kind, edge=edge, condition=condition.condition)
+                await self._wait(self._waiter, condition, wait)
+                self.is_stopped |= wait.outcome == "stop"
+                if wait.outcome in ("skip", "stop"):
+                    return False
+            return True
+        finally:
+            if gate.is_waiting:
+                gate.is_waiting, gate.delay_s = False, self._measure_delay(gate)
+            self._open_gate(position, edge)
+
+    async def _wait(self, waiter: ConditionWaiter, condition: Condition, wait: Wait) -> None:
+        began_s = self._loop.time()
+        self.waits.append(wait)
+        try:
+            wait.outcome = "held" if await waiter.wait(condition) else condition.otherwise
+        finally:
+            wait.seconds = round(self._loop.time() - began_s, 3)
+
+    def _open_gate(self, position: int, edge: Edge) -> None:
+        if gate := self._gates.get((position, edge)):
+            gate.reached.set()
+            gate.opened.set()
+
+    def _measure_delay(self, gate: _Gate) -> float:
+        return self._loop.time() - self._began_s - gate.order[0] / 1000
+
+
+def _list_edges(fault: Fault) -> list[tuple[Edge, tuple[Condition, ...]]]:
+    return [("start", fault.start_conditions), ("end", fault.end_conditions)]
+
+
+def _get_order(position: int, fault: Fault, edge: Edge) -> tuple[int, int, bool]:
+    """Return a key that sorts the starts and ends of faults. Its first item is the scheduled time."""
+    is_end = edge == "end"
+    return fault.at_ms + is_end * (fault.duration_ms or 0), position, is_end

@@ -1,0 +1,106 @@
+"""How many nodes may lack data at the same time, and the consequences of a schedule that exceeds that number.
+
+A node lacks data from the moment that it loses power or its disk until it has caught up. If faults that are
+each tolerable add up to more such nodes, a correct system can lose acknowledged writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from ..api.formatting import format_seconds, join_names_as_english_list
+from ..api.history.history import History
+from ..api.permitted_anomalies import Strain
+from ..api.results import EXCESS, Anomaly, Blame, Result
+from ..api.system import System
+from ..api.topology import PROGRAM, Topology
+from .observer import DataLoss
+
+
+class Excess(msgspec.Struct, frozen=True):
+    """The moment at which a run's faults first exceeded what its configuration must tolerate."""
+
+    time: int
+    description: str
+    settings: tuple[str, ...] = ()
+    """The settings that permit an anomaly only because of the excess."""
+
+
+class Tolerance:
+    """Watches the faults that destroy data, and keeps the first `Excess`."""
+
+    def __init__(self, system: System, config: Mapping[str, Any], topology: Topology) -> None:
+        self.excess: Excess | None = None
+        self._system, self._config = system, config
+        self._nodes = [node.name for node in topology.nodes if node.role not in ("controller", PROGRAM)]
+        self._replicas = int(config.get("replication.factor", sum(not n.spare for n in topology.nodes)))
+        self._is_deliberate = False
+
+    def get_limit(self, kinds: Collection[str]) -> int | None:
+        """Return how many nodes may lack data after faults of these kinds, or None if all may."""
+        without_power = self._find_limit("without_power")
+        if set(kinds) <= {"power"}:
+            return without_power
+        return self._find_limit("without_disk") or without_power or max(1, (self._replicas - 1) // 2)
+
+    def _find_limit(self, field: str) -> int | None:
+        """Return the largest value of a `Strain` field at which the settings permit no more than at 1."""
+        baseline = self._list_settings(field, 1)
+        counts = range(1, len(self._nodes))
+        return next((count for count in counts if self._list_settings(field, count + 1) != baseline), None)
+
+    def _list_settings(self, field: str, count: int) -> list[str]:
+        strain = msgspec.structs.replace(Strain(), **{field: count})
+        return [cost.setting for cost in self._system.get_permitted_anomalies(self._config, strain)]
+
+    def record_loss(self, time: int, targets: Sequence[str], losses: Mapping[str, DataLoss]) -> None:
+        """Take note that `targets` have lost data. `losses` has all nodes that lack data, including them."""
+        hit = [node for node in self._nodes if node in losses and node in targets]
+        earlier = [node for node in self._nodes if node in losses and node not in targets]
+        limit = self.get_limit({losses[node].kind for node in (*hit, *earlier)})
+        if limit is None or not hit:
+            return
+        # One fault that exceeds the limit by itself, as `power-all` does, is a test of the durability settings.
+        self._is_deliberate |= len(hit) > limit
+        if self.excess is None and not self._is_deliberate and len(hit) + len(earlier) > limit:
+            description = (
+                f"the schedule exceeded what this configuration must tolerate: {join_names_as_english_list(hit)} "
+                f"lost data at {format_seconds(time)}, before {join_names_as_english_list(earlier)} had been seen "
+                f"to catch up, but at most {limit} of the nodes may lack data at a time; "
+                'add "start_when": {"condition": "restored"} to the fault'
+            )
+            settings = [
+                name
+                for field in ("without_power", "without_disk")
+                for name in self._list_settings(field, len(self._nodes))
+                if name not in self._list_settings(field, 1)
+            ]
+            self.excess = Excess(time, description, tuple(settings))
+
+
+def blame_schedule(results: Sequence[Result], excess: Excess, history: History) -> tuple[Result, ...]:
+    """Attribute to the test the anomalies that the excess may have caused. An anomaly keeps its blame if it was
+    complete before the excess, if node events prove a protocol violation, or if another setting permits it.
+    """
+
+    def reassign(anomaly: Anomaly) -> Anomaly:
+        setting = anomaly.permitted_by
+        is_open = setting.setting in excess.settings if setting else anomaly.blame is Blame.SERVER
+        is_earlier = bool(anomaly.ops) and max(anomaly.ops) < first_index
+        if not is_open or is_earlier or anomaly.proof or anomaly.allowed:
+            return anomaly
+        data = anomaly.data | {EXCESS: excess.description}
+        return msgspec.structs.replace(anomaly, blame=Blame.HARNESS, permitted_by=None, data=data)
+
+    # An operation is identified by its invocation, so one that was open at the time of the excess is not earlier.
+    first_index = min(
+        (op.invoke.index for op in history.operations if op.completion and op.completion.time >= excess.time),
+        default=0,
+    )
+    return tuple(
+        msgspec.structs.replace(result, anomalies=tuple(map(reassign, result.anomalies)))
+        for result in results
+    )
