@@ -102,8 +102,8 @@ check-sanitizers: $(VENV)/installed
 	ASAN_OPTIONS=detect_leaks=0:abort_on_error=1:malloc_context_size=0:quarantine_size_mb=8 \
 	UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1 \
 	PYTHONMALLOC=malloc LD_PRELOAD="$$(gcc -print-file-name=libasan.so)" \
-	$(PYTEST) --capture=sys --timeout 600 -m "native and not campaign" \
-		$$(grep -rl --include='test_*.py' mark.native tests | sort)
+	$(PYTEST) -n 2 --dist worksteal --max-worker-restart 0 --capture=sys --timeout 600 --hypothesis-profile large \
+		-m "native and not campaign" $$(grep -rl --include='test_*.py' mark.native tests | sort)
 
 # Regenerate the reference pages from the code.
 docs: $(VENV)/installed

@@ -9,9 +9,11 @@ from hypothesis import settings
 
 
 def seeds(count: int, *, first: int = 0, at_once: int = 1) -> list[Any]:
-    """Return `count` seeds for `parametrize`. All but the first `at_once` are marked `long`."""
-    numbers = range(first, first + count)
-    return [*numbers[:at_once], *(pytest.param(n, marks=pytest.mark.long) for n in numbers[at_once:])]
+    """Return `count` seeds for `parametrize`. The first `at_once` are in the default tier, as many more are
+    marked `long`, and the rest are marked `campaign`.
+    """
+    tiers = [(), pytest.mark.long, pytest.mark.campaign]
+    return [pytest.param(first + n, marks=tiers[min(n // at_once, 2)]) for n in range(count)]
 
 
 def examples(count: int) -> settings:

@@ -3,11 +3,14 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from chaos_harness.former_names import TOPS
 
 ROOT = Path(__file__).parents[1]
 
 
+@pytest.mark.long
 def test_product_modules_import_each_other_relatively():
     absolute = re.compile(r"^(    )?from chaos_harness\.", re.MULTILINE)
     files = [

@@ -55,6 +55,7 @@ def test_inferred_lock_names_are_printed(options: dict[str, str]) -> None:
     assert "--set lock.value=holder" in result.measures["told"]
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("model", ["cas-register", "kv"])
 @pytest.mark.parametrize(
     "text",

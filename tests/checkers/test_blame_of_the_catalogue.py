@@ -104,6 +104,7 @@ def is_named(entry: Entry, plan: Plan, name: str) -> bool:
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("system", ["broker", "quorum"])
 def test_a_mistake_of_the_server_is_excused_by_no_setting(system: str) -> None:
     excused = {
@@ -116,6 +117,7 @@ def test_a_mistake_of_the_server_is_excused_by_no_setting(system: str) -> None:
     assert excused == ASKED_BY_A_RUN[system]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("system", ["broker", "quorum"])
 def test_a_mistake_of_the_settings_is_told_with_its_setting(system: str) -> None:
     unnamed = {

@@ -27,6 +27,7 @@ def test_the_sources_are_found() -> None:
     assert loops.SOURCE in native.find_sources()
 
 
+@pytest.mark.long
 @pytest.mark.skipif(SANITIZED or not shutil.which("cc"), reason="no C compiler, or a sanitizer run")
 @each_source
 def test_it_compiles_without_warnings(source: Path, tmp_path: Path) -> None:

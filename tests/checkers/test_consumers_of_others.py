@@ -80,6 +80,7 @@ class Log:
             self.told(process, "poll", [["poll"]], [["poll", {"x": read} if read else {}]])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reset_is_told", [True, False])
 def test_only_a_log_that_lost_something_is_accused(reset_is_told: bool) -> None:
     found: Counter[tuple[bool, str]] = Counter()

@@ -183,6 +183,7 @@ def test_an_end_offset_goes_back(produced: History) -> None:
     assert "nonmonotonic-end-offset" in names(LogChecker(), edited(produced, cut))
 
 
+@pytest.mark.sample(6)
 def test_a_committed_output_is_gone(processed: History, rng: random.Random) -> None:
     value = rng.choice(final_records(processed, "output"))[2]
     found = names(ExactlyOnceChecker(), without(processed, value))
@@ -190,6 +191,7 @@ def test_a_committed_output_is_gone(processed: History, rng: random.Random) -> N
     assert found == ({"eos-loss", "torn-txn"} if of != "1" else {"eos-loss"}), part
 
 
+@pytest.mark.sample(6)
 def test_an_input_is_carried_twice(processed: History, rng: random.Random) -> None:
     """By another transaction, which the history has."""
     source, other = rng.sample(final_records(processed, "output"), 2)
@@ -212,6 +214,7 @@ def test_an_output_is_read_whose_transaction_was_aborted(processed: History, rng
     assert names(ExactlyOnceChecker(), damaged) == {"aborted-read"}
 
 
+@pytest.mark.sample(6)
 def test_a_committed_offset_goes_back(processed: History) -> None:
     damaged = edited(
         processed,

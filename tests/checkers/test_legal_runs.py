@@ -34,6 +34,7 @@ def test_both_checkers_are_silent_on_eos(rng: random.Random, steps: int) -> None
         assert not result.anomalies
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", seeds(40, at_once=10))
 def test_long_runs_are_valid(seed: int) -> None:
     rng = random.Random(seed)

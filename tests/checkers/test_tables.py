@@ -55,6 +55,7 @@ def check_file(path: Path, checker: str, context: CheckContext) -> dict[str, Any
     return {**msgspec.to_builtins(result), "report": report}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", seeds(5))
 @pytest.mark.parametrize("checker", CONFIGS)
 def test_both_paths_agree(checker: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -78,6 +79,7 @@ def test_both_paths_agree(checker: str, seed: int, tmp_path: Path, monkeypatch: 
     assert columnar["valid"] and columnar["invalid"], "the histories no longer reach the columnar path"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(5))
 def test_both_readers_give_the_same_columns(seed: int, tmp_path: Path) -> None:
     rng, path, accepted = random.Random(seed), tmp_path / "events.jsonl", 0

@@ -74,6 +74,7 @@ def check_file(path, checker):
     return found, isinstance(history, FileHistory)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(2))
 @pytest.mark.parametrize("format", ["edn", "csv"])
 @pytest.mark.parametrize("checker", ["linearizable", "set-full", "counter", "total-queue", "bank"])
@@ -93,6 +94,7 @@ def test_the_translation_does_not_change_a_result(checker, format, seed, tmp_pat
     assert translated >= {"valid", "invalid"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 @pytest.mark.parametrize("format", ["edn", "csv"])
 def test_a_damaged_line_is_translated_exactly_or_not_at_all(format, seed, tmp_path):
@@ -134,6 +136,7 @@ def test_what_json_cannot_express_is_left_to_the_general_reader(format, text, tm
     assert translation.translate_to_json_lines(tmp_path / "history", format) is None
 
 
+@pytest.mark.long
 def test_the_temporary_file_lasts_as_long_as_the_history(tmp_path, monkeypatch):
     monkeypatch.setattr(translation, "MIN_FILE_BYTES", 0)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))

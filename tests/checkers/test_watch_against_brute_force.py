@@ -97,6 +97,7 @@ def precedes(one: Operation, other: Operation) -> bool:
     return get_end(one).index < other.invoke.index
 
 
+@pytest.mark.long
 def test_a_history_is_invalid_exactly_if_no_log_explains_it() -> None:
     verdicts: list[bool] = []
 

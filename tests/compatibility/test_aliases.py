@@ -79,6 +79,7 @@ def test_no_old_module_name_is_reused():
     assert [p for p in paths if p.with_suffix(".py").exists() or (p / "__init__.py").exists()] == []
 
 
+@pytest.mark.long
 def test_an_old_module_is_the_current_module_however_it_is_imported():
     done = run_python(
         "-c",
@@ -96,6 +97,7 @@ def test_an_old_module_is_the_current_module_however_it_is_imported():
     ], done.stderr
 
 
+@pytest.mark.long
 def test_an_old_module_runs_as_a_program():
     done = run_python("-m", "chaos_harness.systems.program", "--help")
     assert "--environment" in done.stdout, done.stderr

@@ -24,6 +24,7 @@ def said(script: str, folder: Path, *options: str) -> subprocess.CompletedProces
     )
 
 
+@pytest.mark.long
 def test_former_names_are_the_modules_of_today_and_told_once(tmp_path: Path) -> None:
     run = said(
         "import harness.workload, harness.sim.loop, systems.kafka.client\n"
@@ -41,6 +42,7 @@ def test_former_names_are_the_modules_of_today_and_told_once(tmp_path: Path) -> 
     ]
 
 
+@pytest.mark.long
 def test_everything_that_a_program_could_import_is_there(tmp_path: Path) -> None:
     for name in HARNESS_MODULES_0_1:
         assert find_spec(get_current_name(f"harness.{name}")) is not None, name
@@ -66,6 +68,7 @@ def test_a_package_of_ones_own_wins_and_misses_modules_in_pythons_words(tmp_path
     assert "chaos" not in run.stderr
 
 
+@pytest.mark.long
 def test_a_folder_without_init_is_nobodys_package_and_misses_modules_in_pythons_words(tmp_path: Path) -> None:
     (tmp_path / "harness").mkdir()
     (tmp_path / "harness" / "mine.py").write_text("")
@@ -84,6 +87,7 @@ def test_pickles_of_former_names_load(tmp_path: Path) -> None:
     assert run.stdout == "chaos_harness.harness.api.results\n", run.stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("former", ["harness.process", "systems.broker"])
 def test_modules_run_by_their_former_names(tmp_path: Path, former: str) -> None:
     run = subprocess.run(

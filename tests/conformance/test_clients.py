@@ -24,6 +24,7 @@ def name(value: object) -> str | None:
     return getattr(value, "__name__", None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("transaction_version", [1, 2])
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=name)
 def test_with_the_bundled_broker(scenario: Scenario, transaction_version: int) -> None:

@@ -61,6 +61,7 @@ async def _polls_until(members: list[GroupMember], reached: Callable[[], bool], 
             read.update([record.value for record in await member.poll(timeout_ms=100)])
 
 
+@pytest.mark.long
 def test_with_the_bundled_broker() -> None:
     async def run(cluster: Cluster, config: dict[str, Any]) -> None:
         host = cluster.client_host(CLIENTS[0])

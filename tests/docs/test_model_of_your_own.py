@@ -7,9 +7,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "custom-models.md"
 
 
+@pytest.mark.long
 def test_the_failure_tells_the_story(tmp_path: Path) -> None:
     section = PAGE.read_text()
     model, test = re.findall(r"```python\n(.*?)```", section, flags=re.DOTALL)

@@ -13,6 +13,7 @@ from chaos_harness.harness.api import registry
 HOW_TO = Path(__file__).parents[2] / "docs" / "how-to"
 
 
+@pytest.mark.long
 def test_the_system_and_the_workload_of_the_docs_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     package, distribution = tmp_path / "my_package", tmp_path / "my_package-1.dist-info"
     package.mkdir()

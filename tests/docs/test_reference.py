@@ -68,6 +68,7 @@ def test_the_lines_of_the_history_page_are_read() -> None:
         parse_line(line.encode(), number)
 
 
+@pytest.mark.long
 def test_the_examples_of_the_python_page_run() -> None:
     names: dict[str, Any] = {}
     for text in examples(REFERENCE / "python.md", "python"):

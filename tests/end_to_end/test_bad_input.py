@@ -101,6 +101,7 @@ def run_folder(recorded: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(recorded, tmp_path / "run"))
 
 
+@pytest.mark.long
 def test_a_torn_last_line_is_told_and_the_rest_is_judged(run_folder: Path) -> None:
     history = run_folder / "history.jsonl"
     history.write_bytes(history.read_bytes()[:-7])
@@ -111,6 +112,7 @@ def test_a_torn_last_line_is_told_and_the_rest_is_judged(run_folder: Path) -> No
     assert "was left out" in line
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("line", "sentence"),
     [
@@ -142,6 +144,7 @@ def test_a_run_of_a_future_version(run_folder: Path, file: str) -> None:
     refused(call("replay", run_folder), "format version 99", "upgrade chaos")
 
 
+@pytest.mark.long
 def test_a_full_disk_keeps_what_was_recorded(tmp_path: Path) -> None:
     """A limit on the size of a file looks to the writer as a full disk does: part of a line fits."""
 

@@ -65,6 +65,7 @@ def wait_for_lines(root: Path, count: int) -> Path:
     raise AssertionError(f"no history with {count} lines in {root}")
 
 
+@pytest.mark.long
 def test_valid_is_exit_code_0_and_leaves_a_report(out: Path) -> None:
     run = chaos_test(out, "--nemesis", "toy-kill")
     assert run.exit_code == 0, run.output
@@ -74,18 +75,21 @@ def test_valid_is_exit_code_0_and_leaves_a_report(out: Path) -> None:
     assert str(out) in run.stdout
 
 
+@pytest.mark.long
 def test_invalid_is_exit_code_1(out: Path) -> None:
     run = chaos_test(out, "--nemesis", "toy-kill", "--bug", "amnesia")
     assert run.exit_code == 1
     assert "lost" in run.stdout
 
 
+@pytest.mark.long
 def test_unknown_is_exit_code_3(out: Path) -> None:
     run = chaos_test(out, "--set", "bag.mischief=bug")
     assert run.exit_code == 3
     assert "TypeError" in run.stdout
 
 
+@pytest.mark.long
 def test_the_json_object(out: Path) -> None:
     told = result_of(chaos_test(out, "--nemesis", "toy-kill", "--bug", "amnesia", "--json", "--seed", "4"))
     assert told["verdict"] == "invalid"
@@ -103,6 +107,7 @@ def test_the_json_object(out: Path) -> None:
     assert Path(run["dir"], "history.jsonl").exists()
 
 
+@pytest.mark.long
 def test_many_seeds_on_all_cores(out: Path) -> None:
     run = chaos_test(out, "--nemesis", "toy-kill", "--runs", "5", "--seed", "10", "--json")
     told = result_of(run)
@@ -114,6 +119,7 @@ def test_many_seeds_on_all_cores(out: Path) -> None:
     assert "never reached: never" in text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "code", "sentence"),
     [
@@ -128,12 +134,14 @@ def test_expectations(out: Path, words: tuple[str, ...], code: int, sentence: st
     assert sentence in run.stdout
 
 
+@pytest.mark.long
 def test_a_drawn_seed_is_printed(out: Path) -> None:
     run = chaos_test(out, "--seed", "random")
     seed = run.stdout.split()[1]
     assert f"--seed {seed}" in json.loads((out / "latest" / "result.json").read_text())["repro"]
 
 
+@pytest.mark.long
 def test_a_schedule_from_a_file(out: Path, tmp_path: Path) -> None:
     schedule = tmp_path / "faults.json"
     schedule.write_text('{"faults":[{"at_ms":1000,"kind":"kill","selector":"leader","duration_ms":500}]}')
@@ -141,6 +149,7 @@ def test_a_schedule_from_a_file(out: Path, tmp_path: Path) -> None:
     assert '"f":"kill"' in (out / "latest" / "history.jsonl").read_text()
 
 
+@pytest.mark.long
 def test_replay_is_the_same_to_the_byte(out: Path) -> None:
     chaos_test(out, "--nemesis", "toy-kill+toy-cut", "--seed", "3")
     [old] = out.glob("2*")
@@ -167,6 +176,7 @@ def test_replay_is_the_same_to_the_byte(out: Path) -> None:
     )
 
 
+@pytest.mark.long
 def test_replay_ignores_the_prose_of_a_stored_run(out: Path) -> None:
     chaos_test(out, "--nemesis", "toy-kill+toy-cut", "--seed", "3")
     [old] = out.glob("2*")
@@ -178,6 +188,7 @@ def test_replay_ignores_the_prose_of_a_stored_run(out: Path) -> None:
     assert "the same run: identical history and event trace" in replay.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after"),
     [('"type":"ok","f":"add"', '"type":"fail","f":"add"'), ('"verified":true', '"verified":false')],
@@ -194,17 +205,20 @@ def test_replay_detects_a_changed_field(out: Path, before: str, after: str) -> N
     assert f"NOT the same run: history.jsonl line {line}:" in replay.stdout
 
 
+@pytest.mark.long
 def test_a_replay_of_an_undisturbed_run_keeps_its_verdict(out: Path) -> None:
     chaos_test(out)
     assert call("replay", out / "latest", "--out", out).exit_code == 0
 
 
+@pytest.mark.long
 def test_two_processes_agree(out: Path) -> None:
     run = chaos_test(out, "--nemesis", "toy-kill", "--verify-determinism")
     assert run.exit_code == 0
     assert "deterministic: history" in run.stdout
 
 
+@pytest.mark.long
 def test_check_judges_again_and_changes_nothing(out: Path) -> None:
     chaos_test(out, "--nemesis", "toy-kill", "--bug", "amnesia")
     folder = out / "latest"
@@ -218,6 +232,7 @@ def test_check_judges_again_and_changes_nothing(out: Path) -> None:
     assert (folder / "result.json").read_bytes() == before
 
 
+@pytest.mark.long
 def test_what_a_checker_had_failed_at_is_judged_anew(out: Path) -> None:
     chaos_test(out)
     path = out / "latest" / "result.json"
@@ -245,6 +260,7 @@ def test_check_of_a_bare_history_needs_a_checker(out: Path, tmp_path: Path) -> N
     assert "did you mean 'bag-set'" in wrong.stderr
 
 
+@pytest.mark.long
 def test_a_corrupt_history_is_named_with_its_line(out: Path) -> None:
     chaos_test(out)
     path = out / "latest" / "history.jsonl"
@@ -292,6 +308,7 @@ def test_debug_shows_where_a_mistake_was_noticed() -> None:
     assert "Traceback" in run.stderr
 
 
+@pytest.mark.long
 def test_a_future_version_of_a_run_is_told(out: Path) -> None:
     chaos_test(out)
     spec = out / "latest" / "spec.json"
@@ -319,6 +336,7 @@ def test_doctor_finds_a_backend() -> None:
     assert "ready:" in run.stdout
 
 
+@pytest.mark.long
 def test_help_answers_at_once() -> None:
     """The limit is on CPU time, which does not depend on the load of the machine."""
     subprocess.run([sys.executable, "-c", HELP], check=True, capture_output=True)
@@ -337,6 +355,7 @@ def test_help_answers_at_once() -> None:
 HELP = "import sys; sys.argv = ['chaos', '--help']; from chaos_harness.harness.cli import main; main()"
 
 
+@pytest.mark.long
 def test_ctrl_c_ends_a_run_early_and_judges_it(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--nemesis", "toy-kill", "--out", out, "--json")
     running = process(*words)
@@ -350,6 +369,7 @@ def test_ctrl_c_ends_a_run_early_and_judges_it(out: Path) -> None:
     assert '"f":"read"' in (out / "latest" / "history.jsonl").read_text().splitlines()[-1]
 
 
+@pytest.mark.long
 def test_sigterm_ends_a_run_as_one_ctrl_c_does_however_often_it_comes(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--nemesis", "toy-kill", "--out", out, "--json")
     running = process(*words)
@@ -363,6 +383,7 @@ def test_sigterm_ends_a_run_as_one_ctrl_c_does_however_often_it_comes(out: Path)
     assert '"f":"read"' in (out / "latest" / "history.jsonl").read_text().splitlines()[-1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("whole_group", [False, True])
 def test_sigterm_ends_a_campaign_and_keeps_what_is_done(out: Path, whole_group: bool) -> None:
     words = ("test", *BAG, "--time-limit", "10m", "--runs", "40", "--cores", "1", "--out", out, "--json")
@@ -379,6 +400,7 @@ def test_sigterm_ends_a_campaign_and_keeps_what_is_done(out: Path, whole_group: 
     assert len(told["runs"]) < 5
 
 
+@pytest.mark.long
 def test_ctrl_c_twice_stops_at_once_and_still_judges(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--set", "bag.mischief=spin")
     running = process(*words, "--concurrency", "1", "--out", out, "--json")
@@ -394,6 +416,7 @@ def test_ctrl_c_twice_stops_at_once_and_still_judges(out: Path) -> None:
     assert run["ops"]["ok"] > 100
 
 
+@pytest.mark.long
 def test_ctrl_c_ends_a_campaign_and_keeps_what_is_done(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "10m", "--runs", "40", "--cores", "1", "--out", out, "--json")
     running = process(*words)
@@ -408,6 +431,7 @@ def test_ctrl_c_ends_a_campaign_and_keeps_what_is_done(out: Path) -> None:
     assert len(told["runs"]) < 5
 
 
+@pytest.mark.long
 def test_a_campaign_that_is_killed_leaves_no_worker(out: Path) -> None:
     running = process("test", *BAG, "--time-limit", "10m", "--runs", "40", "--cores", "1", "--out", out)
     wait_for_lines(out, 100)
@@ -505,6 +529,7 @@ def children(pid: int) -> list[int]:
     return found + [below for child in found for below in children(child)]
 
 
+@pytest.mark.long
 def test_kill_9_loses_no_line_and_check_judges_what_is_there(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--nemesis", "toy-kill", "--out", out)
     running = process(*words)
@@ -523,6 +548,7 @@ def test_kill_9_loses_no_line_and_check_judges_what_is_there(out: Path) -> None:
     assert (folder / "result.json").exists()
 
 
+@pytest.mark.long
 def test_the_hash_seed_is_pinned(out: Path) -> None:
     digests = []
     for seed in ("1", "2"):

@@ -27,6 +27,7 @@ def measures(result: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.long
 def test_a_group_whose_brokers_die_processes_everything(tmp_path: Path) -> None:
     code, result, folder = run(
         tmp_path, "--workload", "group", "--nemesis", "kill", "--time-limit", "12", "--seed", "1"

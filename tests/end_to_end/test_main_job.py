@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.cli.group import chaos
@@ -36,6 +37,7 @@ def test_the_main_job_ends_with_a_verdict_a_history_and_a_report(tmp_path: Path)
     assert json.loads(judged.stdout)["runs"][0]["ops"] == result["ops"]
 
 
+@pytest.mark.long
 def test_acks_1_loses_what_a_deposed_leader_acknowledged(tmp_path: Path) -> None:
     """Cut off from its peers but not from its clients, it goes on acknowledging what nobody will fetch."""
     cut = {

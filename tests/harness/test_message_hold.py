@@ -43,12 +43,14 @@ def measure_ms_until_isr_shrinks(root, *faults):
     return (shrunk["time"] - outcome.result.phases.main_ns) / 1e6
 
 
+@pytest.mark.long
 def test_a_message_arrives_when_the_fault_ends_unless_its_retry_overtakes_it(tmp_path):
     assert measure_ms_until_isr_shrinks(tmp_path) < 1_200
     assert 1_300 <= measure_ms_until_isr_shrinks(tmp_path, hold("alter-partition", 1_200)) < 1_350
     assert 1_350 < measure_ms_until_isr_shrinks(tmp_path, hold("alter-partition", 3_800)) < 3_000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("optional", "verdict"), [(False, "unknown"), (True, "valid")])
 def test_a_message_that_is_never_sent_makes_the_run_inconclusive_unless_it_is_optional(optional, verdict):
     result = execute_spec(
@@ -57,6 +59,7 @@ def test_a_message_that_is_never_sent_makes_the_run_inconclusive_unless_it_is_op
     assert (result.verdict, result.faults["bitten"]) == (verdict, 1)
 
 
+@pytest.mark.long
 def test_an_optional_hold_alone_tests_nothing():
     result = execute_spec(build_spec(hold("write-txn-markers", 1_000, optional=True)), root=None).result
     assert result.verdict == "unknown"

@@ -35,6 +35,7 @@ def test_a_run_is_judged_and_reported(data: Path) -> None:
     assert "was sent once by process 0" in (data / "run" / "report.html").read_text()
 
 
+@pytest.mark.long
 def test_a_simulated_run_replays_as_another_one_and_the_version_is_named(data: Path) -> None:
     """The simulated network has learnt how Linux ends connections since."""
     run = call("replay", "run")
@@ -50,6 +51,7 @@ def test_a_run_is_shrunk(data: Path) -> None:
     assert "duplicate" in run.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "told"),
     [
@@ -65,6 +67,7 @@ def test_a_corpus_is_replayed_before_the_suite(data: Path, words: tuple[str, ...
     assert f"one acknowledgement: {told}" in run.stdout
 
 
+@pytest.mark.long
 def test_a_journal_and_a_sweep_go_on(data: Path) -> None:
     """What another series of versions found is kept, and asked anew."""
     journal = data / "journal.jsonl"

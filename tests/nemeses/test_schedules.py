@@ -123,6 +123,7 @@ def test_a_schedule_can_be_carried_out_whatever_is_drawn(
     check(nemesis.schedule(topology, time_limit_ms, rng, {}), topology, time_limit_ms, nemesis.needs)
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("name", NEMESES)
 def test_the_same_seed_gives_the_same_schedule(name: str) -> None:
     def draw(seed: int) -> Schedule:

@@ -61,6 +61,7 @@ def run(schedule: Schedule, workload: str, *, profile: str = "", **settings: Any
     return execute_spec(spec, root=None).result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("schedule", "workload", "asked", "anomaly"),
     [
@@ -80,6 +81,7 @@ def test_a_directed_schedule_shows_its_anomaly(
     assert anomaly in {a.name for a in result.anomalies}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("schedule", "workload", "asked"),
     [

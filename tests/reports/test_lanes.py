@@ -6,6 +6,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from chaos_harness.harness.api.events import DescribedEvent, describe_events
 from chaos_harness.harness.api.history.ops import NEMESIS, Op, Operation
 from chaos_harness.harness.api.node import NodeEvent
@@ -205,6 +207,7 @@ def test_a_final_read_long_after_everything_is_left_out_of_the_view() -> None:
     assert choose_zoom_range_for_anomaly([9, 40, 55]) == (9, 55)
 
 
+@pytest.mark.long
 def test_coordinators_of_a_run_without_faults_are_handed_over_to_nobody(tmp_path: Path) -> None:
     """Those of transactions and those of groups are others, also where their partitions have the same number."""
     outcome = execute_spec(Spec(workload="eos", seed=1, time_limit_ms=2_000), root=tmp_path)

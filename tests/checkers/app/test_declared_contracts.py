@@ -48,6 +48,7 @@ HEADER = "def expect(input): return Message(key='a', headers={'type': 'paid'})"
 NEW, PAID, TWO_TOPICS = bill(1, step="new"), bill(1, step="paid"), {"output": "invoices,dead"}
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("source", "inputs", "outputs", "options", "answer"),
     [

@@ -123,6 +123,7 @@ HABITS: dict[str, dict[str, str]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("watched", [False, True])
 @pytest.mark.parametrize("habit", HABITS)
 def test_what_goes_wrong_is_put_down_to_the_habit(habit: str, watched: bool) -> None:

@@ -109,6 +109,7 @@ def test_against_every_order(name: str, seed: int) -> None:
     agreed(name, drawn(random.Random(seed), name, most=6))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", sorted(ASKED))
 def test_both_answers_are_told(name: str) -> None:
     told = [agreed(name, drawn(random.Random(seed), name, most=6)) for seed in range(150)]
@@ -231,6 +232,7 @@ def test_values_of_a_stack_are_nested_in_c_as_in_python(seed: int, count: int, w
     assert stacks.is_lifo_in_c(*columns) is stacks.is_lifo_order(*columns)
 
 
+@pytest.mark.long
 @pytest.mark.native
 def test_a_deep_stack_is_judged() -> None:
     """Two thousand are pushed before the first is popped; then two come out in the wrong order."""

@@ -80,6 +80,7 @@ def test_what_was_sold_twice(tmp_path: Path, last: tuple[str, ...], verdict: str
     assert result.verdict == verdict
 
 
+@pytest.mark.long
 def test_assertions_hold_without_those_of_python(tmp_path: Path) -> None:
     sold = history(*BOTH, "1 ok take 1")
     lines = [json.dumps({"index": n, "time": n, **event}) + "\n" for n, event in enumerate(sold)]
@@ -252,6 +253,7 @@ def step(stock, f, value, answer):
 """
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("text", "fits", "never"),
     [
@@ -290,6 +292,7 @@ def test_an_operation_that_crashed_may_have_had_any_answer(
     assert chaos_harness.check([*events[:2], *both], model=path).verdict == "invalid"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("does", "at"),
     [

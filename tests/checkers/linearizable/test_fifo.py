@@ -81,6 +81,7 @@ def test_each_anomaly_and_its_legal_neighbour(what: str, illegal: str, legal: st
     assert agreed(events(legal))
 
 
+@pytest.mark.long
 def test_ten_thousand_operations_that_overlap() -> None:
     """Five at once, and a backlog of hundreds; then one value is swapped with its successor's."""
     rng, queue, made = random.Random(3), deque[int](), []

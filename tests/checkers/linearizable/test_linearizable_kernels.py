@@ -50,6 +50,7 @@ def test_what_a_model_raises_comes_through() -> None:
             search(history, broken, 1_000, lambda: False)
 
 
+@pytest.mark.long
 @needs_a_compiler
 def test_time_that_is_over_ends_both() -> None:
     adds = [Call("add", 2**n, None, 0, 100) for n in range(13)]
@@ -61,6 +62,7 @@ def test_time_that_is_over_ends_both() -> None:
         assert search(history, states, 50_000, lambda: False).legal is False
 
 
+@pytest.mark.long
 def test_without_a_compiler_the_twin_serves(tmp_path: Path) -> None:
     """Programs are looked for on a path that has none, and nothing is built yet."""
     asked = (

@@ -58,6 +58,7 @@ def shift_a_read(rng: random.Random, ops: list[Op]) -> list[Op]:
     return ops
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "damage", [pytest.param(swap_a_value, marks=pytest.mark.long), drop_an_ok, shift_a_read]
 )

@@ -207,6 +207,7 @@ def test_transactions_without_micro_operations_say_nothing(tmp_path: Path) -> No
     assert result.reason == "0 of 1 transactions committed a read"
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("asked", "verdict"),
     [

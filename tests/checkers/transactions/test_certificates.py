@@ -38,6 +38,7 @@ def order(name: str, level: str) -> list[str]:
     return told
 
 
+@pytest.mark.long
 def test_a_valid_history_comes_with_an_order_that_explains_it() -> None:
     skew = "G2-item--write-skew-over-values-that-were-loaded.invalid"
     assert order(skew, "snapshot-isolation") == ["T1", "T4 reads", "T5 reads", "T4 commits", "T5 commits"]

@@ -49,6 +49,7 @@ def test_a_level_stands_if_some_order_has_it(lists: bool, rng: random.Random) ->
     agree(black_box(rng, lists=lists), lists=lists)
 
 
+@pytest.mark.long
 @BOTH
 def test_of_the_levels_many_stand_and_many_fall(lists: bool) -> None:
     tally = sum(

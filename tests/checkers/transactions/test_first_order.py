@@ -103,6 +103,7 @@ def test_reads_that_show_an_order_that_goes_round_in_a_circle() -> None:
     assert answer.verdict == "invalid" and answer.anomalies[0].name == "G0"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("level", "apart"),
     [("strict-serializable", False), ("serializable", False), ("snapshot-isolation", True)],

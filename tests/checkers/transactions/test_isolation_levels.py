@@ -25,6 +25,7 @@ def judged(seed: int, level: str, *, lists: bool) -> Result:
     return ElleChecker().check(history, CheckContext(options=options))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lists", [True, False], ids=["list-append", "rw-register"])
 @pytest.mark.parametrize("level", LEVELS)
 def test_nothing_forbidden_is_reported_and_all_that_is_allowed_is_found(level: str, lists: bool) -> None:

@@ -45,6 +45,7 @@ def test_the_same_result(lists: bool, rng: random.Random) -> None:
     agree(black_box(rng, lists=lists), lists=lists)
 
 
+@pytest.mark.long
 @BOTH
 def test_the_same_anomalies_of_databases(lists: bool) -> None:
     found: Counter[str] = Counter()

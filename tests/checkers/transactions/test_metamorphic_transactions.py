@@ -73,11 +73,13 @@ def original(history: History, lists: bool, *, as_numbered: bool = False) -> set
     return names(numbered(history.ops) if as_numbered else history, lists)
 
 
+@pytest.mark.sample(6)
 def test_other_names_of_keys_and_values(case: Case) -> None:
     history, lists = case
     assert names(History(renamed(history, "n")), lists) == original(history, lists)
 
 
+@pytest.mark.sample(6)
 def test_values_that_are_no_numbers(case: Case) -> None:
     """Lists and fractions, which have no place in an array."""
     history, lists = case
@@ -94,12 +96,14 @@ def test_values_that_are_no_numbers(case: Case) -> None:
     assert names(History(ops), lists) == original(history, lists)
 
 
+@pytest.mark.sample(6)
 def test_other_indices_and_times(case: Case) -> None:
     history, lists = case
     other = [msgspec.structs.replace(op, index=op.index * 7 + 3, time=op.time * 2 + 1) for op in history.ops]
     assert names(History(other), lists) == original(history, lists)
 
 
+@pytest.mark.sample(3)
 def test_the_same_once_more_with_other_names(case: Case) -> None:
     """Afterwards, at the same time, and interleaved."""
     history, lists = case
@@ -109,6 +113,7 @@ def test_the_same_once_more_with_other_names(case: Case) -> None:
     assert set(ruled_out(numbered(mixed), lists)) == set(ruled_out(history, lists))
 
 
+@pytest.mark.sample(6)
 def test_operations_of_another_kind_and_of_the_nemesis(case: Case) -> None:
     history, lists = case
     ops: list[Op] = []
@@ -120,6 +125,7 @@ def test_operations_of_another_kind_and_of_the_nemesis(case: Case) -> None:
     assert names(numbered(ops), lists) == original(history, lists)
 
 
+@pytest.mark.sample(6)
 def test_an_unknown_transaction_that_nobody_saw(case: Case) -> None:
     history, lists = case
     f = "append" if lists else "w"
@@ -133,6 +139,7 @@ def test_an_unknown_transaction_that_nobody_saw(case: Case) -> None:
     assert names(added, lists) == original(history, lists, as_numbered=True)
 
 
+@pytest.mark.sample(6)
 def test_a_failed_transaction_that_nobody_saw(case: Case) -> None:
     history, lists = case
     unseen: list[Any] = [["append" if lists else "w", 0, 100_001]]

@@ -78,6 +78,7 @@ def test_what_it_explains_is_strict_serializable(lists: bool, rng: random.Random
     explained(rng, lists=lists)
 
 
+@pytest.mark.long
 @BOTH
 def test_it_explains_many_and_not_all(lists: bool) -> None:
     answers = [explained(random.Random(seed), lists=lists) for seed in range(60)]

@@ -90,6 +90,7 @@ def get_columns(transactions: Transactions) -> dict[str, Any]:
     return {name: column.tolist() for name, column in columns.items() if isinstance(column, np.ndarray)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("model", ["list-append", "rw-register"])
 @pytest.mark.parametrize("syntax", ["standard", "json", "edn"])
 def test_damaged_histories(

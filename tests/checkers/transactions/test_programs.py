@@ -41,6 +41,7 @@ WAYS: dict[str, Callable[[str, Any], Any]] = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
 def test_micro_operations_have_other_forms(tmp_path: Path, way: Callable[[str, Any], Any]) -> None:
     for seen, verdict in ((2, "valid"), (1, "invalid")):
@@ -53,6 +54,7 @@ def test_micro_operations_have_other_forms(tmp_path: Path, way: Callable[[str, A
         assert verdicts(tmp_path, events, "rw-register") == {verdict}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("answers", [(1, 2), ("OK", "OK"), (None, None)], ids=["lengths", "words", "nothing"])
 def test_what_a_write_answers_is_not_what_it_wrote(tmp_path: Path, answers: tuple[Any, Any]) -> None:
     for seen, verdict in (([5, 6], "valid"), ([6, 5], "invalid")):

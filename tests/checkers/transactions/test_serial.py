@@ -43,11 +43,13 @@ def test_the_same_result(rng: random.Random) -> None:
     explained(black_box(rng, lists=True))
 
 
+@pytest.mark.long
 def test_it_explains_many_and_not_all() -> None:
     answers = [explained(black_box(random.Random(seed), lists=True)) for seed in range(100)]
     assert 10 < answers.count(True) < 90
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("level", LEVELS)
 def test_databases(level: str) -> None:
     for seed in range(10):

@@ -93,6 +93,7 @@ def test_history_is_judged_as_its_name_says(path: Path) -> None:
         assert any(character.isdigit() for character in result.reason)
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("path", FILES, ids=[f"{p.parent.name}/{p.stem}" for p in FILES])
 def test_read_as_columns_it_is_judged_the_same(path: Path) -> None:
     checker = ElleChecker()

@@ -51,6 +51,7 @@ def test_a_name_that_it_does_not_have() -> None:
         _ = chaos_harness.Wrokload  # type: ignore[attr-defined]
 
 
+@pytest.mark.long
 def test_a_run_returns_its_verdict_and_keeps_its_folder(tmp_path: Path) -> None:
     result = chaos_harness.run(system="quorum", workload="register", time_limit=2, seed=3, out=tmp_path)
     assert (result.verdict, result.seed) == (Verdict.VALID, 3)
@@ -99,6 +100,7 @@ def test_a_history_of_operations_is_judged_as_one_of_dictionaries() -> None:
     assert chaos_harness.check(ops, model="register") == chaos_harness.check(events, model="register")
 
 
+@pytest.mark.long
 def test_what_judges_a_simulated_run_starts_without_numpy() -> None:
     """Which takes longer than anything else that a run of a few seconds begins with."""
     program = """

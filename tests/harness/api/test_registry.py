@@ -141,6 +141,7 @@ def test_a_mistake_is_found_whosever_it_is() -> None:
     assert (result.exit_code, result.output.splitlines()[0]) == (0, "sloppy-quorum")
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="counts threads as Linux tells them")
 def test_checkers_bring_no_idle_threads_and_tell_nobody() -> None:
     program = """

@@ -90,6 +90,7 @@ def test_a_mended_program_passes_all_seeds_and_all_schedules() -> None:
     assert runs == 1 + 4 + 4
 
 
+@pytest.mark.long
 def test_several_cores_find_what_one_finds() -> None:
     async def rare() -> None:
         draws = [random.random() for _ in range(2)]
@@ -312,6 +313,7 @@ traces = [Trial(test, reorder=reorder).run(Schedule(seed)).trace for seed in (0,
 """
 
 
+@pytest.mark.long
 def test_a_seed_is_the_same_run_in_another_process() -> None:
     here: dict[str, Any] = {}
     exec(TRACES, here)

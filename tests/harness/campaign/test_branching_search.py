@@ -42,6 +42,7 @@ def run_chaos(folder, *arguments):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True)
 
 
+@pytest.mark.long
 def test_later_faults_and_the_time_limit_do_not_change_the_earlier_part_of_a_ticked_run():
     first = Fault(at_ms=300, kind="kill", selector="b1", duration_ms=400)
     later = Fault(at_ms=1_500, kind="pause", selector="b2", duration_ms=200)
@@ -55,6 +56,7 @@ def test_later_faults_and_the_time_limit_do_not_change_the_earlier_part_of_a_tic
     assert list_early_operations((first,), 1_500) == list_early_operations((first, later), 2_000) != []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("spec", [PRODUCE, Spec(system="quorum", workload="register", nodes=5)])
 def test_every_action_is_a_valid_fault_and_only_one_node_per_role_loses_power(spec):
     plan = resolve_plan(spec)
@@ -71,6 +73,7 @@ def test_every_action_is_a_valid_fault_and_only_one_node_per_role_loses_power(sp
     assert len({fault.selector for fault in faults if fault.kind == "power"}) == len(roles)
 
 
+@pytest.mark.long
 def test_the_survey_restricts_actions_to_the_links_messages_and_steps_in_use():
     survey, topology = survey_test(TICKED), resolve_plan(TICKED).topology
     actions = {action.name: action for action in select_actions(topology, FAULT_KINDS, 0, survey)}
@@ -204,6 +207,7 @@ def observe_run(spec, *faults):
     return features, masks - {frozenset()}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("bugs", "masks"),
     [((), set()), (("alter-partition-ignores-partition-epoch",), {frozenset({"b1", "b3"})})],
@@ -307,7 +311,7 @@ def test_a_suite_explores_and_records_the_finding_in_its_corpus(tmp_path):
     assert "the failure recurred: lost-write" in again.stdout
 
 
-@pytest.mark.long
+@pytest.mark.campaign
 @pytest.mark.timeout(400)
 def test_a_search_finds_an_application_that_commits_first(tmp_path):
     examples = Path(__file__).parents[3] / "examples" / "python"

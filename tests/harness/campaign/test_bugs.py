@@ -72,6 +72,7 @@ AMNESIA = Entry(
 )
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_a_mistake_is_caught_and_its_twin_is_silent() -> None:
     [proof] = run_bug_verification(

@@ -51,6 +51,7 @@ def ci(*words: str) -> tuple[int, str]:
     return done.exit_code, done.output
 
 
+@pytest.mark.long
 def test_a_right_suite_passes_and_leaves_no_folders(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT + EXPECTED)
     code, told = ci("--junit", "junit.xml", "--summary", "summary.md")
@@ -118,6 +119,7 @@ def test_a_replay_takes_over_what_has_changed_in_its_test_and_nothing_else() -> 
     assert replay_spec(entry, msgspec.structs.replace(today, workload="txn")) == shrunk
 
 
+@pytest.mark.long
 def test_what_proves_nothing_is_unknown(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT.replace("node-served", "never"))
     code, told = ci()
@@ -125,6 +127,7 @@ def test_what_proves_nothing_is_unknown(repository: Path) -> None:
     assert "2 runs never reached never (cannot happen)" in told
 
 
+@pytest.mark.long
 def test_a_run_that_proves_nothing_says_how_to_see_it_again(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT.replace("time-limit = 8", "rate = 0.5\ntime-limit = 1"))
     code, told = ci()
@@ -133,6 +136,7 @@ def test_a_run_that_proves_nothing_says_how_to_see_it_again(repository: Path) ->
     assert "; reproduce: chaos test --system toy-bag --workload bag --nemesis toy-kill --rate 0.5" in told
 
 
+@pytest.mark.long
 def test_a_budget_is_kept(repository: Path) -> None:
     (repository / "chaos.toml").write_text('budget = "0.1ms"\n' + RIGHT)
     code, told = ci()
@@ -143,6 +147,7 @@ def test_a_budget_is_kept(repository: Path) -> None:
     assert msgspec.json.decode(told)["tests"][0]["runs"] == 2
 
 
+@pytest.mark.long
 def test_shards_cover_the_suite_once(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT + EXPECTED + WRONG)
     tests = suite.load_suite(Path("chaos.toml")).tests
@@ -235,6 +240,7 @@ def test_a_corpus_that_is_named_must_be_there(repository: Path) -> None:
     assert "the directory failures does not exist" in told
 
 
+@pytest.mark.long
 def test_the_xml_has_no_character_that_xml_has_not(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT.replace("a bag", "a \\u001b[31m bag"))
     code, told = ci("--junit", "junit.xml")

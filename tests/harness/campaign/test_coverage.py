@@ -87,6 +87,7 @@ def test_one_run_that_reached_it_is_enough_and_an_anomaly_stays_one() -> None:
     assert found.verdict is Verdict.INVALID
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_on_the_command_line(tmp_path: Path) -> None:
     words = ["test", "--system", "toy-bag", "--workload", "bag", "--time-limit", "1", "--out", str(tmp_path)]

@@ -117,6 +117,7 @@ def test_a_journal_is_gone_on_from_as_long_as_the_series_lasts(monkeypatch: pyte
     assert not {*now} & {*first}
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_many_seeds_go_on_from_a_journal(tmp_path: Path) -> None:
     words = [

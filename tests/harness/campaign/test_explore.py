@@ -45,6 +45,7 @@ def test_a_mutant_is_a_schedule_of_the_same_kinds_within_the_run(
     assert all(fault.duration_ms is None or fault.duration_ms >= 1 for fault in made.faults)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_the_search_is_the_same_on_one_core_and_grows() -> None:
     spec = Spec(system="toy-bag", workload="bag", nemesis="toy-kill", time_limit_ms=2_000)
@@ -60,6 +61,7 @@ def test_the_search_is_the_same_on_one_core_and_grows() -> None:
     assert not first.found
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_it_goes_on_from_its_journal(tmp_path: Path) -> None:
     spec = Spec(system="toy-bag", workload="bag", nemesis="toy-kill", time_limit_ms=2_000)
@@ -76,6 +78,7 @@ def test_it_goes_on_from_its_journal(tmp_path: Path) -> None:
     assert second.kept[: len(first.kept)] == first.kept
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_what_it_finds_on_the_way_is_told(tmp_path: Path) -> None:
     words = [
@@ -114,6 +117,7 @@ def test_what_it_finds_on_the_way_is_told(tmp_path: Path) -> None:
         msgspec.json.decode(path.read_bytes(), type=Schedule)
 
 
+@pytest.mark.long
 def test_more_of_the_same_is_no_news(toy: None) -> None:
     from chaos_harness.harness.campaign.runs import summarize_run
     from chaos_harness.harness.run.execute import execute_spec
@@ -127,6 +131,7 @@ def test_more_of_the_same_is_no_news(toy: None) -> None:
 # ── studies ──────────────────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.long
 def test_a_study_answers_in_words(toy: None, tmp_path: Path) -> None:
     file = tmp_path / "question.toml"
     file.write_text(

@@ -84,6 +84,7 @@ def test_names_are_unique_and_listed():
     assert len({bug["name"] for bug in listed}) == len(RECORD.bugs) > 0
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("bug", RECORD.bugs, ids=lambda bug: bug.name)
 def test_an_entry_is_complete_and_measured(bug):
     assert bug.source.startswith("https://")

@@ -50,6 +50,7 @@ def pool(toy: None) -> Iterator[ProcessPool]:
         yield made
 
 
+@pytest.mark.long
 def test_what_is_left_has_one_fault_and_a_few_operations(failing: Case, pool: ProcessPool) -> None:
     shrunk = Search(pool, "lost-write", Budget(runs=400, seconds=100)).run(failing)
     assert shrunk.before.faults == len(failing.spec.schedule.faults) > 3  # type: ignore[union-attr]
@@ -62,6 +63,7 @@ def test_what_is_left_has_one_fault_and_a_few_operations(failing: Case, pool: Pr
     assert "lost-write" in {a.name for a in again.result.anomalies}
 
 
+@pytest.mark.long
 def test_the_budget_ends_the_search_with_what_it_has(failing: Case, pool: ProcessPool) -> None:
     shrunk = Search(pool, "lost-write", Budget(runs=6)).run(failing)
     assert shrunk.exhausted
@@ -69,6 +71,7 @@ def test_the_budget_ends_the_search_with_what_it_has(failing: Case, pool: Proces
     assert shrunk.final_size <= shrunk.before
 
 
+@pytest.mark.long
 def test_a_run_without_the_anomaly_is_refused(failing: Case, pool: ProcessPool) -> None:
     sound = Case(msgspec.structs.replace(failing.spec, bugs=()), failing.operations)
     with pytest.raises(UserError, match="does not show 'lost-write' again"):
@@ -198,6 +201,7 @@ def under_pytest(path: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, capture_output=True, text=True, check=False, cwd=path.parent)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "complaint"),
     [

@@ -74,6 +74,7 @@ def test_later_runs_begin_with_what_was_rare() -> None:
     assert not any(spec.episodes for spec in campaign(2, random.Random(0), guided=False))
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_each_run_is_repeated_by_what_is_printed_of_it(tmp_path: Path) -> None:
     test = ["test", "--system", "toy-bag", "--workload", "bag", "--nemesis", "toy-kill", "--time-limit", "2"]

@@ -77,6 +77,7 @@ def test_a_prediction_that_means_nothing_is_refused(text: str, complaint: str) -
         parse_expected_anomalies(text, KNOWN)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", matrix.list_bundled_sweep_definitions())
 def test_the_shipped_tables_can_be_run(name: str) -> None:
     matrix.validate_matrix(matrix.load_matrix(name))
@@ -101,6 +102,7 @@ def toy_matrix(toy: None) -> Matrix:
     )
 
 
+@pytest.mark.long
 def test_every_cell_says_what_its_runs_found(toy_matrix: Matrix, tmp_path: Path) -> None:
     folder = sweeps.create_sweep_directory(tmp_path, toy_matrix)
     seen: list[sweeps.Progress] = []
@@ -159,6 +161,7 @@ def test_a_table_is_asked_of_another_system_and_of_some_columns() -> None:
     assert safe.predict == {"kill": "-", "unclean": "-"}
 
 
+@pytest.mark.long
 def test_an_interrupted_sweep_goes_on_where_it_was(toy_matrix: Matrix, tmp_path: Path) -> None:
     folder = sweeps.create_sweep_directory(tmp_path, toy_matrix)
     begun = sweeps.run_sweep(folder, Interrupted(2, of_command=True), lambda so_far, run: None)
@@ -198,6 +201,7 @@ class Failing(ProcessPool):
         raise UserError("cannot write: No space left on device")
 
 
+@pytest.mark.long
 def test_what_ends_a_sweep_keeps_its_finished_runs(
     toy: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -240,6 +244,7 @@ def forgotten(specs: list[bytes], words: list[str]) -> list[bytes]:
     raise CancelledError("scheduler-restart")
 
 
+@pytest.mark.long
 def test_a_task_that_dask_has_lost_is_told_in_one_line(
     toy_matrix: Matrix, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -25,6 +25,7 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return store_run(tmp_path_factory.mktemp("runs"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["history.jsonl", "spec.json", "result.json"])
 @pytest.mark.parametrize("option", ["--report", "--witness"])
 def test_check_does_not_overwrite_a_run(run: Path, option: str, name: str) -> None:

@@ -52,6 +52,7 @@ def test_what_the_line_says() -> None:
     assert "anomal" not in format_progress_line(live, 0)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_watching_a_run_changes_nothing_in_it(tmp_path: Path) -> None:
     spec = Spec(system="toy-bag", workload="bag", nemesis="toy-kill", bugs=("amnesia",), time_limit_ms=5_000)

@@ -121,6 +121,7 @@ def test_its_own_addresses_stay_its_own(links: Links, host: str) -> None:
             end.sendall(b"over")
 
 
+@pytest.mark.long
 def test_nodes_have_it(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         network = world.nodes["n1"].network

@@ -60,6 +60,7 @@ def test_what_was_done_is_proven_by_its_answers_and_undone_in_the_end(tmp_path: 
     assert server.done.read_text().split() == ["pause", "resume", "kill", "start"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("word", "felt"), [("deaf to", True), ("fond of", False)])
 def test_a_cut_between_servers_is_proven_by_who_misses_whom(tmp_path: Path, word: str, felt: bool) -> None:
     """And it is healed in the end, whoever forgets to."""

@@ -86,6 +86,7 @@ def moved(clock: HostClock, ahead_ms: float) -> bool:
     return abs(told_ms - ahead_ms) <= (time.monotonic() - began) * 1000
 
 
+@pytest.mark.long
 def test_it_is_ahead_until_it_is_set_right(host: Host, clock: HostClock, tmp_path: Path) -> None:
     assert moved(clock, 60_000)
     assert host.ahead_s() > 50
@@ -102,6 +103,7 @@ def test_one_that_was_never_moved_is_never_set(host: Host, clock: HostClock) -> 
     assert not (host.folder / "asked").exists()
 
 
+@pytest.mark.long
 def test_it_drifts_in_steps(host: Host, clock: HostClock) -> None:
     before = time.monotonic()
     clock.skew(1_000.0, 3.0)
@@ -117,6 +119,7 @@ def test_it_drifts_in_steps(host: Host, clock: HostClock) -> None:
     assert not clock.is_drifting
 
 
+@pytest.mark.long
 def test_what_keeps_it_right_is_stopped_before_and_started_after(host: Host, clock: HostClock) -> None:
     host.run_services("ssh", "chronyd")
     clock.skew(60_000.0, 1.0)
@@ -129,6 +132,7 @@ def test_what_keeps_it_right_is_stopped_before_and_started_after(host: Host, clo
     assert all(line.startswith("date -u -s @") for line in asked[1:-1])
 
 
+@pytest.mark.long
 def test_a_chronyd_without_systemd_is_told_to_leave_it_alone(host: Host, clock: HostClock) -> None:
     host.add("chronyc", "")
     clock.skew(60_000.0, 1.0)
@@ -137,6 +141,7 @@ def test_a_chronyd_without_systemd_is_told_to_leave_it_alone(host: Host, clock: 
     assert asked == ["chronyc tracking", "chronyc offline", "chronyc online"]
 
 
+@pytest.mark.long
 def test_one_that_cannot_be_set_says_so_and_is_left_with_its_keeper(host: Host, clock: HostClock) -> None:
     host.run_services("chronyd")
     host.add("date", "sys.exit('date: cannot set date: Operation not permitted')")
@@ -147,6 +152,7 @@ def test_one_that_cannot_be_set_says_so_and_is_left_with_its_keeper(host: Host, 
     assert host.services() == ["chronyd"]
 
 
+@pytest.mark.long
 def test_the_note_is_enough_to_set_it_right(host: Host, clock: HostClock, tmp_path: Path) -> None:
     host.run_services("chronyd")
     clock.skew(60_000.0, 1.0)
@@ -158,6 +164,7 @@ def test_the_note_is_enough_to_set_it_right(host: Host, clock: HostClock, tmp_pa
     assert host.services() == ["chronyd"]
 
 
+@pytest.mark.long
 def test_an_agent_whose_harness_is_gone_sets_it_right(host: Host, tmp_path: Path) -> None:
     host.run_services("chronyd")
     words = [

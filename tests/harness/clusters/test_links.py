@@ -157,6 +157,7 @@ def test_a_connection_dialled_over_a_cut_link_stands_after_the_heal() -> None:
     in_a_world(story)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(("how", "arrives"), [("drop", False), ("hold", True)])
 @pytest.mark.parametrize("link", [("a", "b"), ("b", "a")])
 def test_what_was_dialled_through_silence_and_given_up_is_not_heard_later(

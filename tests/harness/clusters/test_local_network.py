@@ -25,6 +25,7 @@ def apart() -> NamespaceNetwork:
     return NamespaceNetwork(0, CLIENTS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("network", [together, apart])
 @pytest.mark.parametrize("ask", [in_a_thread, in_a_process])
 def test_a_client_is_cut_off_whatever_it_dials_with(
@@ -53,6 +54,7 @@ def test_a_cut_that_stops_nothing_proves_nothing(tmp_path: Path) -> None:
     live(tmp_path, together(), story)
 
 
+@pytest.mark.long
 def test_a_cut_is_felt_by_who_comes_later(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         assert (await world.network.cut("client-0", "n2", "drop")).verified is None
@@ -62,6 +64,7 @@ def test_a_cut_is_felt_by_who_comes_later(tmp_path: Path) -> None:
     live(tmp_path, together(), story)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/net/tcp").exists(), reason="only Linux says who dialled")
 @pytest.mark.parametrize("past", [True, False])
 def test_nodes_that_pass_by_their_link_are_noticed(tmp_path: Path, past: bool) -> None:
@@ -79,6 +82,7 @@ def test_nodes_that_pass_by_their_link_are_noticed(tmp_path: Path, past: bool) -
     live(tmp_path, together(shared=True), story)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/net/udp").exists(), reason="only Linux says who hears datagrams")
 def test_nodes_that_may_speak_in_datagrams_are_noticed(tmp_path: Path) -> None:
     async def story(world: World) -> None:
@@ -97,6 +101,7 @@ def test_nodes_that_may_speak_in_datagrams_are_noticed(tmp_path: Path) -> None:
     live(tmp_path, together(shared=True), story)
 
 
+@pytest.mark.long
 def test_clients_that_nobody_knows_are_cut_off_with_all_others(tmp_path: Path) -> None:
     """They have learned the address from the system."""
 

@@ -58,6 +58,7 @@ async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> No
     writer.close()
 
 
+@pytest.mark.long
 def test_a_nodes_own_address_leads_over_the_link(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         own = world.nodes["n2"].get_listen_address("")
@@ -72,6 +73,7 @@ def test_a_nodes_own_address_leads_over_the_link(tmp_path: Path) -> None:
     live(tmp_path, NamespaceNetwork(0, CLIENTS), story)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "host", [HOST, *(pytest.param(other, marks=pytest.mark.long) for other in ("127.0.1.1", "0.0.0.0"))]
 )
@@ -126,6 +128,7 @@ def test_so_do_datagrams(tmp_path: Path) -> None:
     live(tmp_path, NamespaceNetwork(0, CLIENTS), story)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ports", [range(14_999, 10_000, -1), range(27_017, 29_000), range(1)])
 def test_what_listens_on_the_machine_is_there_for_all(tmp_path: Path, ports: range) -> None:
     """A port mapper, a database, a test's own server at any free port."""

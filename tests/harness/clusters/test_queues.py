@@ -54,6 +54,7 @@ def kernel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Kernel:
     return Kernel(programs)
 
 
+@pytest.mark.long
 def test_the_way_to_a_host_is_slow_until_it_is_sound(kernel: Kernel, tmp_path: Path) -> None:
     queues = NetemControl(tmp_path)
     assert queues.find_reason_netem_is_unusable(["10.0.0.9", "10.0.0.8"]) == ""
@@ -67,6 +68,7 @@ def test_the_way_to_a_host_is_slow_until_it_is_sound(kernel: Kernel, tmp_path: P
     assert not (tmp_path / NOTE).exists()
 
 
+@pytest.mark.long
 def test_the_end_undoes_it_and_touches_nothing_else(kernel: Kernel, tmp_path: Path) -> None:
     queues = NetemControl(tmp_path)
     queues.find_reason_netem_is_unusable(["10.0.0.9"])
@@ -85,6 +87,7 @@ def test_queues_that_somebody_has_chosen_are_left_alone(kernel: Kernel, tmp_path
     assert all("show" in line for line in kernel.asked())
 
 
+@pytest.mark.long
 def test_a_kernel_without_netem_says_so(kernel: Kernel, tmp_path: Path) -> None:
     kernel.without_netem()
     assert NetemControl(tmp_path).find_reason_netem_is_unusable(["10.0.0.9"]) == "the kernel has no netem"

@@ -38,6 +38,7 @@ def test_it_is_the_one_of_the_docs() -> None:
     assert text in (ROOT / "tests" / "plugins" / "toy_stutter.py").read_text()
 
 
+@pytest.mark.long
 def test_it_bites_and_is_told_in_its_words() -> None:
     done = execute_spec(spec(period_ms=100), root=None)
     assert done.result.verdict is Verdict.VALID, done.result.reason

@@ -49,6 +49,7 @@ def test_the_nemesis_of_memberships_changes_them_and_loses_nothing() -> None:
         assert result.faults["bitten"] >= 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "change",
     [
@@ -66,12 +67,14 @@ def test_each_change_takes_effect_and_a_partition_meanwhile_does_not_hinder_othe
     assert result.faults["bitten"] == 2
 
 
+@pytest.mark.long
 def test_a_refusal_is_a_fault_that_did_not_bite() -> None:
     result = flock(fault("leave", "n1")).result
     assert result.verdict is Verdict.UNKNOWN
     assert "none of 1 scheduled faults is known to have taken effect" in str(result.reason)
 
 
+@pytest.mark.long
 def test_who_has_left_is_not_asked_to_leave_again() -> None:
     """The undoing of a join, after another fault let the same node leave."""
     result = flock(
@@ -83,6 +86,7 @@ def test_who_has_left_is_not_asked_to_leave_again() -> None:
     assert result.faults["bitten"] == 3
 
 
+@pytest.mark.long
 def test_a_core_is_drawn_from_those_who_are_members() -> None:
     cut = fault("partition", "n3", duration_ms=None)
     result = flock(fault("join", "n4", duration_ms=None), cut, final="core").result

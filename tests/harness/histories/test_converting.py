@@ -124,6 +124,7 @@ JUDGED: dict[str, tuple[dict[str, Any], str]] = {
 }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", JUDGED)
 def test_what_people_have_gets_the_same_verdict_in_each_format(tmp_path: Path, name: str) -> None:
     options, verdict = JUDGED[name]

@@ -69,6 +69,7 @@ def forms(made: list[Step]) -> dict[str, list[dict[str, Any]]]:
     }
 
 
+@pytest.mark.long
 def test_every_form_has_the_verdict_of_the_events() -> None:
     met = set()
     for seed in range(40):
@@ -81,6 +82,7 @@ def test_every_form_has_the_verdict_of_the_events() -> None:
     assert met == {"valid", "invalid"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("answer", "may_be_refused"),
     [

@@ -28,6 +28,7 @@ def with_hole(path: Path, text: str, size: int) -> Path:
     return path
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "text", "size", "says"),
     [
@@ -51,6 +52,7 @@ def test_a_large_file_is_not_taken_into_memory(
             check(file, model=model)
 
 
+@pytest.mark.long
 def test_a_mistake_in_a_large_file_is_told_and_not_its_size(tmp_path: Path) -> None:
     file = with_hole(tmp_path / "h.jsonl", FIRST + "{}\n", MAX_IN_MEMORY_FILE_BYTES + MAX_LINE_BYTES)
     with pytest.raises(UserError, match="line 2: field 'index' is missing"):

@@ -120,6 +120,7 @@ def test_a_checker_that_declares_nothing_may_read_anything() -> None:
     assert chaos_harness.check(added, checker="bag-set", config={"my.limit": 3}, my_option=1).checker
 
 
+@pytest.mark.long
 def test_a_run_is_judged_with_more_patience_but_as_it_was_configured(tmp_path: Path) -> None:
     words = "test --system quorum --workload register --time-limit 1s --seed 1 --out"
     assert CliRunner().invoke(chaos, [*words.split(), str(tmp_path)]).exit_code in (0, 3)

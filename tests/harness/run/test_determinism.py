@@ -41,6 +41,7 @@ def test_the_first_differing_line_is_named(tmp_path: Path, first: str, second: s
     assert difference.description == sentence
 
 
+@pytest.mark.long
 def test_runs_that_differ_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
     real = determinism._run_in_subprocess
 
@@ -53,6 +54,7 @@ def test_runs_that_differ_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
     assert comparison.sentence.startswith("NOT deterministic: history.jsonl line ")
 
 
+@pytest.mark.long
 def test_when_only_the_trace_differs_its_first_event_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     real = determinism._run_in_subprocess
 

@@ -20,6 +20,7 @@ def drawn(seed: int = 0, **asked: object) -> list[str]:
     return resolve_plan(Spec(nemesis="any", seed=seed, **asked)).spec.nemesis.split("+")
 
 
+@pytest.mark.long
 def test_each_seed_draws_its_own_and_replays_by_name() -> None:
     plans = [resolve_plan(Spec(nemesis="any", seed=seed)) for seed in SEEDS]
     assert len({plan.spec.nemesis for plan in plans}) > 20
@@ -29,12 +30,14 @@ def test_each_seed_draws_its_own_and_replays_by_name() -> None:
         assert plan.schedule.faults
 
 
+@pytest.mark.long
 def test_all_power_fails_only_where_every_write_is_flushed() -> None:
     kept_by_the_system, kept_by_disks = ({"log.flush.interval.messages": value} for value in (1000, 1))
     assert not any("power-all" in drawn(seed, settings=kept_by_the_system) for seed in SEEDS)
     assert any("power-all" in drawn(seed, settings=kept_by_disks) for seed in SEEDS)
 
 
+@pytest.mark.long
 def test_clocks_are_left_alone_where_they_decide_who_wrote_last() -> None:
     clocks = {"clock", "clock-scatter"}
     assert not any(
@@ -44,6 +47,7 @@ def test_clocks_are_left_alone_where_they_decide_who_wrote_last() -> None:
     assert any(clocks & set(drawn(seed, system="quorum", workload="register")) for seed in SEEDS)
 
 
+@pytest.mark.long
 def test_no_two_strain_a_cluster_at_once() -> None:
     for seed in SEEDS:
         names = drawn(seed, system="quorum", workload="register")

@@ -44,6 +44,7 @@ def test_composed_nemeses_draw_independently() -> None:
     assert {f.kind for f in both} == {"kill", "partition"}
 
 
+@pytest.mark.long
 def test_clients_are_paused_only_where_they_can_be() -> None:
     """Elsewhere such a run proved nothing, and was `unknown`."""
 

@@ -154,6 +154,7 @@ def test_a_run_ends_although_a_client_swallows_every_exception(tmp_path: Path) -
     )
 
 
+@pytest.mark.long
 def test_a_simulation_ends_although_recovery_swallows_every_cancellation(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

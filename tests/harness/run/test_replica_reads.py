@@ -64,6 +64,7 @@ def test_replicas_may_disagree_about_an_unacknowledged_add(checker: str, holder:
     assert check(checker, [("add", 1, "ok"), ("add", 2, "info")], finals) == []
 
 
+@pytest.mark.long
 def test_a_pinned_client_connects_to_its_node_only(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(QuorumSystem, "list_read_replicas", lambda self, cluster, config: NODES)
     dialled: list[set[str]] = []
@@ -83,6 +84,7 @@ def test_a_pinned_client_connects_to_its_node_only(monkeypatch: pytest.MonkeyPat
     ]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("lagging", NODES)
 @pytest.mark.parametrize(("lag_s", "verdict"), [(3, Verdict.VALID), (60, Verdict.INVALID)])
 def test_a_lagging_replica_gets_a_limited_time_to_catch_up(

@@ -31,6 +31,7 @@ def mischief(tmp_path: Path, what: str, **settings: Any) -> tuple[Outcome, list[
     return outcome, read_history(outcome.folder / "history.jsonl").ops
 
 
+@pytest.mark.long
 def test_an_undisturbed_run_is_valid() -> None:
     result = run().result
     assert result.verdict is Verdict.VALID
@@ -42,6 +43,7 @@ def test_an_undisturbed_run_is_valid() -> None:
     assert result.promise == "what was acknowledged stays in the bag"
 
 
+@pytest.mark.long
 def test_killing_the_leader_loses_nothing_that_was_acknowledged() -> None:
     result = run(nemesis="toy-kill").result
     assert result.verdict is Verdict.VALID
@@ -49,12 +51,14 @@ def test_killing_the_leader_loses_nothing_that_was_acknowledged() -> None:
     assert result.faults == {"scheduled": 5, "fired": 5, "bitten": 5, "overlapping": 5}
 
 
+@pytest.mark.long
 def test_a_mistake_of_the_system_is_found() -> None:
     result = run(nemesis="toy-kill", bugs=("amnesia",)).result
     assert result.verdict is Verdict.INVALID
     assert {a.name for a in result.anomalies} == {"lost-write"}
 
 
+@pytest.mark.long
 def test_phases_follow_each_other() -> None:
     phases = run(nemesis="toy-cut").result.phases
     assert phases is not None
@@ -64,6 +68,7 @@ def test_phases_follow_each_other() -> None:
     assert times[1] - times[0] >= 5_000_000_000
 
 
+@pytest.mark.long
 def test_a_definite_failure_is_fail_and_the_process_lives_on(tmp_path: Path) -> None:
     outcome, ops = mischief(tmp_path, "refused")
     assert outcome.result.ops["fail"] > 10
@@ -71,6 +76,7 @@ def test_a_definite_failure_is_fail_and_the_process_lives_on(tmp_path: Path) -> 
     assert {op.process for op in ops} == {0, 1}
 
 
+@pytest.mark.long
 def test_an_unknown_outcome_is_info_and_a_fresh_process_takes_over(tmp_path: Path) -> None:
     _, ops = mischief(tmp_path, "lost")
     infos = [op for op in ops if op.type == "info"]
@@ -81,6 +87,7 @@ def test_an_unknown_outcome_is_info_and_a_fresh_process_takes_over(tmp_path: Pat
     assert {op.process for op in ops if op.process % 2 == 0} > {0, 2, 4}
 
 
+@pytest.mark.long
 def test_an_operation_without_an_answer_is_info_after_its_timeout(tmp_path: Path) -> None:
     outcome, ops = mischief(tmp_path, "hang", **{"op.timeout.ms": "400"})
     assert outcome.result.verdict is Verdict.VALID
@@ -90,6 +97,7 @@ def test_an_operation_without_an_answer_is_info_after_its_timeout(tmp_path: Path
     assert all(op.time - started[op.process] == pytest.approx(400e6, rel=0.01) for op in timeouts)
 
 
+@pytest.mark.long
 def test_a_client_may_retire_with_a_known_outcome(tmp_path: Path) -> None:
     outcome, ops = mischief(tmp_path, "retire")
     assert outcome.result.ops["info"] == 0
@@ -97,6 +105,7 @@ def test_a_client_may_retire_with_a_known_outcome(tmp_path: Path) -> None:
     assert len(adds) == len(set(adds))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("what", "reason"),
     [
@@ -115,6 +124,7 @@ def test_a_wrong_program_makes_the_run_unknown_and_keeps_the_traceback(
     assert len(outcome.result.problems) == 1
 
 
+@pytest.mark.long
 def test_a_node_that_dies_by_itself_is_a_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     import toy_bag
 
@@ -135,11 +145,13 @@ def test_a_node_that_dies_by_itself_is_a_reason(monkeypatch: pytest.MonkeyPatch)
     assert "had not recovered 1 s after all faults were healed (n2 is silent)" in (result.reason or "")
 
 
+@pytest.mark.long
 def test_a_system_that_is_never_ready_is_the_users_to_mend() -> None:
     with pytest.raises(UserError, match="was not ready after 2 s"):
         run(system="toy-mute", settings={"ready.timeout.ms": 2_000})
 
 
+@pytest.mark.long
 def test_a_final_phase_without_end_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
     import toy_bag
 
@@ -148,6 +160,7 @@ def test_a_final_phase_without_end_is_cut_off(monkeypatch: pytest.MonkeyPatch) -
     assert "the final phase did not finish within 3 s" in (result.reason or "")
 
 
+@pytest.mark.long
 def test_an_operation_that_outlasts_its_phase_is_info_and_its_process_never_acts_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -170,10 +183,12 @@ def broken_for_good(selector: str) -> Schedule:
     return Schedule((Fault(at_ms=1_000, kind="kill", selector=selector),))
 
 
+@pytest.mark.long
 def test_everything_heals_by_default() -> None:
     assert run(schedule=broken_for_good("all")).result.verdict is Verdict.VALID
 
 
+@pytest.mark.long
 def test_with_final_core_only_the_core_comes_back(tmp_path: Path) -> None:
     outcome = run(
         tmp_path, schedule=broken_for_good("all"), final="core", settings={"final.timeout.ms": 2_000}
@@ -184,6 +199,7 @@ def test_with_final_core_only_the_core_comes_back(tmp_path: Path) -> None:
     assert len(restart.value["targets"]) == 2
 
 
+@pytest.mark.long
 def test_with_final_none_nothing_heals_and_nothing_need_recover(tmp_path: Path) -> None:
     outcome = run(tmp_path, schedule=broken_for_good("n2"), final="none")
     assert outcome.folder is not None
@@ -191,6 +207,7 @@ def test_with_final_none_nothing_heals_and_nothing_need_recover(tmp_path: Path) 
     assert outcome.result.verdict is Verdict.VALID
 
 
+@pytest.mark.long
 def test_a_crash_at_a_step_kills_the_node_before_its_next_instruction(tmp_path: Path) -> None:
     crash = Fault(at_ms=1_000, kind="crash-at", selector="n1", duration_ms=500, params={"step": "bag.add"})
     outcome = run(tmp_path, schedule=Schedule((crash,)), concurrency=1)
@@ -201,6 +218,7 @@ def test_a_crash_at_a_step_kills_the_node_before_its_next_instruction(tmp_path: 
     assert outcome.result.faults["bitten"] == 1
 
 
+@pytest.mark.long
 def test_the_same_seed_writes_the_same_bytes(tmp_path: Path) -> None:
     first, second = (run(tmp_path, nemesis="toy-kill+toy-cut", seed=5) for _ in range(2))
     assert first.folder != second.folder
@@ -210,6 +228,7 @@ def test_the_same_seed_writes_the_same_bytes(tmp_path: Path) -> None:
     assert run(seed=6, nemesis="toy-kill+toy-cut").result.trace_digest != first.result.trace_digest
 
 
+@pytest.mark.long
 def test_processes_and_faults_are_told_apart(tmp_path: Path) -> None:
     outcome = run(tmp_path, nemesis="toy-kill")
     assert outcome.folder is not None
@@ -218,6 +237,7 @@ def test_processes_and_faults_are_told_apart(tmp_path: Path) -> None:
     assert all(isinstance(op.process, int) for op in history.operations)
 
 
+@pytest.mark.long
 def test_a_client_that_is_killed_while_it_waits_is_replaced_at_once(tmp_path: Path) -> None:
     kills = Schedule(
         tuple(Fault(at_ms=at_ms, kind="kill", selector="client-0") for at_ms in range(500, 5_000, 500))

@@ -106,6 +106,7 @@ def test_a_run_that_proves_nothing_is_not_silent(verdict: Verdict, monkeypatch: 
     )
 
 
+@pytest.mark.long
 def test_one_of_many_runs_is_asked_by_its_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """What the server forgets was laid to a setting, and comes back where that one is safe."""
     spec = Spec(system="toy-bag", workload="bag", nemesis="toy-kill", bugs=("amnesia",), time_limit_ms=6_000)

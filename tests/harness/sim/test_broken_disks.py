@@ -25,6 +25,7 @@ def on_disk(
     return run(scenario, node, nodes=1)
 
 
+@pytest.mark.long
 def test_a_full_disk_refuses_what_is_new_and_gives_what_is_old() -> None:
     async def program(env: NodeEnvironment) -> None:
         env.disk.append("log", b"old")
@@ -58,6 +59,7 @@ def test_a_full_disk_refuses_what_is_new_and_gives_what_is_old() -> None:
     assert on_disk(program, scenario) == ["older"]
 
 
+@pytest.mark.long
 def test_what_is_durable_already_can_be_synced_on_a_full_disk() -> None:
     async def program(env: NodeEnvironment) -> None:
         env.disk.append("log", b"x")

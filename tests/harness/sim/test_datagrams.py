@@ -101,6 +101,7 @@ def test_datagrams_overtake_each_other() -> None:
     assert order != sorted(order, key=int)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("poor", "expected"),
     [

@@ -79,6 +79,7 @@ async def stormy(cluster: SimCluster) -> tuple[str, list[Any]]:
     return cluster.trace_digest(), [repr(results), cluster.now_ns(), len(cluster.events)]
 
 
+@pytest.mark.long
 def test_two_runs_in_one_process_are_equal() -> None:
     first = run(stormy, nodes=3, seed=11)
     clutter = [uuid.uuid4() for _ in range(10_000)]
@@ -87,6 +88,7 @@ def test_two_runs_in_one_process_are_equal() -> None:
     del clutter
 
 
+@pytest.mark.long
 def test_the_storm_is_one() -> None:
     async def scenario(cluster: SimCluster) -> dict[str, int]:
         await stormy(cluster)
@@ -98,6 +100,7 @@ def test_the_storm_is_one() -> None:
     assert {"line", "late-delivery"} <= kinds.keys()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(2, first=3))
 def test_another_process_under_another_hash_seed_is_the_same_run(seed: int) -> None:
     program = (

@@ -20,6 +20,7 @@ def late(cluster: SimCluster) -> list[dict[str, Any]]:
     return [e.fields for e in cluster.events if e.kind == "late-delivery"]
 
 
+@pytest.mark.long
 def test_a_stream_arrives_whole_and_in_order_whatever_the_seed() -> None:
     async def sink(env: NodeEnvironment) -> None:
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -63,6 +64,7 @@ def test_a_stream_arrives_whole_and_in_order_whatever_the_seed() -> None:
         run(scenario, sink, nodes=1, seed=seed)
 
 
+@pytest.mark.long
 def test_latencies_have_bounds_and_a_tail() -> None:
     async def scenario(cluster: SimCluster) -> list[float]:
         await started(cluster)

@@ -255,6 +255,7 @@ def test_each_process_has_randomness_of_its_own() -> None:
     assert run(scenario) == one
 
 
+@pytest.mark.long
 def test_one_simulation_at_a_time() -> None:
     async def scenario(cluster: SimCluster) -> None:
         run(scenario)

@@ -41,6 +41,7 @@ def test_our_own_modules_are_imported_as_they_are() -> None:
     assert isinstance(loader, SourceFileLoader), loader
 
 
+@pytest.mark.long
 def test_a_right_system_passes(written: Path) -> None:
     done = outcome(
         written,
@@ -53,6 +54,7 @@ def test_bag(chaos):
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.long
 def test_a_wrong_one_fails_with_its_story_and_keeps_its_folder(written: Path) -> None:
     body = """
 def test_bag(chaos):
@@ -66,6 +68,7 @@ def test_bag(chaos):
     assert list((written.parent / "kept").glob("*/report.html"))
 
 
+@pytest.mark.long
 def test_what_is_expected_must_be_found(written: Path) -> None:
     body = """
 def test_found(chaos):
@@ -97,6 +100,7 @@ def test_options_are_checked_before_anything_runs(options: dict[str, Any], compl
     assert complaint in str(raised.value)
 
 
+@pytest.mark.long
 def test_a_mistake_in_the_test_is_told(written: Path) -> None:
     calls = {
         'chaos.run(nodes="5")': "chaos.run: nodes: expected a whole number",
@@ -112,6 +116,7 @@ def test_a_mistake_in_the_test_is_told(written: Path) -> None:
         assert complaint in done.stdout
 
 
+@pytest.mark.long
 def test_a_group_that_is_told_to_end_leaves_no_worker(written: Path) -> None:
     written.write_text(TOY + "\ndef test_bag(chaos):\n    chaos.run(seeds=2, cores=1, time_limit=3600)\n")
     kept = written.parent / "kept"

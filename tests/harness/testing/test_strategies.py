@@ -31,6 +31,7 @@ def test_an_unknown_name_is_told() -> None:
         schedules(Spec(workload="produce", nemesis="partion"))
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_a_failing_example_shrinks() -> None:
     def loses(spec: Spec) -> bool:

@@ -45,6 +45,7 @@ while True:
 """
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("output", "name", "program"),
     [("sqlite:SELECT n FROM totals", "db", INSERT), ("file:", "output/app1.jsonl", APPEND)],

@@ -85,6 +85,7 @@ def describe_run(url: str) -> Any:
     return SimpleNamespace(config={"app.registry": url, "app.input": "orders", "app.output": "invoices"})
 
 
+@pytest.mark.long
 def test_confluent_reads_the_avro_that_chaos_writes(server: Any) -> None:
     schema = AvroSchema(ORDER)
     schema_id = server.registry.register("orders-value", schema.list_registry_schemas()[0][1])["id"]

@@ -93,12 +93,14 @@ def s4(bugs: frozenset[str] = frozenset(), seed: int = 1) -> tuple[list[str], li
     return result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 def test_s4_the_last_replica_standing_is_not_believed(seed: int) -> None:
     sent, found = s4(seed=seed)
     assert found[: len(sent)] == sent
 
 
+@pytest.mark.long
 def test_s4_without_eligible_replicas_what_it_lost_is_lost_everywhere() -> None:
     sent, found = s4(frozenset({"last-replica-standing"}))
     assert not set(sent) <= set(found)
@@ -160,6 +162,7 @@ class Held:
         self._open.set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 def test_s5_who_restarted_since_does_not_join_on_an_old_fetch(
     monkeypatch: pytest.MonkeyPatch, seed: int
@@ -168,11 +171,13 @@ def test_s5_who_restarted_since_does_not_join_on_an_old_fetch(
     assert found == sent
 
 
+@pytest.mark.long
 def test_s5_without_broker_epochs_a_replica_joins_that_lost_its_log(monkeypatch: pytest.MonkeyPatch) -> None:
     sent, found = s5(monkeypatch, frozenset({"stale-broker-epoch-isr-join"}))
     assert not set(sent) <= set(found)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("lossy", BROKERS)
 def test_when_everybody_goes_down_one_of_them_lossy_the_fullest_log_wins(lossy: str) -> None:
     async def scenario(running: Simulated) -> tuple[list[str], list[str], list[str]]:

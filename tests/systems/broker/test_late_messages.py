@@ -24,6 +24,7 @@ def test_the_kinds_of_kafka_and_of_raft_are_named() -> None:
     assert {"fetch", "fetch-response", "alter-partition", "observe", "append"} <= kinds
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["fetch", "fetch-response"])
 def test_a_follower_whose_fetches_are_late_leaves_the_isr_and_comes_back(kind: str) -> None:
     async def scenario(running: Simulated) -> tuple[Any, list[str], list[str]]:
@@ -54,6 +55,7 @@ def test_heartbeats_that_are_late_get_a_broker_fenced_while_it_replicates() -> N
     simulate(scenario)
 
 
+@pytest.mark.long
 def test_a_request_that_was_given_up_arrives_after_its_own_retry() -> None:
     """The first of two equal proposals reaches the controller when the second is long applied: it is refused."""
 
@@ -79,6 +81,7 @@ def test_a_request_that_was_given_up_arrives_after_its_own_retry() -> None:
     assert found == sent
 
 
+@pytest.mark.long
 def test_an_isr_change_that_is_lost_with_its_controller_is_proposed_again() -> None:
     """The leader's retry conflicts with its own first attempt, which the controller then fails to commit."""
 

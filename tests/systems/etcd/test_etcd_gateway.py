@@ -129,6 +129,7 @@ def test_a_stream_joins_split_messages_and_ends_at_an_error() -> None:
     assert received == [1, 2]
 
 
+@pytest.mark.long
 def test_a_killed_client_leaves_no_open_connection() -> None:
     complaints: list[Any] = []
 

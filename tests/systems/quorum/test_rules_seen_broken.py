@@ -112,6 +112,7 @@ async def deleted(running: Simulated) -> list[str]:
     return [fields["did"] for fields in running.events("rule-broken")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("owner", "name", "instead", "work", "config", "told"),
     [

@@ -26,6 +26,7 @@ def disturbed(
     return world
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", seeds(12, at_once=4))
 def test_safe_under_loss_reordering_and_crashes_and_alive_afterwards(size: int, seed: int) -> None:
@@ -40,6 +41,7 @@ def test_safe_under_loss_reordering_and_crashes_and_alive_afterwards(size: int, 
     assert len(world.leaders) > 1, "the faults never moved leadership"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(6, at_once=4))
 def test_safe_under_constant_crashes(seed: int) -> None:
     disturbed(3 + seed % 3, seed, 6000, unrest=0.05)
@@ -51,6 +53,7 @@ def test_safe_for_any_seed(seed: int, size: int) -> None:
     disturbed(size, seed, 2000)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(10, at_once=4))
 def test_safe_while_voters_come_and_go(seed: int) -> None:
     world = World(5, random.Random(seed), unrest=0.01, voters=3)

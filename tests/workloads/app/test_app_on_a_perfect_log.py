@@ -103,6 +103,7 @@ def run(mistake: str, **settings: object) -> tuple[History, Result]:
     return history, AppChecker().check(history, CheckContext(config={**runner.test.config}))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("mistake", "found", "settled"),
     [

@@ -26,6 +26,7 @@ def run(out: Path, workload: str, *settings: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.sample(7)
 @pytest.mark.parametrize(
     ("workload", "settings"),
     [

@@ -35,6 +35,7 @@ def read(keys: int, leading: frozenset[int]) -> tuple[set[object], float]:
     return found, now
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("keys", [1, 7, 300])
 def test_whoever_leads_is_asked_for_every_key(keys: int) -> None:
     found, _ = read(keys, frozenset({4}))

@@ -104,6 +104,7 @@ def test_a_plain_insert_repeats(tmp_path: Path, url: str) -> None:
     assert [a["name"] for a in answer["anomalies"]] == ["consume-duplicate"]
 
 
+@pytest.mark.long
 def test_a_simulation_reaches_no_database(tmp_path: Path) -> None:
     command = [CHAOS, "test", "--workload", "sink", "--nemesis", "none", "--out", str(tmp_path)]
     command += ["--time-limit", "5", "--set", "sink.url=postgresql://127.0.0.1:1/x"]

@@ -76,6 +76,7 @@ def test_many_reads_and_compare_and_sets_leave_room_for_writes() -> None:
     assert {"read", "write", "cas"} <= {o.f for o in history.operations}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 @pytest.mark.parametrize("name", RIGHT)
 def test_open_outcomes_are_no_anomalies(name: str, seed: int) -> None:
@@ -84,6 +85,7 @@ def test_open_outcomes_are_no_anomalies(name: str, seed: int) -> None:
     assert any(o.outcome == "info" for o in history.operations)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 @pytest.mark.parametrize(
     ("name", "mistake", "anomaly"),
@@ -113,6 +115,7 @@ def test_a_mistake_shows(name: str, mistake: str, anomaly: str, seed: int) -> No
     assert anomaly in judged(name, run(name, seed, mistake=mistake, **RIGHT[name]), **RIGHT[name])[1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 @pytest.mark.parametrize(
     ("name", "errors", "settings", "anomaly"),
@@ -128,11 +131,13 @@ def test_a_wrong_application_shows(
     assert judged(name, run(name, seed, errors=errors, **settings))[1] == {anomaly}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", RIGHT)
 def test_the_same_seed_gives_the_same_history(name: str) -> None:
     assert run(name, 7, errors=0.02).ops == run(name, 7, errors=0.02).ops
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["register", "write-once", "counter", "set", "kv-delete", "siblings", "row"])
 def test_every_key_is_read_back(name: str) -> None:
     history = run(name, 5)

@@ -81,6 +81,7 @@ def test_a_correct_feed_is_valid_despite_compaction_and_broken_streams() -> None
     assert result.measures["streams"] > 10
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "anomaly"),
     [

@@ -81,6 +81,7 @@ def test_simulations_keep_their_defaults() -> None:
     assert (spec.config["append.uses"], spec.config["append.final.reads"]) == (60, "active")
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_a_whole_run_covers_every_append() -> None:
     settings = {"append.final.reads": "all", "append.uses": 2}

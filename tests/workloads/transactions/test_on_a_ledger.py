@@ -39,6 +39,7 @@ def names(result: RunResult) -> set[str]:
     return {anomaly.name for each in result.results for anomaly in each.anomalies}
 
 
+@pytest.mark.sample(7)
 @pytest.mark.parametrize("level", ["read-committed", "repeatable-read", "serializable"])
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_what_a_level_forbids_is_not_reported(workload: str, level: str) -> None:

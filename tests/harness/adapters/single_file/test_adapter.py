@@ -128,6 +128,7 @@ def test_what_goes_with_something_is_nothing_alone(tmp_path: Path, functions: st
     assert load_adapter(written(tmp_path, f"start = 'true'\n{calls}")).capabilities == offered
 
 
+@pytest.mark.long
 def test_what_stands_beside_the_file_hides_no_module_of_python(tmp_path: Path) -> None:
     (tmp_path / "queue.py").write_text("")
     (tmp_path / "pytest.py").write_text("mine = True")

@@ -46,6 +46,7 @@ def check_round_trip(options):
     assert found.chaos_settings == predicted.chaos_settings
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda path: path.name)
 @pytest.mark.parametrize("is_windows", [False, True])
 def test_samples(write_files, sample, is_windows):
@@ -56,6 +57,7 @@ def test_samples(write_files, sample, is_windows):
     check_round_trip(write_files(files))
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "files",
     [

@@ -185,6 +185,7 @@ def test_bad_input_names_file_and_line(write_files, name, content, line, words):
         read_configuration(write_files({name: content}))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "content", ["a: &a [*a]", "[" * 1000, "#" * (5 << 20)], ids=["cycle", "deep", "large"]
 )

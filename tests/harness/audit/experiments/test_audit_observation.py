@@ -41,11 +41,13 @@ def crash(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Spec]:
     return execute(SCENARIO, tmp_path_factory.mktemp("runs"))
 
 
+@pytest.mark.long
 def test_a_run_that_followed_its_scenario_is_conclusive(crash) -> None:
     observed = read_findings_of_finished_run(*crash, SCENARIO)
     assert (observed.doubt, observed.harms, observed.unavailable) == ("", {}, True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("expected", "doubt"),
     [
@@ -60,6 +62,7 @@ def test_a_run_that_missed_its_scenario_proves_nothing(crash, expected, doubt) -
     assert doubt in read_findings_of_finished_run(*crash, msgspec.structs.replace(SCENARIO, **expected)).doubt
 
 
+@pytest.mark.long
 def test_an_unreadable_partition_is_lost_only_if_its_only_copy_was_erased(tmp_path: Path) -> None:
     folder, spec = execute(SCENARIO, tmp_path)
     erasing = msgspec.structs.replace(SCENARIO, erases_only_copy=True)
@@ -71,6 +74,7 @@ def test_an_unreadable_partition_is_lost_only_if_its_only_copy_was_erased(tmp_pa
     assert (observed.harms, observed.doubt) == ({}, "the final read of orders/0 did not finish")
 
 
+@pytest.mark.long
 def test_one_fault_without_effect_makes_a_valid_run_inconclusive(tmp_path: Path) -> None:
     missing = Fault(at_ms=500, kind="wipe", selector="outside-isr(orders/0)", duration_ms=100)
     scenario = msgspec.structs.replace(SCENARIO, faults=(missing, *SCENARIO.faults), in_sync=None)

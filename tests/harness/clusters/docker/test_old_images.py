@@ -5,6 +5,8 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from chaos_harness.harness.clusters.docker.leftovers import find_outdated_node_images
 
 
@@ -26,6 +28,7 @@ class Engine:
         ]
 
 
+@pytest.mark.long
 def test_the_newest_image_and_those_of_containers_stay() -> None:
     engine = Engine()
     [leftover] = find_outdated_node_images(engine)

@@ -29,6 +29,7 @@ def test_nodes_get_the_dependencies_of_their_system_and_not_those_of_judges() ->
     assert any(line.startswith("redis") for line in packages.collect_third_party_requirements([], "redis"))
 
 
+@pytest.mark.long
 def test_a_system_of_somebody_else_brings_the_client_of_its_protocol() -> None:
     class Scylla(CqlSystem):
         __module__ = "scylla.system"
@@ -39,6 +40,7 @@ def test_a_system_of_somebody_else_brings_the_client_of_its_protocol() -> None:
     assert any(line.startswith("cassandra-driver") for line in wanted)
 
 
+@pytest.mark.long
 def test_the_programs_of_nodes_import_nothing_that_is_left_out() -> None:
     programs = []
     for name in list_names("systems"):
@@ -78,6 +80,7 @@ def test_a_package_that_only_the_python_of_the_image_needs_is_missed(tmp_path: P
     assert packages.find_missing_dependencies(tmp_path, "3.12.1") == ()
 
 
+@pytest.mark.long
 def test_a_changed_source_has_another_digest(tmp_path: Path) -> None:
     first = packages.copy_package_sources_and_hash(["chaos_harness"], tmp_path / "a")
     assert packages.copy_package_sources_and_hash(["chaos_harness"], tmp_path / "b") == first
@@ -85,6 +88,7 @@ def test_a_changed_source_has_another_digest(tmp_path: Path) -> None:
     assert packages.copy_package_sources_and_hash(["chaos_harness", "json"], tmp_path / "c") != first
 
 
+@pytest.mark.long
 def test_node_programs_that_import_former_names_run_where_only_the_source_is(tmp_path: Path) -> None:
     packages.copy_package_sources_and_hash(["chaos_harness"], tmp_path)
     assert not (tmp_path / "chaos_harness" / "checkers").exists()
@@ -105,6 +109,7 @@ def test_node_programs_that_import_former_names_run_where_only_the_source_is(tmp
     )
 
 
+@pytest.mark.long
 def test_an_environment_without_pip_uses_what_its_python_brings(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(importlib.util, "find_spec", without("pip"))
     packages._run_pip("--version")

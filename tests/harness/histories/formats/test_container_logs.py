@@ -65,6 +65,7 @@ FORMS: dict[str, Callable[[list[dict[str, Any]]], list[str]]] = {
 }
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("collected", [docker, kubernetes])
 @pytest.mark.parametrize("form", FORMS.values(), ids=FORMS)
 def test_whatever_is_read_alone_is_read_in_a_log(

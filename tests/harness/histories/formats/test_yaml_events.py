@@ -32,6 +32,7 @@ def by_hand(told: list[dict[str, Any]]) -> str:
     )
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     "written",
     [

@@ -35,6 +35,7 @@ def make_native_events(steps: list[tuple[str, Any, dict[str, Any]]]) -> list[dic
     return [{"index": n, "time": n, **event} for n, event in enumerate(events)]
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("name", "options", "verdict"),
     [
@@ -62,6 +63,7 @@ def test_an_unambiguous_file_needs_no_option(name: str, options: dict[str, Any],
         assert (stated.verdict, stated.mapping.inferred) == (verdict, HistoryMapping())
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     ("name", "model", "verdict"),
     [
@@ -116,6 +118,7 @@ def test_a_read_that_is_not_ok_may_have_found_nothing() -> None:
         chaos_harness.check(rows, model="register")
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     ("last", "message"),
     [

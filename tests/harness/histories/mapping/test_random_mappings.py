@@ -171,6 +171,7 @@ def check_random_files(seeds: range, path: Path) -> Counter[str]:
     return seen
 
 
+@pytest.mark.long
 def test_random_files_get_the_verdict_of_a_brute_force_search(tmp_path: Path) -> None:
     seen = check_random_files(range(60), tmp_path / "history")
     assert all(seen[kind] >= 5 for kind in ("valid", "invalid", "right", "refused")), seen
@@ -247,6 +248,7 @@ def compare_readers(seeds: range, path: Path) -> None:
 needs_c = pytest.mark.skipif(load_parser_libraries() is None, reason="no C compiler, or CHAOS_KERNEL=python")
 
 
+@pytest.mark.long
 @needs_c
 def test_the_c_and_python_readers_agree_on_mutated_files(tmp_path: Path) -> None:
     compare_readers(range(60), tmp_path / "history")

@@ -21,6 +21,7 @@ def judged(tmp_path: Path, events: list[dict[str, Any]], **options: Any) -> str:
     return verdict
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(("seen", "verdict"), [(2, "valid"), (1, "invalid")])
 @pytest.mark.parametrize(
     "names",
@@ -44,6 +45,7 @@ def test_a_type_is_what_was_done_or_how_it_ended(
     assert judged(tmp_path, operations, model="register") == verdict
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "program",
     [
@@ -98,6 +100,7 @@ def test_a_write_that_answers_a_time_out_may_have_happened(tmp_path: Path) -> No
         assert judged(tmp_path, told, model="register") == verdict
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", ["op", "operation", "action", "method", "func", "command", "name"])
 def test_events_may_name_what_was_done_otherwise(tmp_path: Path, name: str) -> None:
     for seen, verdict in ((1, "valid"), (2, "invalid")):
@@ -119,6 +122,7 @@ def test_events_may_end_in_other_words(tmp_path: Path, done: str) -> None:
         assert judged(tmp_path, events, model="register") == verdict
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("old", "new"),
     [

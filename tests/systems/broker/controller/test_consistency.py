@@ -139,11 +139,13 @@ async def turmoil(cluster: SimCluster, plane: ControlPlane, rng: random.Random) 
     return contradictions(plane)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(8, at_once=2))
 def test_brokers_agree_whatever_breaks(seed: int) -> None:
     assert simulate(lambda c, p: turmoil(c, p, random.Random(seed)), seed=seed) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(4, at_once=2))
 def test_brokers_agree_although_the_log_is_compacted(seed: int) -> None:
     often = {"controller_quorum_snapshot_entries": 5}
@@ -167,6 +169,7 @@ async def heard_by_one(cluster: SimCluster, plane: ControlPlane) -> list[str]:
     return contradictions(plane)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("bugs", "noticed"), [((), False), (("zombie-controller-not-fenced",), True)])
 def test_a_zombie_controller_is_noticed(bugs: tuple[str, ...], noticed: bool) -> None:
     assert bool(simulate(heard_by_one, bugs=frozenset(bugs))) is noticed

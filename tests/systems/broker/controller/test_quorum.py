@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.clusters.sim import SimCluster
@@ -118,6 +119,7 @@ def test_another_controller_takes_over_and_nothing_is_forgotten() -> None:
     simulate(scenario)
 
 
+@pytest.mark.long
 def test_a_deposed_controller_never_answers_success() -> None:
     async def scenario(cluster: SimCluster, plane: ControlPlane) -> None:
         await in_service(plane)
@@ -163,6 +165,7 @@ def test_producer_id_blocks_never_overlap_across_failovers() -> None:
     simulate(scenario)
 
 
+@pytest.mark.long
 def test_a_quorum_that_lost_power_remembers_what_it_committed() -> None:
     async def scenario(cluster: SimCluster, plane: ControlPlane) -> None:
         await in_service(plane)

@@ -14,6 +14,7 @@ PARTITION = TopicPartition("input", 0)
 SESSION_TIMEOUT_MS = 3_000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "expected"), [("generation-not-fenced", {"offset-regression"}), (None, set())]
 )

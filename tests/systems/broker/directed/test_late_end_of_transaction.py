@@ -23,6 +23,7 @@ SEEDS = 4
 """The network draws when it sends again what was held up: it may still be in time for its own transaction."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("late", "version", "expected"),
     [

@@ -23,6 +23,7 @@ def session(running: Simulated, host: str = "k1") -> Session:
     return Session("late", [cluster.address(name, client=host) for name in brokers])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "expected"),
     [("sequence-gap-accepted", {"lost-write", "inconsistent-offsets"}), (None, set())],
@@ -51,6 +52,7 @@ def test_a_batch_arrives_after_the_one_behind_it(bug: str | None, expected: set[
     assert _named(client, bug, "log") == expected
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "expected"),
     [("late-produce-after-abort", {"lso-stuck"}), (None, set())],

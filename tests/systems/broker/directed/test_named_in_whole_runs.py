@@ -25,7 +25,7 @@ EVERY = {
 }
 """Where one name alone would not prove that the schedule did what it is for."""
 SECOND = {*OF_REPLICATION, *OF_GROUPS, *OF_TRANSACTIONS}
-"""Two runs and more each: `make check-long` has the core of the catalogue, a campaign all."""
+"""Two runs and more each: `make check-long` samples the core of the catalogue, and a campaign runs all of it."""
 
 
 def _mark(entry: Entry) -> pytest.MarkDecorator:
@@ -73,6 +73,7 @@ def proofs(folder: Path, entry: Entry) -> list[str]:
     return [anomaly["proof"] for anomaly in found if anomaly["name"] in entry.expect and anomaly.get("proof")]
 
 
+@pytest.mark.sample(6)
 @pytest.mark.timeout(SEEDS * 120)
 @pytest.mark.parametrize("entry", CASES)
 def test_the_mistake_is_named_and_its_absence_is_silent(entry: Entry, tmp_path: Path) -> None:

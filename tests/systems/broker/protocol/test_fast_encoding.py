@@ -131,6 +131,7 @@ def test_the_bytes_are_those_of_kio(api_key: int, data: st.DataObject) -> None:
     assert bytes(written) == expected.getvalue()
 
 
+@pytest.mark.long
 def test_no_message_is_left_to_kio() -> None:
     """Otherwise it would be slow and nobody would notice."""
     assert [schema for schema in schemas() if get_payload_writer(schema).__name__ == "with_kio"] == []

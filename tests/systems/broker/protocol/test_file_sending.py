@@ -105,6 +105,7 @@ def with_client(
     assert open_descriptors(folder) <= before, "descriptors are left over"
 
 
+@pytest.mark.long
 @LOOPS
 def test_answers_from_files_and_others_come_in_order(loop: Any, tmp_path: Path) -> None:
     async def body(stored: Stored, reader: Any, writer: Any) -> None:
@@ -117,6 +118,7 @@ def test_answers_from_files_and_others_come_in_order(loop: Any, tmp_path: Path) 
     with_client(loop, tmp_path, body)
 
 
+@pytest.mark.long
 @LOOPS
 def test_a_slow_reader_gets_everything_and_blocks_nobody(loop: Any, tmp_path: Path) -> None:
     async def body(stored: Stored, reader: Any, writer: Any) -> None:
@@ -137,6 +139,7 @@ def test_a_slow_reader_gets_everything_and_blocks_nobody(loop: Any, tmp_path: Pa
     with_client(loop, tmp_path, body)
 
 
+@pytest.mark.sample(1)
 @LOOPS
 @pytest.mark.parametrize("how", ["close", "abort"])
 def test_a_reader_that_leaves_in_the_middle_leaves_nothing_behind(
@@ -154,6 +157,7 @@ def test_a_reader_that_leaves_in_the_middle_leaves_nothing_behind(
     with_client(loop, tmp_path, body)
 
 
+@pytest.mark.long
 @LOOPS
 def test_a_file_that_is_removed_meanwhile_is_sent_to_its_end(loop: Any, tmp_path: Path) -> None:
     async def body(stored: Stored, reader: Any, writer: Any) -> None:
@@ -168,6 +172,7 @@ def test_a_file_that_is_removed_meanwhile_is_sent_to_its_end(loop: Any, tmp_path
     with_client(loop, tmp_path, body)
 
 
+@pytest.mark.long
 @LOOPS
 def test_a_file_that_is_cut_meanwhile_costs_the_connection(loop: Any, tmp_path: Path) -> None:
     async def body(stored: Stored, reader: Any, writer: Any) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import socket
 from typing import Any
 
+import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.node import Address
@@ -38,6 +39,7 @@ async def _ask_for_ever(port: int) -> None:
         del reader
 
 
+@pytest.mark.long
 def test_what_is_not_read_is_not_answered_and_not_taken() -> None:
     carried_out = 0
 

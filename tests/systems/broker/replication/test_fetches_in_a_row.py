@@ -85,6 +85,7 @@ def heartbeat() -> Any:
     )
 
 
+@pytest.mark.long
 def test_what_was_asked_behind_a_fetch_waits_for_it() -> None:
     async def scenario(leader: Leader, channel: Channel) -> None:
         await channel.call(heartbeat(), timeout_ms=5_000)

@@ -23,6 +23,7 @@ async def _seeds(first: int, count: int, bugs: frozenset[str], *, power_loss: bo
     return None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("power_loss", [False, True])
 def test_nothing_visible_or_acknowledged_is_ever_lost(power_loss: bool) -> None:
     async def main() -> list[World]:
@@ -35,6 +36,7 @@ def test_nothing_visible_or_acknowledged_is_ever_lost(power_loss: bool) -> None:
         assert events.count(situation) > 50, situation
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "bug",
     [

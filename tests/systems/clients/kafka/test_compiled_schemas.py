@@ -70,6 +70,7 @@ def plain(kind: Any) -> bool:
     return kind.__init__ is Struct.__init__ and not getattr(kind, "__abstractmethods__", ())
 
 
+@pytest.mark.long
 def test_bytes_and_values_are_those_of_aiokafka() -> None:
     rng = random.Random(1)
     compiled = 0

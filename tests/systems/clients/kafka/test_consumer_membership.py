@@ -80,6 +80,7 @@ def test_a_partition_is_given_up_when_its_member_polls() -> None:
     simulate(work, **NEW)
 
 
+@pytest.mark.long
 def test_a_member_that_does_not_poll_gives_everything_up_and_comes_back() -> None:
     async def work(sim: Simulated) -> None:
         members = await pair(sim)
@@ -93,6 +94,7 @@ def test_a_member_that_does_not_poll_gives_everything_up_and_comes_back() -> Non
     simulate(work, **NEW | impatient)
 
 
+@pytest.mark.long
 def test_a_member_that_was_cut_off_drops_what_it_had_and_joins_again() -> None:
     async def work(sim: Simulated) -> None:
         members = await pair(sim)

@@ -58,6 +58,7 @@ def test_without_it_is_repeated_and_out_of_order() -> None:
     assert found != sorted(found)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("bug", ["dedupe-window-too-small", "oos-then-client-epoch-bump"])
 def test_a_broker_that_calls_retries_out_of_order_gets_them_once_more(bug: str) -> None:
     found = _written(True, acquainted=True, bugs=frozenset({bug}))

@@ -12,6 +12,7 @@ from tests.systems.clients.kafka.simulated import Simulated, simulate
 PARTITION = TopicPartition("input", 0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("client", "read"), [("aiokafka", ["new"]), ("aiokafka-plain", ["old"])])
 def test_a_shorter_log_of_a_deposed_leader_resets_no_position(client: str, read: list[str]) -> None:
     assert simulate(_read_behind_the_deposition, client=client) == read

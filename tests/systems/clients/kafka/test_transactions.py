@@ -12,6 +12,7 @@ from tests.systems.clients.kafka.simulated import Simulated, poll, read_all, sim
 VERSIONS = pytest.mark.parametrize("version", [1, 2])
 
 
+@pytest.mark.long
 @VERSIONS
 def test_committed_records_are_seen_and_aborted_ones_are_not(version: int) -> None:
     async def work(sim: Simulated) -> tuple[list[str], list[str]]:
@@ -51,6 +52,7 @@ def test_every_transaction_has_an_epoch_of_its_own() -> None:
     assert simulate(work) == [1, 2, 3]
 
 
+@pytest.mark.long
 @VERSIONS
 def test_a_zombie_is_fenced_by_its_successor(version: int) -> None:
     async def work(sim: Simulated) -> list[str]:
@@ -82,6 +84,7 @@ def test_a_zombie_is_fenced_by_its_successor(version: int) -> None:
     assert simulate(work, **{"transaction.version": version}) == ["successor"]
 
 
+@pytest.mark.long
 @VERSIONS
 @pytest.mark.parametrize("step", ["prepare_commit.written", "marker.sent", "complete.written"])
 def test_a_commit_survives_its_coordinator(step: str, version: int) -> None:
@@ -156,6 +159,7 @@ def test_offsets_move_with_the_transaction() -> None:
     assert simulate(work) == (["0", "1", "2", "3", "4", "5"], 6, None)
 
 
+@pytest.mark.long
 def test_a_member_that_lost_its_partitions_cannot_commit_what_it_polled_before() -> None:
     """aiokafka#844: without member and generation in TxnOffsetCommit both instances would process it."""
 
@@ -212,6 +216,7 @@ def test_a_member_that_lost_its_partitions_cannot_commit_what_it_polled_before()
     assert "IllegalGeneration" in told
 
 
+@pytest.mark.long
 @VERSIONS
 def test_a_producer_that_is_silent_too_long_loses_its_transaction(version: int) -> None:
     async def work(sim: Simulated) -> list[str]:

@@ -34,6 +34,7 @@ async def amnesia(running: Simulated) -> int:
     return await running.at(second, lambda c: c.value("k"), "counters")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("bugs", "value"), [(NONE, 2), (frozenset({"pn-nonatomic-local-inc"}), 1)])
 def test_increments_of_one_replica(bugs: frozenset[str], value: int) -> None:
     assert simulate(at_once, bugs=bugs) == value

@@ -34,6 +34,7 @@ async def zombie(running: Simulated) -> Any:
     return await running.get(second)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("tombstone_gc", "bugs", "seen"),
     [
@@ -89,6 +90,7 @@ async def purged(running: Simulated) -> tuple[int, list[Any]]:
     return len(running.events("tombstone-purged")), list(held.values())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("tombstone_gc", ["time", "repair"])
 def test_tombstones_that_everybody_has_are_forgotten(tombstone_gc: str) -> None:
     count, held = simulate(purged, tombstone_gc=tombstone_gc, **SHORT_GRACE)
@@ -114,6 +116,7 @@ async def written_between_purges(running: Simulated) -> Any:
     return await running.get(third)
 
 
+@pytest.mark.long
 def test_what_is_written_after_a_purge_is_later_than_a_tombstone_that_another_replica_still_has() -> None:
     assert simulate(written_between_purges, tombstone_gc="repair", **SHORT_GRACE) == "new"
 
@@ -148,6 +151,7 @@ async def missed_write(running: Simulated) -> list[Any]:
     return [None if held[node] is None else held[node]["value"] for node in running.inside]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("config", "seen"),
     [

@@ -35,6 +35,7 @@ async def given_up_late(running: Simulated) -> list[bool]:
     return await holders(running)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("bugs", "seen"),
     [(NONE, False), (frozenset({"hint-replay-after-tombstone-gc"}), True)],
@@ -66,6 +67,7 @@ async def sent_and_lost(running: Simulated) -> list[bool]:
     return await holders(running)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("bugs", "seen"),
     [(NONE, True), (frozenset({"hint-deleted-before-ack"}), False)],
@@ -87,6 +89,7 @@ async def handed_on(running: Simulated) -> tuple[int, int]:
     return len(running.events("hint-handed-on")), len(running.events("hint-expired"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bugs", "count"), [(NONE, 1), (frozenset({"decommission-drops-hints"}), 0)], ids=["right", "wrong"]
 )
@@ -107,6 +110,7 @@ async def flooded(running: Simulated) -> tuple[int, int]:
     return early, len(running.events("hint-replayed"))
 
 
+@pytest.mark.long
 def test_hints_are_delivered_at_the_pace_that_was_asked_for() -> None:
     early, all_of_them = simulate(flooded, hinted_handoff_per_second=4, **BY_HINTS_ALONE)
     assert 3 <= early <= 12

@@ -19,6 +19,7 @@ CASES = [
 ]
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize("entry", CASES)
 def test_the_mistake_is_named_and_its_absence_is_silent(entry: Entry) -> None:
     """What is under way when the schedule strikes differs from seed to seed: a few are tried."""

@@ -43,6 +43,7 @@ async def new_then_old(running: Simulated) -> tuple[int, int]:
     return seen, after
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("seed", seeds(3, first=1))
 @pytest.mark.parametrize(
     ("profile", "bugs", "repair", "after"),
@@ -94,6 +95,7 @@ async def tag_of_a_dead_writer(running: Simulated) -> list[int]:
     return [await running.get(node) for node in running.inside]
 
 
+@pytest.mark.long
 def test_s13_a_writer_that_comes_back_never_uses_its_tag_again() -> None:
     assert simulate(tag_of_a_dead_writer) in ([2] * 3, [3] * 3)
 

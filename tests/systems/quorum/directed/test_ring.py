@@ -50,6 +50,7 @@ async def comings_and_goings(running: Simulated) -> list[bool]:
     return [await found(running, node) == KEYS for node in ("n1", "n2", "n7")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("profile", ["abd", "quorum", "eventual", "raft"])
 def test_nothing_is_lost_when_nodes_come_and_go(profile: str) -> None:
     assert simulate(comings_and_goings, spares=2, profile=profile) == [True] * 3
@@ -78,6 +79,7 @@ async def replaced_with_a_laggard(running: Simulated) -> Any:
     return await running.get(lagging)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bugs", "seen"), [(NONE, 1), (frozenset({"stream-from-wrong-replica"}), None)], ids=["right", "wrong"]
 )
@@ -99,6 +101,7 @@ async def left_with_a_laggard(running: Simulated) -> Any:
     return await running.get(lagging)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("bugs", "seen"), [(NONE, 1), (frozenset({"cleanup-before-handoff"}), None)], ids=["right", "wrong"]
 )
@@ -119,6 +122,7 @@ async def two_disks_lost(running: Simulated) -> Any:
     return await running.get(first)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("bugs", "seen"), [(NONE, 1), (frozenset({"amnesiac-replica-answers"}), None)], ids=["right", "wrong"]
 )
@@ -142,6 +146,7 @@ async def behind(running: Simulated) -> tuple[list[Any], int]:
     return seen, len(running.events("ring-refused"))
 
 
+@pytest.mark.long
 def test_whoever_is_behind_is_told_and_asks_again() -> None:
     seen, _ = simulate(behind, spares=1)
     assert seen == KEYS
@@ -162,6 +167,7 @@ async def dies_while_it_joins(running: Simulated, *, wiped: bool) -> list[Any]:
     return await found(running, "n6")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3, first=1))
 @pytest.mark.parametrize("wiped", [False, True])
 def test_who_dies_while_it_joins_goes_on(wiped: bool, seed: int) -> None:
@@ -183,6 +189,7 @@ async def full(running: Simulated) -> tuple[int, Any]:
     return halted, await running.get(second)
 
 
+@pytest.mark.long
 def test_a_node_whose_disk_fails_halts() -> None:
     assert simulate(full) == (1, 2)
 

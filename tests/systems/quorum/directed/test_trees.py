@@ -34,6 +34,7 @@ async def missed(running: Simulated, *, deleted_before: bool) -> bool:
     return held[first] == held[second] == held[third]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "deleted_before", "same"),
     [

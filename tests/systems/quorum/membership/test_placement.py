@@ -138,6 +138,7 @@ def test_how_many_must_be_asked() -> None:
     assert overlap_count({**DEFAULTS, "conflict": "lww", "read.quorum": "ONE", "write.quorum": "ONE"}) == 3
 
 
+@pytest.mark.long
 def test_a_node_more_moves_its_share_of_the_keys_where_modulo_moves_nearly_all() -> None:
     """Karger et al. 1997: 1 of n + 1 keys; modulo: n of n + 1."""
     keys = [f"key-{number}" for number in range(20_000)]
