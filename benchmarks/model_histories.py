@@ -23,6 +23,7 @@ CHANGES: Final = {
     "unordered-queue": "enqueue",
     "stack": "push",
     "priority-queue": "insert",
+    "kv": "append",
 }
 LOOKS: Final = {
     "cas-register": "read",
@@ -33,6 +34,7 @@ LOOKS: Final = {
     "unordered-queue": "dequeue",
     "stack": "pop",
     "priority-queue": "delete-min",
+    "kv": "get",
 }
 
 
@@ -41,7 +43,7 @@ class SharedObject:
 
     def __init__(self, model: str, rng: random.Random) -> None:
         self.model, self.rng = model, rng
-        self.value: Any = {"counter": 0, "set": [], "stack": [], "priority-queue": []}.get(model)
+        self.value: Any = {"counter": 0, "set": [], "stack": [], "priority-queue": [], "kv": ""}.get(model)
         if model in ("queue", "unordered-queue"):
             self.value = deque()
         self.old: Any = None
@@ -57,6 +59,9 @@ class SharedObject:
         if self.model == "cas-register":
             old, new = self.rng.randrange(5), self.rng.randrange(5)
             return ("cas", [old, new]) if self.rng.random() < 0.5 else ("write", new)
+        if self.model == "kv":
+            # As in Porcupine's benchmark, a tenth of the updates are puts, and some values are written twice.
+            return "put" if self.rng.random() < 0.1 else "append", f"x {process} {self.fresh // 50} y"
         value = self.fresh
         if self.model == "counter":
             value = self.rng.randint(1, 5)
@@ -76,6 +81,8 @@ class SharedObject:
             return True, None
         if self.model == "cas-register":
             return self._register(process, f, value)
+        if self.model == "kv":
+            return True, self._string(f, value)
         if self.model == "counter":
             self.value += value or 0
             return True, value or self._once(self.value, self.value + 1_000_003)
@@ -103,6 +110,14 @@ class SharedObject:
             return False, value
         self.value = value[1] if f == "cas" else value
         return True, value
+
+    def _string(self, f: str, value: Any) -> Any:
+        """Apply a get, put or append. The injected bug returns the first value that was read again."""
+        if f == "get":
+            self.old = self.old or self.value
+            return self._once(self.value, self.old)
+        self.value = value if f == "put" else self.value + value
+        return value
 
     def _once(self, right: Any, wrong: Any) -> Any:
         if self.wrong:
@@ -132,6 +147,7 @@ def write_history(
     *,
     operations: int,
     concurrency: int = 5,
+    keys: int = 1,
     crashed: float = 0.0,
     looks: float = 0.5,
     wrong: bool = False,
@@ -143,7 +159,7 @@ def write_history(
     fraction of reads and removals. Any violation is injected in the last quarter of the history.
     """
     rng = random.Random(seed)
-    thing = SharedObject(model, rng)
+    things = [SharedObject(model, rng) for _ in range(keys)]
     heap: list[tuple[int, int, str, int, list[Any]]] = []
     sequence = index = started = 0
     free = concurrency
@@ -157,11 +173,12 @@ def write_history(
         later(int(rng.expovariate(1e-6)), "begin", process, [])
     with path.open("w") as out:
 
-        def event(time: int, process: int, kind: str, f: str, value: Any) -> None:
+        def event(time: int, process: int, kind: str, f: str, value: Any, key: int) -> None:
             nonlocal index
             said = "null" if value is None else value if type(value) is int else json.dumps(value)
+            place = f'"key":{key},' if keys > 1 else ""
             out.write(
-                f'{{"index":{index},"time":{time},"process":{process},"type":"{kind}","f":"{f}","value":{said}}}\n'
+                f'{{"index":{index},"time":{time},"process":{process},"type":"{kind}","f":"{f}",{place}"value":{said}}}\n'
             )
             index += 1
 
@@ -171,20 +188,27 @@ def write_history(
                 if started == operations:
                     continue
                 started += 1
+                key = rng.randrange(keys) if keys > 1 else 0
+                thing = things[key]
                 thing.wrong = thing.wrong or (wrong and started == operations * 3 // 4)
                 f, value = thing.asked(process, rng.random() < looks)
-                event(now, process, "invoke", f, value)
+                event(now, process, "invoke", f, value, key)
                 lost, took = rng.random() < crashed, 1_000 + int(rng.expovariate(1 / 5e6))
-                call = [f, value, lost, (True, None)]
+                call = [f, value, lost, (True, None), key]
                 if not lost or rng.random() < 0.5:
                     later(now + int(took * rng.random()), "effect", process, call)
                 later(now + took, "end", process, call)
             elif what == "effect":
-                call[3] = thing.done(process, call[0], call[1])
+                call[3] = things[call[4]].done(process, call[0], call[1])
             else:
-                f, value, lost, (fine, answer) = call
+                f, value, lost, (fine, answer), key = call
                 event(
-                    now, process, "info" if lost else "ok" if fine else "fail", f, value if lost else answer
+                    now,
+                    process,
+                    "info" if lost else "ok" if fine else "fail",
+                    f,
+                    value if lost else answer,
+                    key,
                 )
                 if lost:
                     process, free = free, free + 1

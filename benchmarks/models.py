@@ -5,6 +5,7 @@ optionally compared with Porcupine.
     python benchmarks/models.py --models stack --sizes 10000     a quick run
     (cd benchmarks/porcupine && go build -o /tmp/porcupine .)
     python benchmarks/models.py --sizes 2000 --crashed 0.05 --rounds 5 --porcupine /tmp/porcupine
+    python benchmarks/models.py --models kv --sizes 2000 --concurrency 50 --keys 10 --porcupine /tmp/porcupine
     python benchmarks/models.py --logs DIRECTORY --rounds 5 --porcupine /tmp/porcupine   Jepsen's compare-and-set logs
 
 Each history is checked in its own process, alternating with Porcupine. Times are median CPU seconds,
@@ -93,12 +94,12 @@ def row(name: str, model: str, paths: list[Path], options: argparse.Namespace) -
     return check
 
 
-def convert_logs(logs: Path, folder: Path) -> list[Path]:
+def convert_logs(logs: list[Path], folder: Path) -> list[Path]:
     """Convert Jepsen logs to JSON lines histories, skipping empty logs."""
     from chaos_harness.harness.histories.reading import read_history_path
 
     made = []
-    for log in sorted(logs.iterdir()):
+    for log in logs:
         if log.stat().st_size:
             made.append(folder / f"{log.stem}.jsonl")
             fields = ("index", "time", "process", "type", "f", "key", "value")
@@ -114,15 +115,19 @@ def main() -> None:
     parser.add_argument("--models", nargs="+", choices=sorted(CHANGES), default=list(CHANGES))
     parser.add_argument("--sizes", type=int, nargs="+", default=[100_000, 1_000_000])
     parser.add_argument("--concurrency", type=int, default=5)
+    parser.add_argument("--keys", type=int, default=1)
     parser.add_argument("--crashed", type=float, default=0.0)
     parser.add_argument("--histories", nargs="+", choices=["right", "wrong"], default=["right", "wrong"])
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--porcupine", type=Path, help="the executable built from benchmarks/porcupine")
     parser.add_argument("--limit", default="5s", help="Porcupine's time limit per history")
     parser.add_argument("--logs", type=Path, help="a directory of Jepsen logs")
+    parser.add_argument(
+        "--files", type=Path, nargs="+", help="histories of the first of --models, a row each"
+    )
     parser.add_argument("--judge", nargs="+", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    options.known = {"register", "set", "counter", "queue", "lock"}
+    options.known = {"register", "set", "counter", "queue", "lock", "kv"}
     if options.judge:
         print(json.dumps(measure_checks(options.judge[0], [Path(path) for path in options.judge[1:]])))
         return
@@ -131,7 +136,11 @@ def main() -> None:
     print("|---|---|---|---|---|" + "---|---|---|" * bool(peer))
     with tempfile.TemporaryDirectory() as folder:
         if options.logs:
-            row("logs", "cas-register", convert_logs(options.logs, Path(folder)), options)
+            row("logs", "cas-register", convert_logs(sorted(options.logs.iterdir()), Path(folder)), options)
+            return
+        if options.files:
+            for file in options.files:
+                row(file.name, options.models[0], convert_logs([file], Path(folder)), options)
             return
         path = Path(folder, "history.jsonl")
         for model in options.models:
@@ -142,6 +151,7 @@ def main() -> None:
                         model,
                         operations=size,
                         concurrency=options.concurrency,
+                        keys=options.keys,
                         crashed=options.crashed,
                         # Each read returns the whole set.
                         looks=min(0.5, 1_000 / size, 10_000_000 / size**2) if model == "set" else 0.5,

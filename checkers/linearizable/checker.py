@@ -100,6 +100,8 @@ class KeyResults(msgspec.Struct, kw_only=True):
     """The number of `unknown` keys whose result depends on the unknown return values of crashed
     operations.
     """
+    skipped: int = 0
+    """The number of keys that were not checked because another key had failed."""
     by_zones: int = 0
     by_search: int = 0
     states: int = 0
@@ -350,6 +352,10 @@ def check_all_keys(calls: Calls, columns: Columns, kind: Model, context: CheckCo
     )
     for key, own in iter_calls_by_key(calls, left):
         _check_key_and_record_result(KeyChecker(own, columns, calls.keys[key], kind, budget), decided)
+        if decided.broken and kind.name == "kv":
+            # Every key of this model needs a search, and one violation decides the verdict.
+            decided.skipped = len(left) - decided.by_search
+            break
     decided.states = budget.searched
     return decided
 
@@ -446,6 +452,8 @@ def _build_anomalies(
         more = "" if len(group) == 1 else f" (and {len(group) - 1} more keys)"
         if decided.broken_keys > len(decided.broken):
             more += f" ({len(decided.broken)} of {decided.broken_keys} non-linearizable keys were analyzed in detail)"
+        if decided.skipped:
+            more += f" (the check stopped here, after {keys} of {keys + decided.skipped} keys)"
         title = "" if label in (name, NO_ORDER) else f"{label}: "
         anomalies.append(
             Anomaly(

@@ -15,6 +15,7 @@ from msgspec import structs
 from ...harness.api.errors import UserError
 from ...harness.api.history.columns import FAIL, OK, Columns
 from ...harness.api.history.integers import sort_and_deduplicate
+from .append_search import search_appends
 from .counterexamples import STALE
 from .explain import NO_ORDER, KeyViolation, explain_search_violation
 from .fast_paths import growing_sets, locks, priority_queues, queues, stacks
@@ -115,7 +116,11 @@ class KeyChecker:
             return SearchResult(legal=legal, states=0)
         most = max(most, _FREE_STATES_PER_OPERATION * len(some))
         late = self.budget.is_past_deadline
-        found = search_columnar(some, self.columns, self.kind, states=most, out_of_time=late, soon=soon)
+        found = None
+        if self.kind.name == "kv":
+            found = search_appends(convert_columns_to_call_objects(some, self.columns), self.kind, most, late)
+        if found is None:
+            found = search_columnar(some, self.columns, self.kind, states=most, out_of_time=late, soon=soon)
         self.budget.searched += found.states
         return found
 
@@ -141,10 +146,9 @@ class KeyChecker:
             if c.row != culprit.row and c.end > culprit.start and c.f not in self.kind.observers
         ]
         count = int((prefix.outcome != FAIL).sum())
-        label, order = (
-            _classify_violation(culprit, calls),
-            self._find_legal_prefix(place) if count <= MAX_PREFIX_FOR_ORDER else (),
-        )
+        label, order = _classify_violation(culprit, calls), whole.order
+        if not order and count <= MAX_PREFIX_FOR_ORDER:
+            order = tuple(self._find_legal_prefix(place))
         return explain_search_violation(
             culprit, beside[-8:], ended, count, self.columns, self.name, label, order=order
         )
@@ -167,6 +171,8 @@ class KeyChecker:
         The bisection starts where the search of the whole history got stuck.
         """
         ends = np.sort(self.own.end[self.own.outcome == OK])
+        if whole.order:  # The search has followed the prefixes itself.
+            return int(ends[whole.furthest]), whole.ends
         high = len(ends) - 1
         # An exhaustive search has already shown that the prefix before `furthest` is linearizable.
         low = whole.furthest - 1 if whole.ends else -1

@@ -19,6 +19,7 @@ from ...harness.histories.normalize.numbers_as_text import parse_if_numeric_stri
 from ..counter_results import UpdateResultKind
 from ..sums import Exact, are_sums_equal_within_tolerance, parse_exact, to_plain
 from .custom_model import load_built_in_model_files
+from .shipped.kv import split_into_parts
 from .specification import ILLEGAL, Call, Model
 
 __all__ = [
@@ -305,6 +306,8 @@ def copy_model_with_initial_state(model: Model, initial: Any) -> Model:
                 f"the initial state of model {model.name} must be a list of elements, got {initial!r}"
             )
         return msgspec.structs.replace(model, initial=type(model.initial)(map(make_hashable, initial)))
+    if model.name == "kv":
+        return msgspec.structs.replace(model, initial=split_into_parts(make_hashable(initial)))
     if model.name == "counter" and not isinstance(initial, int | float):
         raise UserError(f"the initial state of model counter must be a number, got {initial!r}")
     return msgspec.structs.replace(model, initial=make_hashable(initial))

@@ -33,7 +33,9 @@ class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
     depends: bool = False
     """True if the result depends on the unknown return values of crashed operations."""
     order: tuple[Call, ...] = ()
-    """A legal order, if one exists. Indeterminate (`info`) calls that the order does not need are omitted."""
+    """A legal order, if one exists. Indeterminate (`info`) calls that the order does not need are omitted.
+    If none exists, a search may give a legal order of the longest linearizable prefix.
+    """
     states: int
     furthest: int = 0
     """The index, in completion order, of the first successful operation that no partial order could

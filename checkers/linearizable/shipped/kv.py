@@ -30,18 +30,18 @@ string or a list.
 
 def step(parts: Parts, f: str, value: Any, answer: Any) -> Parts:
     if f == "put":
-        return _convert_value_to_tuple(value)
+        return split_into_parts(value)
     if f == "append":
         return (*parts, value)
     if f == "cas":
         old, new = value
         assert _does_stored_content_equal_value(parts, old)
-        return _convert_value_to_tuple(new)
+        return split_into_parts(new)
     assert _does_stored_content_equal_value(parts, answer)
     return parts
 
 
-def _convert_value_to_tuple(value: Any) -> Parts:
+def split_into_parts(value: Any) -> Parts:
     return value if isinstance(value, tuple) else () if value is None else (value,)
 
 
