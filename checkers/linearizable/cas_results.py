@@ -1,8 +1,8 @@
-"""Interpretation of the value returned by a successful compare-and-set in an imported history: either the
-value that it found or the value that it wrote.
+"""Interpretation of the value returned by a successful compare-and-set in an imported history.
 
 Some interfaces return the value that they found, so that the operation took effect only if that is the expected
-value. Others complete with `ok` only if they wrote, and return the new value.
+value. Others complete with `ok` only if they wrote, and return the new value. Others again return a flag, or the
+number of rows that they changed.
 """
 
 from __future__ import annotations
@@ -11,27 +11,29 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+import msgspec
 import numpy as np
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
-from ...harness.api.history.columns import OK, Columns, InternTable
+from ...harness.api.history.columns import FAIL, OK, Columns, InternTable
 from ...harness.api.history.pairs import is_pair
 from ...harness.api.results import Result, Verdict
 from ...harness.api.settings import Scope
+from ...harness.histories.mapping.vocabulary import parse_boolean_word
 from ...harness.histories.normalize.booleans import Truth
 from ...harness.histories.normalize.rejections import rejected_ok_error
 from .models import Model
 
-AUTO, FOUND, WRITTEN = "auto", "found", "written"
+AUTO, FOUND, WRITTEN, COUNT, FLAG = "auto", "found", "written", "count", "flag"
 CAS_RESULT: Final = Scope("checker")(
     "linearizable.cas-result",
     AUTO,
     "Meaning of the value that an `ok` compare-and-set returns in a history file: the value that it found, which "
-    "it replaced only if that was the expected value, or the value that it wrote",
-    choices=(AUTO, FOUND, WRITTEN),
+    "it replaced only if that was the expected value, the value that it wrote, the number of rows that it "
+    "changed, or a flag such as yes or no",
+    choices=(AUTO, FOUND, WRITTEN, COUNT, FLAG),
 )
-_ADVICE: Final = f"pass --set {CAS_RESULT.name}={FOUND} or --set {CAS_RESULT.name}={WRITTEN}"
 _SUCCESS_WORDS: Final = frozenset({"ok", "true", "success", "done"})
 
 
@@ -67,30 +69,83 @@ def check_cas_readings(
     if stated == FOUND:
         return check(_mismatches_to_reads(columns, swaps))
     values = [swap for swap in swaps if swap.result is not None and not swap.is_result_a_success_status()]
+    if stated in (COUNT, FLAG):
+        return check(_fail_unapplied(columns, values, stated))
+    are_flags = all(parse_boolean_word(str(swap.result)) is not None for swap in values)
+    counting = COUNT if values and str(values[0].result).isdecimal() else FLAG
     for swap in values:
         if not swap.returned_value_equals(swap.old) and not swap.returned_value_equals(swap.new):
             index, f = int(columns.invoke_index[swap.row]), columns.fs[columns.f[swap.row]]
             error = rejected_ok_error(index, f, columns.values[columns.answered[swap.row]])
+            other = f"; if it returns a {counting}, pass {_format_option(counting)}" if are_flags else ""
             raise UserError(
-                f"{error}. If it returns the value that it found, pass --set {CAS_RESULT.name}={FOUND}"
+                f"{error}. If it returns the value that it found, pass {_format_option(FOUND)}{other}"
             )
     as_written = check(columns)
+    if stated == WRITTEN or not values:
+        return as_written
+    is_invalid = as_written.verdict is Verdict.INVALID
     doubtful = [swap for swap in values if not swap.returned_value_equals(swap.old)]
-    if stated == WRITTEN or not doubtful:
-        return as_written
-    if as_written.verdict is not Verdict.INVALID and all(
-        swap.returned_value_equals(swap.new) for swap in values
+    others: dict[str, tuple[_Swap, Columns]] = {}
+    # Counts would not equal the expected values both when these are 0 and when they are 1.
+    are_values = not is_invalid and not doubtful and len({str(swap.result) for swap in values}) > 1
+    if (
+        are_flags
+        and not are_values
+        and (unapplied := [swap for swap in values if not parse_boolean_word(str(swap.result))])
     ):
+        others[counting] = unapplied[0], _fail_unapplied(columns, values, counting)
+    all_new = all(swap.returned_value_equals(swap.new) for swap in values)
+    # A file that records mismatches as `fail`, and in which every `ok` has its new value, is not ambiguous.
+    has_failures = bool((columns.outcome[columns.f == columns.f[values[0].row]] == FAIL).any())
+    if doubtful and all_new and is_invalid and has_failures:
+        note = f"each compare-and-set that is ok is taken to have written the value that it returned, because others failed (see {_format_option(FOUND)})"
+        as_written = add_note(as_written, note)
+    elif doubtful and (is_invalid or not all_new):
+        others[FOUND] = doubtful[0], _mismatches_to_reads(columns, values)
+    differing = [
+        name for name, (_, meant) in others.items() if (check(meant).verdict is Verdict.INVALID) != is_invalid
+    ]
+    if not differing:
         return as_written
-    as_found = check(_mismatches_to_reads(columns, values))
-    if (as_written.verdict is Verdict.INVALID) == (as_found.verdict is Verdict.INVALID):
-        return as_written
-    first = doubtful[0]
+    first, _ = others[differing[0]]
+    plain = WRITTEN if doubtful else FOUND
+    meanings = {
+        FOUND: "the value that it found",
+        WRITTEN: "the value that it wrote",
+        COUNT: "a count",
+        FLAG: "a flag",
+    }
     raise UserError(
         f"operation with index {columns.invoke_index[first.row]}: '{columns.fs[columns.f[first.row]]}' returned "
-        f"{first.result!r}, which may be the value that it found (so it had no effect) or the value that it wrote, and "
-        f"the verdict depends on which: {_ADVICE}"
+        f"{first.result!r}, which may be {' or '.join(meanings[name] for name in differing)} (so it had no effect) or "
+        f"{meanings[plain]}, and the verdict depends on which: pass {' or '.join(map(_format_option, (*differing, plain)))}"
     )
+
+
+def add_note(result: Result, note: str) -> Result:
+    """Return the result with a note that is printed below the verdict."""
+    notes = "; ".join(filter(None, (result.measures.get("told"), note)))
+    return msgspec.structs.replace(result, measures={**result.measures, "told": notes})
+
+
+def _format_option(meaning: str) -> str:
+    return f"--set {CAS_RESULT.name}={meaning}"
+
+
+def _fail_unapplied(columns: Columns, swaps: list[_Swap], meaning: str) -> Columns:
+    """Mark each compare-and-set whose count is 0, or whose flag is not set, as failed."""
+    outcome, answered = columns.outcome.copy(), columns.answered.copy()
+    for swap in swaps:
+        text = str(swap.result)
+        applied = int(text) > 0 if meaning == COUNT and text.isdecimal() else parse_boolean_word(text)
+        if applied is None:
+            raise UserError(
+                f"operation with index {columns.invoke_index[swap.row]}: '{columns.fs[columns.f[swap.row]]}' returned "
+                f"{swap.result!r}, which is not a {meaning}: correct it, or choose another {CAS_RESULT.name}"
+            )
+        outcome[swap.row], answered[swap.row] = OK if applied else FAIL, columns.asked[swap.row]
+    return replace(columns, outcome=outcome, answered=answered)
 
 
 def _iter_cas_results(columns: Columns, model: Model, *, with_null: bool) -> Iterator[_Swap]:

@@ -16,7 +16,7 @@ that budget runs out, the key's result is unknown.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -78,6 +78,7 @@ from .normalize import (
 )
 from .partition import Calls, extract_supported, iter_calls_by_key
 from .search import DEFAULT_MAX_STATES
+from .write_results import MODELS_WITH_WRITES, WRITE_RESULT, check_write_results
 from .zones import compute_zones
 
 ANOMALIES: Mapping[str, str] = get_anomaly_descriptions("nonlinearizable", "phantom-read", "aborted-read")
@@ -137,6 +138,7 @@ class LinearizableChecker(Checker):
             "linearizable.seconds", 0.0, "Time limit of the search in seconds; 0 means no limit", minimum=0
         ),
         CAS_RESULT,
+        WRITE_RESULT,
         LOCK_VALUE,
         STRICT_TYPES,
     )
@@ -162,12 +164,22 @@ class LinearizableChecker(Checker):
         if kind.customs and "acquire" in kind.functions:
             return self._check_lock_history(columns, kind, told, history, context)
         columns = _original_clients(columns, history) if kind.by_process else columns
-        return check_cas_readings(
-            lambda meant: self._check_normalized_history(meant, kind, told, history, context),
-            columns,
-            kind,
-            context,
+
+        def check_writes(meant: Columns) -> Result:
+            return check_write_results(
+                lambda some, model: self._check_normalized_history(some, model, told, history, context),
+                meant,
+                kind,
+                context,
+            )
+
+        return check_cas_readings(check_writes, columns, kind, context)
+
+    def list_operations(self, context: CheckContext) -> Collection[str]:
+        named = str(
+            context.options.get("model") or context.config.get("linearizable.model") or "cas-register"
         )
+        return MODELS[named].functions if named in MODELS else ()
 
     def suggest_alternative(self, name: str, context: CheckContext) -> str | None:
         needed = {LOCK_VALUE.name: "acquire", CAS_RESULT.name: "cas"}.get(name)
@@ -175,6 +187,8 @@ class LinearizableChecker(Checker):
             context.options.get("model") or context.config.get("linearizable.model") or "cas-register"
         )
         fitting = [known for known, one in MODELS.items() if needed in one.functions.values()]
+        if name == WRITE_RESULT.name:
+            needed, fitting = "write", [*MODELS_WITH_WRITES]
         return f"it applies to --model {', '.join(fitting)}" if needed and model not in fitting else None
 
     def _check_lock_history(

@@ -68,6 +68,7 @@ def normalize_history(
             _maps_to_pairs(_normalize_booleans(columns, model), model),
             model,
         )
+        columns = _nest_cas_triples(columns, model)
         _reject_multi_key_reads(columns, model)
         columns = _keys_to_pairs(columns, model)
     validate_value_formats(columns, model)
@@ -192,6 +193,32 @@ def _maps_to_pairs(columns: Columns, model: Model) -> Columns:
         answered=replace_map_values_with_pairs(columns.answered),
         values=tuple(table.things),
     )
+
+
+def _nest_cas_triples(columns: Columns, model: Model) -> Columns:
+    """Rewrite `[key, old, new]` as `[key, [old, new]]`, if no operation has a `key` and all writes are pairs."""
+    swaps = _mask_by_name(columns, model, "cas")
+    triples = [
+        code for code in sort_and_deduplicate(columns.asked[swaps]) if _is_triple(columns.values[code])
+    ]
+    if not triples or does_any_operation_have_key(columns):
+        return columns
+    others = sort_and_deduplicate(columns.asked[_mask_writes(columns, model) & ~swaps])
+    if not all(is_pair(columns.values[code]) for code in others):
+        return columns
+    table = InternTable()
+    table.intern_values(columns.values)
+    nested = np.array([table.intern_value((v[0], v[1:]) if _is_triple(v) else v) for v in columns.values])
+    return replace(
+        columns,
+        asked=np.where(swaps, nested[columns.asked], columns.asked),
+        answered=np.where(swaps, nested[columns.answered], columns.answered),
+        values=tuple(table.things),
+    )
+
+
+def _is_triple(value: Any) -> bool:
+    return type(value) is tuple and len(value) == 3
 
 
 def _reject_multi_key_reads(columns: Columns, model: Model) -> None:

@@ -6,7 +6,7 @@ Checkers are registered in the entry point group `chaos.checkers`.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -91,6 +91,10 @@ class Checker(ABC):
         `name` is a setting such as `isolation.level` or an option such as `--linearizable-keys`.
         """
         return None
+
+    def list_operations(self, context: CheckContext) -> Collection[str]:
+        """Return the operation names that an imported history may use, or nothing if any name is allowed."""
+        return self.operations
 
     def drop_real_time(self, context: CheckContext) -> tuple[CheckContext, str | None] | None:
         """Adapt the check to a history that has no real-time order between processes. Return the adjusted

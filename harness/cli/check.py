@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 import click
@@ -29,7 +30,7 @@ from ..histories.mapping.report import MappingReport
 from ..histories.reading import find_history_file
 from ..histories.text_diagram import draw_first_violation
 from ..run import repro, store
-from ..run.check_history import check_history, find_checkers_for_model
+from ..run.check_history import check_history, draft_mapping, find_checkers_for_model
 from ..run.check_options import reject_unused_options
 from ..run.check_settings import (
     parse_json_or_text,
@@ -71,7 +72,7 @@ def print_models(context: click.Context, option: click.Parameter, wanted: bool) 
     sections={
         "What to check": "--model --checker --list-models --set --strict --expect",
         "History files": "--initial --ignore",
-        "Mapping of a history file (inferred unless given)": mapping_options.FLAGS,
+        "Mapping of a history file (inferred unless given)": f"{mapping_options.FLAGS} --print-mapping",
         "Transactions": "--consistency-model --linearizable-keys --sequential-keys --wfr-keys",
         "Runs of `chaos app`": "--contract --match --each --where --sum --count --totals --per",
         "Output": "--report --witness",
@@ -151,6 +152,11 @@ def print_models(context: click.Context, option: click.Parameter, wanted: bool) 
     is_flag=True,
     help="Report the verdict `unknown` instead of `valid` if a history file contains too little evidence. Stored runs are always checked this way.",
 )
+@click.option(
+    "--print-mapping",
+    is_flag=True,
+    help="Print the complete mapping of a history file as a TOML file for --mapping, and exit.",
+)
 @options.settings
 @options.add_json_option
 @options.add_debug_option
@@ -177,6 +183,7 @@ def command(
     initial: str | None,
     ignore: tuple[str, ...],
     strict: bool,
+    print_mapping: bool,
     settings: tuple[str, ...],
     as_json: bool,
     mapping: HistoryMapping,
@@ -218,20 +225,29 @@ def command(
     asked = {name: value for name, value in given.items() if value is not None}
     if folder is None:
         checkers = checkers or (() if model is None else find_checkers_for_model(model))
+        draft = partial(draft_mapping, what, checkers, CheckContext(options=asked), mapping)
+        if print_mapping:
+            click.echo(draft(), nl=False)
+            return 0
         if not checkers:
-            raise make_missing_model_error(what, mapping)
+            with mapping_options.proposing_mapping(what, draft, to_stderr=as_json):
+                error = make_missing_model_error(what, mapping)
+            raise error
         judges = [registry.load("checkers", name) for name in checkers]
         validate_check_options(asked, judges)
         config = parse_settings_for_history_file(given_settings, judges)
         context = CheckContext(config=config, options=asked, foreign=True)
         reject_unused_options(context, dict(zip(checkers, judges, strict=True)))
-        history, result, read_as = check_history(
-            what, checkers, context, mapping=mapping, ignore=ignore, strict=strict
-        )
+        with mapping_options.proposing_mapping(what, draft, to_stderr=as_json):
+            history, result, read_as = check_history(
+                what, checkers, context, mapping=mapping, ignore=ignore, strict=strict
+            )
         result.remarks += tuple(read_as.format_lines())
         outcome = Outcome(Spec(system="", workload="", config=dict(config)), result, None)
         found = [anomaly for result in outcome.result.results for anomaly in result.anomalies]
         drawing = [] if as_json else draw_first_violation(history, found)
+    elif print_mapping:
+        raise UserError("--print-mapping applies only to a history file, not to a stored run")
     elif mapping != HistoryMapping():
         raise UserError(
             f"{mapping.to_command_line_arguments()[0]} applies only to a history file, not to a stored run"

@@ -56,7 +56,8 @@ def command(what: Path, format: str, out: Path | None, mapping: HistoryMapping) 
     """
     file = reading.find_history_file(what) if what.is_dir() else what
     source = HistorySource.from_file(file, mapping)
-    read = source.read(mapping, validate=False)
+    with mapping_options.proposing_mapping(file, lambda: source.draft_mapping(mapping), to_stderr=True):
+        read = source.read(mapping, validate=False)
     found = read.history
     for warning in (*found.warnings, *read.report.format_lines(), *_list_conversion_assumptions(read)):
         click.echo(f"chaos: {warning}", err=True)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any, Final
 
 import click
 
+from ..api.errors import UserError
+from ..api.masking import mask_secrets_in_text
 from ..histories.mapping.model import CHOICES, MEANINGS, ROLES, mapping_from_options
 from ..histories.readers import READERS
 
@@ -33,12 +37,40 @@ _OPTIONS: Final = {
     "--order": ("NAME", f"What orders the events: {', '.join(CHOICES['order'])}."),
     "--layout": ("NAME", f"What the records are: {', '.join(CHOICES['layout'])}."),
     "--decimals": ("NAME", f"What table cells such as 1.10 are: {', '.join(CHOICES['decimals'])}."),
+    "--keys": (
+        "NAME",
+        f"Whose key counts if two events of an operation differ: {', '.join(CHOICES['keys'])}.",
+    ),
     "--mapping": (
         "FILE",
         "TOML or JSON file that describes the fields of the history file. Command-line options take precedence.",
     ),
 }
 FLAGS: Final = " ".join(_OPTIONS)
+MAX_DRAFTED_FILE_BYTES: Final = 32 << 20
+"""The size up to which a rejected file is read again to propose a mapping."""
+
+
+@contextlib.contextmanager
+def proposing_mapping(path: Path, draft: Callable[[], str], *, to_stderr: bool) -> Iterator[None]:
+    """If the block rejects the history at `path`, print the mapping that `draft` proposes for it, provided that
+    it has open questions.
+    """
+    try:
+        yield
+    except UserError as error:
+        from ..histories.mapping.draft import OPEN
+
+        text = ""
+        if path.is_file() and path.stat().st_size <= MAX_DRAFTED_FILE_BYTES:  # A pipe can be read only once.
+            with contextlib.suppress(UserError):
+                text = draft()
+        if f"# {OPEN}" not in text:
+            raise
+        click.echo(mask_secrets_in_text(text), nl=False, err=to_stderr)
+        raise UserError(
+            f"{error}. To answer all open questions at once, save the printed mapping as a file, edit it, and pass --mapping FILE"
+        ) from None
 
 
 def add_mapping_options(command: Callable[..., int]) -> Callable[..., int]:

@@ -4,7 +4,8 @@ different interpretations of their fields.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -20,6 +21,7 @@ from ..api.history.python_values import to_json_value
 from .formats import container_logs
 from .formats.decoding import decode_text
 from .formats.table import DecimalText
+from .mapping import transactions
 from .mapping.alternatives import Alternative, list_mapping_ambiguities
 from .mapping.catalog import Catalog
 from .mapping.conversion import (
@@ -28,18 +30,23 @@ from .mapping.conversion import (
     to_standard_events,
 )
 from .mapping.interleaving import TieBreak
-from .mapping.model import HistoryMapping
+from .mapping.model import TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
 from .mapping.proposal import (
-    infer_missing_field_mappings,
     list_unused_field_paths,
     match_spelling,
+    propose_mapping,
 )
+from .mapping.questions import Gap, find_gaps, list_exchanges
 from .mapping.report import MappingReport, find_inferred_part_of_mapping
+from .mapping.times import reject_midnight
 from .normalize.events import build_imported_history
 from .normalize.misnamed_fields import (
+    describe_key_mismatch,
+    iter_key_mismatches,
     reject_inconsistent_keys,
     reject_key_stored_in_wrong_field,
     reject_misplaced_value,
+    unify_keys,
 )
 from .normalize.result_fields import reject_failure_fields
 from .readers import (
@@ -60,6 +67,8 @@ class Reading:
     report: MappingReport
     alternatives: Sequence[Alternative] = ()
     tie_breaks: Sequence[TieBreak] = ()
+    is_translated: bool = False
+    """True if the history was loaded from a temporary copy of the file."""
 
 
 class HistorySource:
@@ -105,7 +114,7 @@ class HistorySource:
         return cls(f"{path}: ", format, records._replace(warnings=[*warnings, *records.warnings]), log)
 
     @classmethod
-    def from_events(cls, events: Sequence[Any]) -> HistorySource:
+    def from_events(cls, events: Sequence[Any], stated: HistoryMapping | None = None) -> HistorySource:
         """Create a source from in-memory events, given as `Op` objects or as any values that a JSON
         history file may contain.
         """
@@ -127,7 +136,7 @@ class HistorySource:
         records = Records(found)
         if not all(isinstance(event, dict) and "type" in event for _, event in found):
             records = records._replace(word="operation")
-        return cls("", None, extract_nested_records(records))
+        return cls("", None, extract_nested_records(records, stated))
 
     @cached_property
     def field_catalog(self) -> Catalog:
@@ -158,35 +167,91 @@ class HistorySource:
             return Reading(History(()), MappingReport())
         inferred = HistoryMapping()
         try:
-            stated = match_spelling(self.field_catalog, stated)
-            given = self.records.implied.copy_with_overrides(stated).copy_with_overrides(
-                HistoryMapping(format=self.format)
-            )
-            mapping = infer_missing_field_mappings(self.field_catalog, given)
+            source, stated, given = self._prepare(stated)
+            catalog = source.field_catalog
+            mapping, questions = propose_mapping(catalog, given)
+            if questions:
+                raise UserError(questions[0].message)
             inferred = find_inferred_part_of_mapping(mapping, stated)
-            history, tie_breaks = self._build_history(mapping, tie_break or TieBreak(), has_initial_value)
+            unused = list_unused_field_paths(catalog, mapping)
+            history, tie_breaks = source._build_history(mapping, tie_break or TieBreak(), has_initial_value)
+            alternatives = list_mapping_ambiguities(catalog, stated, mapping, unused, history)
+            if validate or mapping.keys:
+                history = _unify_keys(history, mapping, alternatives)
             if validate:
                 reject_suspicious_fields(history.ops, mapping, stated)
+                for gap in _list_certain_gaps(catalog, mapping, unused):
+                    raise UserError(gap.ask(mapping).message)
         except UserError as error:
             options = MappingReport(inferred=inferred).format_lines()
             raise UserError(f"{self.name}{error}{''.join(f' ({line})' for line in options)}") from None
-        unused = list_unused_field_paths(self.field_catalog, mapping)
         # Standard fields need no mapping, so the report does not depend on which of them occur.
         applied = (
             msgspec.structs.replace(mapping, fields={}, units={}) if is_identity_mapping(mapping) else mapping
         )
-        report = MappingReport(applied=applied, inferred=inferred, unused_fields=tuple(unused))
-        return Reading(
-            history,
-            report,
-            list_mapping_ambiguities(self.field_catalog, stated, mapping, unused, history),
-            tie_breaks,
+        report = MappingReport(
+            applied=applied,
+            inferred=inferred,
+            unused_fields=tuple(unused),
+            assumptions=(transactions.ASSUMPTION,) if mapping.fields.get("reads") else (),
         )
+        return Reading(history, report, alternatives, tie_breaks)
+
+    def draft_mapping(self, stated: HistoryMapping, known: Collection[str] = ()) -> str:
+        """Return the complete proposed mapping as a TOML file, with each open question marked. `known` are the
+        operation names that the model accepts. Raise `UserError` if `stated` does not fit the file.
+        """
+        from .mapping.draft import format_draft
+
+        source, stated, given = self._prepare(stated)
+        catalog = source.field_catalog
+        mapping, questions = propose_mapping(catalog, given)
+        unused = list_unused_field_paths(catalog, mapping)
+        history = History(())
+        if not questions:
+            with contextlib.suppress(UserError):
+                history, _ = source._build_history(mapping, TieBreak(), False)
+        alternatives = list_mapping_ambiguities(catalog, stated, mapping, unused, history)
+        _unify_keys(history, mapping, alternatives)
+        questions += [gap.ask(mapping) for gap in _list_certain_gaps(catalog, mapping, unused)]
+        return format_draft(catalog, mapping, unused, questions, alternatives, known)
+
+    def _prepare(self, stated: HistoryMapping) -> tuple[HistorySource, HistoryMapping, HistoryMapping]:
+        """Return this source without the records that `stated` skips, `stated` in the spelling of the file, and
+        that mapping together with what the format implies.
+        """
+        stated, source = match_spelling(self.field_catalog, stated), self
+        skipping = (key.partition(":")[0] for key, meaning in stated.outcomes.items() if meaning == "skip")
+        for path in dict.fromkeys(skipping):
+            if not self.field_catalog.has_field_at_path(path):
+                raise UserError(
+                    f"the meaning 'skip' needs a field of the file, as in msg:retry=skip, got '{path}'"
+                )
+            values = source.field_catalog.get_field_value_of_each_record(path)
+            kept = [
+                one
+                for one, value in zip(source.records.found, values, strict=True)
+                if value is None
+                or stated.get_meaning(path, format_field_value_as_lookup_key(value)) != "skip"
+            ]
+            if not kept:
+                raise UserError(
+                    f"the mapping skips every record: give some values of '{path}' another meaning"
+                )
+            source = HistorySource(self.name, self.format, self.records._replace(found=kept), self._log)
+        given = self.records.implied.copy_with_overrides(stated)
+        return source, stated, given.copy_with_overrides(HistoryMapping(format=self.format))
 
     def _build_history(
         self, mapping: HistoryMapping, tie_break: TieBreak, has_initial_value: bool
     ) -> tuple[History, list[TieBreak]]:
         found, warnings, word, _ = self.records
+        paths = [
+            mapping.fields[role] for role in TIME_ROLES if mapping.fields.get(role) and role != "duration"
+        ]
+        reject_midnight(
+            [value for path in paths for value in self.field_catalog.list_non_null_field_values(path)]
+        )
         if mapping.format != "edn" and any(DecimalText in map(type, record.values()) for _, record in found):
             found = convert_decimals(found, mapping)
         events, tie_breaks = to_standard_events(
@@ -201,6 +266,37 @@ class HistorySource:
             numbered = (msgspec.structs.replace(op, time=place) for place, op in enumerate(history.ops))
             history = History(numbered, history.warnings)
         return history, tie_breaks
+
+
+def _list_certain_gaps(catalog: Catalog, mapping: HistoryMapping, unused: Sequence[str]) -> list[Gap]:
+    """Return the operations that cannot be checked because their argument or result is not mapped."""
+    fields = mapping.fields
+    is_complete = (
+        not unused
+        and fields.get("result")
+        and fields["result"] == fields.get("argument")
+        and "new" not in fields
+    )
+    if is_complete or _is_mapping_for_jepsen_file(mapping):
+        return []
+    return [gap for gap in find_gaps(list_exchanges(catalog, mapping), mapping, unused) if gap.is_certain]
+
+
+def _unify_keys(history: History, mapping: HistoryMapping, alternatives: list[Alternative]) -> History:
+    """Give the two events of each operation one key. Unless the mapping says which, take that of the
+    invocation, warn, and add the other choice to `alternatives`.
+    """
+    pair = next(iter_key_mismatches(history.ops), None)
+    if pair is None:
+        return history
+    warnings = [*history.warnings]
+    if not mapping.keys:
+        question = describe_key_mismatch(history.ops, pair)
+        alternatives.append(
+            Alternative(question, HistoryMapping(keys="invocation"), HistoryMapping(keys="completion"))
+        )
+        warnings.append(f"{question}: the key of the invocation was used (see --keys)")
+    return History(unify_keys(history.ops, mapping.keys or "invocation"), warnings)
 
 
 def reject_suspicious_fields(ops: Sequence[Op], mapping: HistoryMapping, stated: HistoryMapping) -> None:

@@ -53,8 +53,8 @@ def _parse_python_literal(text: str, _: HistoryMapping) -> Records:
     )
 
 
-def _parse_json(text: str, _: HistoryMapping) -> Records:
-    return extract_nested_records(Records(*json_events.read(text)))
+def _parse_json(text: str, stated: HistoryMapping) -> Records:
+    return extract_nested_records(Records(*json_events.read(text)), stated)
 
 
 def _parse_delimited_table(text: str, stated: HistoryMapping) -> Records:
@@ -68,7 +68,9 @@ def _parse_delimited_table(text: str, stated: HistoryMapping) -> Records:
 
 
 def _parse_application_log(text: str, stated: HistoryMapping) -> Records:
-    return extract_nested_records(Records(*log_lines.read(text, _list_user_specified_field_paths(stated))))
+    return extract_nested_records(
+        Records(*log_lines.read(text, _list_user_specified_field_paths(stated), stated)), stated
+    )
 
 
 def _list_user_specified_field_paths(stated: HistoryMapping) -> list[str]:
@@ -164,7 +166,7 @@ def _detect_format(text: str, suffix: str) -> str:
     return name
 
 
-def extract_nested_records(records: Records) -> Records:
+def extract_nested_records(records: Records, stated: HistoryMapping | None = None) -> Records:
     """Extract the operation records that are nested in JSON-like documents, such as a list under the key
     `history` or the spans of OpenTelemetry traces.
     """
@@ -187,7 +189,7 @@ def extract_nested_records(records: Records) -> Records:
         return _extract_operations_from_traces(records)
     if porcupine.is_porcupine_export_record(first):
         return records._replace(found=porcupine.read_porcupine_export(records.found), word="operation")
-    found, others = log_lines.extract_json_log_events([*records.found])
+    found, others = log_lines.extract_json_log_events([*records.found], stated)
     return records._replace(found=found, warnings=[*records.warnings, *others])
 
 

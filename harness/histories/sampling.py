@@ -25,7 +25,7 @@ from .mapping.conversion import is_identity_mapping
 from .mapping.model import HistoryMapping
 from .mapping.paths import get_normalized_field_name
 from .mapping.report import MappingReport
-from .normalize.misnamed_fields import AMOUNTS, KEYED_FUNCTIONS, SAMPLE_SIZE
+from .normalize.misnamed_fields import AMOUNTS, KEYED_FUNCTIONS, READ_FUNCTIONS, SAMPLE_SIZE
 from .readers import EDN_START
 
 SAMPLE_BYTES: Final = 1 << 16
@@ -71,9 +71,15 @@ def inspect_first_records(path: Path, formats: Collection[str] = ("json", "edn")
     ):
         return None
     may_lack_key = any(op.key is None and op.f != "txn" and not op.is_fault for op in reading.history)
+    # Without a read that has a result, the sample cannot show that no other field holds the results.
+    may_lack_result = any(op.f != "txn" and not op.is_fault for op in reading.history) and not any(
+        op.type == "ok" and op.f.lower() in READ_FUNCTIONS and op.value is not None for op in reading.history
+    )
     for name in map(get_normalized_field_name, report.unused_fields if mapping.format == "json" else ()):
         is_meaningful = name in _MEANINGFUL_NAMES or vocabulary.does_field_name_suggest_outcome(name)
-        if is_meaningful or (may_lack_key and not vocabulary.LOCATION_NAMES.fullmatch(name)):
+        if is_meaningful or (
+            (may_lack_key or may_lack_result) and not vocabulary.LOCATION_NAMES.fullmatch(name)
+        ):
             return None
     return report
 

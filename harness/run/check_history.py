@@ -57,7 +57,7 @@ def check_history(
     choose from if another plausible reading has the opposite verdict.
     """
 
-    def run_checkers_on_history(one: Reading) -> CheckedHistory:
+    def check(one: Reading) -> CheckedHistory:
         return _check_imported(one, checkers, context, ignore, strict)
 
     if isinstance(given, History):
@@ -65,32 +65,60 @@ def check_history(
             raise UserError(
                 "a field mapping applies only to a file or a list of events, not to a History object"
             )
-        return run_checkers_on_history(Reading(given, MappingReport()))
+        return check(Reading(given, MappingReport()))
     source = (
         _open_history_source(given, checkers, context, mapping)
         if isinstance(given, Path)
-        else HistorySource.from_events(given)
+        else HistorySource.from_events(given, mapping)
     )
     if isinstance(source, Reading):
-        return run_checkers_on_history(source)
+        try:
+            return check(source)
+        except UserError:
+            # The message may name the temporary copy. The general reader raises it for the user's file.
+            if not (source.is_translated and isinstance(given, Path)):
+                raise
+        source = HistorySource.from_file(_find_file(given), mapping)
     has_initial = is_initial_value_configured(context)
     first = source.read(mapping, has_initial_value=has_initial)
     if not first.alternatives and not first.tie_breaks:
         del source  # frees the records
-        return run_checkers_on_history(first)
-    checked = _check_tie_orders(source, mapping, first, run_checkers_on_history, has_initial)
+        return check(first)
+    checked = _check_tie_orders(source, mapping, first, check, has_initial)
+    verdict = checked.result.verdict
     for alternative in first.alternatives:
+        if alternative.only_excuses and verdict is not Verdict.INVALID:
+            continue
         changed = mapping.copy_with_overrides(alternative.other)
         try:
-            other = source.read(changed, has_initial_value=has_initial)
-            verdict = _check_tie_orders(
-                source, changed, other, run_checkers_on_history, has_initial
-            ).result.verdict
+            read = source.read(changed, has_initial_value=has_initial)
+            other = _check_tie_orders(source, changed, read, check, has_initial).result.verdict
         except UserError:
             continue  # not a possible reading
-        if {verdict, checked.result.verdict} == {Verdict.VALID, Verdict.INVALID}:
-            raise _ambiguity_error(source.name, alternative, checked.result.verdict, verdict)
+        if {other, verdict} != {Verdict.VALID, Verdict.INVALID}:
+            continue
+        if not alternative.is_remark:
+            raise _ambiguity_error(source.name, alternative, verdict, other)
+        note = f"{alternative.question}: with {alternative.other.format_as_command_line()}, the history is {other}"
+        checked = _add_assumption(checked, note)
     return checked
+
+
+def draft_mapping(path: Path, checkers: Sequence[str], context: CheckContext, mapping: HistoryMapping) -> str:
+    """Return the complete proposed mapping of a history file as TOML, with each open question marked."""
+    known = {f for name in checkers for f in registry.load("checkers", name).list_operations(context)}
+    return HistorySource.from_file(_find_file(path), mapping).draft_mapping(mapping, known)
+
+
+def _find_file(path: Path) -> Path:
+    if not path.is_dir():
+        return path
+    return path / store.HISTORY if (path / store.SPEC).exists() else reading.find_history_file(path)
+
+
+def _add_assumption(checked: CheckedHistory, note: str) -> CheckedHistory:
+    assumptions = (*checked.report.assumptions, note)
+    return checked._replace(report=msgspec.structs.replace(checked.report, assumptions=assumptions))
 
 
 def _check_imported(
@@ -110,7 +138,9 @@ def _check_imported(
     fired = sum(1 for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds())
     result = compute_verdict(history, context, checkers, scheduled=fired or None, strict=strict)
     result.sim_seconds = round(history.end_ns / 1e9, 3)
-    return CheckedHistory(history, result, msgspec.structs.replace(one.report, assumptions=tuple(notes)))
+    return CheckedHistory(
+        history, result, msgspec.structs.replace(one.report, assumptions=(*one.report.assumptions, *notes))
+    )
 
 
 def _check_tie_orders(
@@ -137,7 +167,7 @@ def _check_tie_orders(
         "several clients ended one operation and started the next at the same timestamp, and only one client's order was "
         "enforced at each such timestamp: record more precise times to check the order of every client"
     )
-    return checked._replace(report=msgspec.structs.replace(checked.report, assumptions=(note,)))
+    return _add_assumption(checked, note)
 
 
 def _ambiguity_error(name: str, alternative: Alternative, proposed: Verdict, other: Verdict) -> UserError:
@@ -177,9 +207,7 @@ def _open_history_source(
     """Open a history file. Return the loaded history if a single checker is selected and its fast loader
     can read the file. Otherwise return the file's raw records.
     """
-    is_run = (path / store.SPEC).exists()
-    if path.is_dir():
-        path = path / store.HISTORY if is_run else reading.find_history_file(path)
+    is_run, path = (path / store.SPEC).exists(), _find_file(path)
     if len(checkers) != 1 or stated not in (HistoryMapping(), HistoryMapping(format="json")):
         return HistorySource.from_file(path, stated)
     judge, is_native = (
@@ -231,7 +259,7 @@ def _load_translation(path: Path, judge: Checker, context: CheckContext) -> Read
         history = _load_with_fast_loader(translated, judge, context, json_report)
     except UserError:
         return None  # Its message would name the temporary file.
-    return None if history is None or history.warnings else Reading(history, report)
+    return None if history is None or history.warnings else Reading(history, report, is_translated=True)
 
 
 def is_initial_value_configured(context: CheckContext) -> bool:

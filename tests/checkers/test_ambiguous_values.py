@@ -106,3 +106,55 @@ def test_strict_types_keep_numbers_and_strings_apart(text: str, options: dict[st
     assert "--set history.strict-types=true" in f"{lenient.reason} {lenient.measures}"
     assert get_verdict(text, {"history.strict-types": True}, **options) == "invalid"
     assert get_verdict(text.replace('"4"', "4"), {"history.strict-types": True}, **options) == "valid"
+
+
+@pytest.mark.parametrize(("meaning", "no", "yes"), [("count", 0, 1), ("flag", "no", "yes")])
+def test_cas_that_returns_a_count_or_flag(meaning, no, yes):
+    text = f"0 write 5; 0 cas [5,6] -> {yes}; 1 cas [5,7] -> {no}; 1 read -> "
+    with pytest.raises(UserError, match=f"cas-result={meaning}"):
+        get_verdict(text + "6", model="cas-register")
+    config = {"linearizable.cas-result": meaning}
+    assert get_verdict(text + "6", config, model="cas-register") == "valid"
+    assert get_verdict(text + "7", config, model="cas-register") == "invalid"
+
+
+def test_count_that_equals_the_expected_value():
+    with pytest.raises(UserError, match=r"cas-result=count or --set linearizable\.cas-result=found"):
+        get_verdict("0 write 3; 0 cas [0,1] -> 0; 1 read -> 3", model="cas-register")
+
+
+def test_failed_cas_shows_that_the_others_wrote():
+    history = told("0 write 1; 0 begins cas [7,8]; 0 fails; 1 cas [0,1] -> 1; 1 read -> 1")
+    result = chaos_harness.check(history, model="cas-register")
+    assert result.verdict == "invalid"
+    assert "cas-result=found" in result.measures["told"]
+
+
+@pytest.mark.parametrize(
+    ("model", "text", "right"),
+    [
+        ("register", "0 write a -> null; 1 write b -> a; 0 write c -> {}", "b"),
+        ("kv", "x: 0 put a -> null; x: 1 append b -> a; x: 0 append c -> {}", "ab"),
+        (
+            "kv",
+            '0 put ["x","a"] -> ["x",null]; 1 put ["x","b"] -> ["x","a"]; 0 put ["x","c"] -> ["x","{}"]',
+            "b",
+        ),
+    ],
+)
+def test_write_that_returns_the_previous_value(model, text, right):
+    setting = "linearizable.write-result"
+    if "append" in text:
+        text = f"x: 0 append z -> null; {text}"
+    assert get_verdict(text.format(right), model=model) == "valid"
+    assert get_verdict(text.format(right), {setting: "previous"}, model=model) == "valid"
+    with pytest.raises(UserError, match="write-result=previous"):
+        get_verdict(text.format("a"), model=model)
+    assert get_verdict(text.format("a"), {setting: "previous"}, model=model) == "invalid"
+    assert get_verdict(text.format("a"), {setting: "ignored"}, model=model) == "valid"
+
+
+def test_unchecked_write_results_are_mentioned():
+    result = chaos_harness.check(told("0 write a -> 17; 0 write b -> 18; 1 read -> b"), model="register")
+    assert result.verdict == "valid"
+    assert "results of 'write' were not checked" in result.measures["told"]

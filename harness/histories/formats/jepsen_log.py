@@ -13,6 +13,7 @@ from .decoding import Truncation
 
 _OPERATION: Final = re.compile(
     r"^(?:(?P<before>.*)\bjepsen\.util\b\S*(?:[^\S\n]+-)?[^\S\n]+|[^\S\n]*)"
+    r"(?:\[[^\S\n]*\d[\d.]*[^\S\n]*\w*\][^\S\n]*)?"  # Some versions print the relative time.
     r"(?P<process>:?[\w.-]+)[^\S\n]+:(?P<type>invoke|ok|fail|info)[^\S\n]+"
     r"(?P<f>:?[^\s:]\S*)[^\S\n]*(?P<rest>.*)$",
     re.MULTILINE,

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from ...api.history.history import History
 from ...api.history.ops import NEMESIS, Operation
+from ...api.history.successors import get_original_process_id
 from ..formats.table import DecimalText
 from ..normalize.events import TYPES
 from ..normalize.field_aliases import find_client_field
@@ -21,7 +22,8 @@ from ..normalize.spans import DURATION_NAME
 from . import vocabulary as words
 from .catalog import Catalog
 from .model import NANOSECONDS, TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
-from .paths import get_normalized_field_name
+from .paths import first_present_getter, get_normalized_field_name
+from .questions import Exchange, find_gaps, list_exchanges
 from .time_proposal import (
     are_records_grouped_by_client,
     find_start_and_end_field_pair,
@@ -45,6 +47,10 @@ class Alternative(NamedTuple):
     other: HistoryMapping
     is_likelier: bool = False
     """Whether `other` is the likelier answer. It is then suggested first."""
+    only_excuses: bool = False
+    """True if `other` is so unlikely that it matters only if it explains a violation."""
+    is_remark: bool = False
+    """True if the verdict stands, and the other one is only mentioned."""
 
 
 def list_mapping_ambiguities(
@@ -53,6 +59,8 @@ def list_mapping_ambiguities(
     """Return the ambiguities in a history file that the user's mapping options (`stated`) do not resolve."""
     finder = _Finder(catalog, stated, mapping, unused, history)
     return [
+        *finder.value_candidates(),
+        *finder.flag_candidates(),
         *finder.find_possible_outcome_fields(),
         *finder.find_possible_error_fields(),
         *finder.type_candidates(),
@@ -77,6 +85,7 @@ class _Finder:
         history: History,
     ) -> None:
         self.catalog, self.stated, self.mapping, self.history = catalog, stated, mapping, history
+        self.all_unused = unused
         self.unused = [
             path for path in unused if not words.LOCATION_NAMES.fullmatch(get_normalized_field_name(path))
         ]
@@ -98,6 +107,57 @@ class _Finder:
             for value in self.catalog.get_field_value_of_each_record(path)
         ]
 
+    @cached_property
+    def exchanges(self) -> list[Exchange]:
+        return (
+            list_exchanges(self.catalog, self.mapping)
+            if self.all_unused and self.mapping.format != "edn"
+            else []
+        )
+
+    def value_candidates(self) -> Iterator[Alternative]:
+        """Yield the unused fields that may hold an argument or a result that is otherwise null."""
+        for gap in find_gaps(self.exchanges, self.mapping, self.all_unused):
+            for path in gap.candidates if not gap.is_certain else ():
+                yield Alternative(
+                    f"'{path}' may be the {gap.role} of '{gap.f}'",
+                    HistoryMapping(ignore=(path,)),
+                    gap.propose(self.mapping, path),
+                    is_likelier=True,
+                    only_excuses=True,
+                )
+
+    def flag_candidates(self) -> Iterator[Alternative]:
+        """Yield the unused flags and counts that may say that a conditional write had no effect, or that a
+        read found nothing and returned a zero value.
+        """
+        result = first_present_getter(self.mapping.get_field_paths_for_role("result"))
+        outcomes = self.mapping.get_field_paths_for_role("outcome")
+        for path in self.unused if self.exchanges else ():
+            select = first_present_getter([path])
+            by_name: dict[str, list[tuple[str, Any]]] = {}
+            for f, _, response in self.exchanges:
+                if (value := select(response)) is not None:
+                    by_name.setdefault(f, []).append(
+                        (format_field_value_as_lookup_key(value), result(response))
+                    )
+            flags = {word: words.parse_boolean_word(word) for own in by_name.values() for word, _ in own}
+            for f, own in by_name.items() if None not in flags.values() else ():
+                unset = [(word, value) for word, value in own if not flags[word]]
+                if f in words.CONDITIONAL and unset:
+                    meaning, question = "fail", f"'{path}' may say whether '{f}' took effect"
+                elif f in words.QUERIES and {str(value) for _, value in unset} in ({"0"}, {"-1"}, {"False"}):
+                    meaning, question = "missing", f"'{path}' may say whether '{f}' found a value"
+                else:
+                    continue
+                other = HistoryMapping(
+                    fields={"outcome": ",".join([*outcomes, path])},
+                    outcomes={f"{f}/{path}:{word}": meaning for word, _ in unset} | {f"{path}:*": "ok"},
+                )
+                is_set_elsewhere = any(flags[w] for g, some in by_name.items() if g != f for w, _ in some)
+                is_unlikely = is_set_elsewhere or len(unset) == len(own)
+                yield Alternative(question, HistoryMapping(ignore=(path,)), other, True, is_unlikely)
+
     def find_possible_key_fields(self) -> Iterator[Alternative]:
         """Yield an ambiguity for each unused field that may be the key: operations with the same value in
         that field read only each other's writes.
@@ -112,8 +172,21 @@ class _Finder:
                 continue
             if find_client_field((name,)) is None and _reads_match_keys(operations, keys):
                 question = f"'{path}' may be the key"
+                # A user can be a key or a client. One user per process is the client, as in release 0.2.
+                pairs = {
+                    (get_original_process_id(o.invoke), key) for o, key in zip(operations, keys, strict=True)
+                }
+                is_client = (
+                    get_normalized_field_name(path).startswith("user")
+                    and "process" in self.mapping.fields
+                    and len(pairs) == len({process for process, _ in pairs}) == len({*keys})
+                )
                 yield Alternative(
-                    question, HistoryMapping(ignore=(path,)), HistoryMapping(fields={"key": path}), True
+                    question,
+                    HistoryMapping(ignore=(path,)),
+                    HistoryMapping(fields={"key": path}),
+                    True,
+                    is_remark=is_client,
                 )
 
     def client_candidates(self) -> Iterator[Alternative]:
@@ -214,6 +287,8 @@ class _Finder:
                     or "ok" in meanings.values()
                 )
                 is_flag = is_flag or ("0" in counts and 2 * counts["0"] > len(column))  # a return code
+                # A nested flag that all updates have is the zero value of a field for reads.
+                is_flag = is_flag and not ("." in path and len(updates) == 1)
                 guesses = [
                     {word: "info" if word == rare else "ok" for word in counts}
                     for rare in counts

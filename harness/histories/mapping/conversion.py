@@ -8,13 +8,15 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from typing import Any, Final
 
+import msgspec
+
 from ...api.errors import UserError
 from ...api.history.history import FIELDS
 from ...api.history.ops import NEMESIS
 from ..formats.table import DecimalText
 from ..normalize.events import TYPES, Found
 from ..normalize.timestamps import parse_timestamp
-from . import vocabulary
+from . import transactions, vocabulary
 from .interleaving import Interval, TieBreak, interleave_operations_by_time
 from .model import NANOSECONDS, ROLES, TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
 from .paths import (
@@ -35,6 +37,8 @@ STANDARD_FIELDS: Final = {
 """The field of each role in the native format."""
 RESULT: Final = "result"
 """The name under which `HistoryMapping.outcomes` lists results of writes that are outcomes, such as `timeout`."""
+_STEPS: Final = "_steps"
+"""The field that receives the micro-operations of a transaction that has `reads` and `writes`."""
 _NEVER: Final = (None, -1, 2**63 - 1, parse_timestamp("0001-01-01T00:00:00Z"))
 """End times of an operation that never returned. The last two are Go's largest integer and zero time."""
 
@@ -56,6 +60,8 @@ def to_standard_events(
         and all(type(one.get("time", 0)) is int for _, one in found)
     ):
         return found, []
+    if any(map(mapping.fields.get, transactions.ROLES)):
+        found, mapping = _assemble_transactions(found, mapping, word)
     converter = _Converter(mapping, word)
     if mapping.layout == "events":
         events = [*converter.convert_records_to_events(found)]
@@ -76,6 +82,22 @@ def to_standard_events(
     return interleave_operations_by_time(intervals, tie_break)
 
 
+def _assemble_transactions(
+    found: Sequence[Found], mapping: HistoryMapping, word: str
+) -> tuple[list[Found], HistoryMapping]:
+    """Add the micro-operations to each record, and return a mapping that takes them for its value."""
+    getters = [first_present_getter(mapping.get_field_paths_for_role(role)) for role in transactions.ROLES]
+    assembled = []
+    for number, record in found:
+        try:
+            steps = transactions.list_micro_operations(*(get(record) for get in getters))
+        except UserError as error:
+            raise UserError(f"{word} {number}: {error}") from None
+        assembled.append((number, {**record, _STEPS: steps or None}))
+    fields = mapping.fields | {"argument": _STEPS, "result": _STEPS}
+    return assembled, msgspec.structs.replace(mapping, fields=fields)
+
+
 def is_identity_mapping(mapping: HistoryMapping) -> bool:
     """Return True if the field mapping changes nothing, so that a loader of the native history format can
     read the file directly.
@@ -84,7 +106,7 @@ def is_identity_mapping(mapping: HistoryMapping) -> bool:
         mapping.layout in (None, "events")
         and all(STANDARD_FIELDS.get(role) == path for role, path in mapping.fields.items())
         and mapping.units.get("time", "ns") == "ns"
-        and not (mapping.outcomes or mapping.operations or mapping.ignore)
+        and not (mapping.outcomes or mapping.operations or mapping.ignore or mapping.keys)
     )
 
 
@@ -262,10 +284,6 @@ class _Converter:
         for place in sorted(range(len(found)), key=times.__getitem__):
             number, record = found[place]
             try:
-                if not self.paths["process"] and not self.paths["id"]:
-                    raise UserError(
-                        "returns cannot be matched with calls: give the call record and the return record of each operation the same 'id', or pass --field id=FIELD"
-                    )
                 name, kind = (
                     (str(self.select["process"](record)), str(self.select["id"](record))),
                     self._get_event_type(record),
@@ -280,6 +298,10 @@ class _Converter:
                     )
                     open_calls[name] = intervals[-1], record
                     continue
+                if name not in open_calls and self.select["process"](record) is None:
+                    # A return may have only the id of its call.
+                    same = [other for other in open_calls if other[1] == name[1] != "None"]
+                    name = same[0] if len(same) == 1 else name
                 if name not in open_calls:
                     raise UserError(
                         "this return matches no open call: the record of an operation's return must have the same id and client as the record of its call"
@@ -315,11 +337,7 @@ class _Converter:
                 for name, value in nested.items()
                 if f"{self.request}.{name}" not in self.used and name.lower() not in FIELDS
             }
-        f = self.select["operation"](record)
-        if isinstance(f, dict) and len(f) == 1:
-            [f] = f
-        names = self.mapping.operations
-        event["f"] = names.get(format_field_value_as_lookup_key(f), names.get("*", f)) if names else f
+        event["f"] = self.mapping.rename(self.select["operation"](record))
         event["process"], event["key"] = self.select["process"](record), self.select["key"](record)
         return event
 
@@ -360,16 +378,16 @@ class _Converter:
     def _add_outcome_to_event(
         self, event: Record, request: Record, response: Record, meanings: list[str]
     ) -> Record:
+        f = str(event["f"]).lower()
         for role, path in self.outcome_paths:
             value = make_field_getter_for_path(path)(response)
             if value is ABSENT or value is None:
                 continue
             word = format_field_value_as_lookup_key(value)
-            meaning = self.mapping.get_meaning(path, word) or ("error" if role == "error" else None)
+            meaning = self.mapping.get_meaning(path, word, f) or ("error" if role == "error" else None)
             if meaning is None:
                 raise _make_unknown_value_error(path, word, "ok, fail or info")
             meanings.append(meaning)
-        f = str(event["f"]).lower()
         is_query = f in vocabulary.QUERIES
         has_condition = bool(self.paths["condition"]) and self.select["condition"](request) is not None
         outcome = combine_outcomes(
@@ -386,18 +404,23 @@ class _Converter:
         return event
 
     def _get_operation_argument(self, record: Record, f: str, skipped: Collection[str]) -> Any:
-        if self.paths["expected"] and f not in vocabulary.QUERIES:
+        if (self.paths["expected"] or self.paths["new"]) and f.lower() not in vocabulary.QUERIES:
             expected, new = self.select["expected"](record), self.select["new"](record)
             value = self._get_first_non_null_field(
                 record, [p for p in self.paths["argument"] if not p.endswith(REMAINDER)]
             )
-            if (
-                new is not None
-                and value in (ABSENT, None, "")
-                and (f in vocabulary.SWAPS or expected is not None)
-            ):
-                return [expected, new]
-            if not self.paths["new"] and f in vocabulary.SWAPS:
+            is_swap = f.lower() in vocabulary.SWAPS
+            if new is not None and value in (ABSENT, None, ""):
+                if expected not in (None, "") and f.lower() in vocabulary.STORES:
+                    raise UserError(
+                        f"'{f}' has an expected value in '{self.mapping.fields['expected']}': leave it empty in an "
+                        f"unconditional write, or pass --operation {f}=cas"
+                    )
+                if is_swap or expected not in (None, ""):
+                    return [expected, new]
+                if new != "":
+                    return new
+            if not self.paths["new"] and is_swap:
                 return [expected, None if value is ABSENT else value]
         value = self._get_first_non_null_field(record, self.paths["argument"], skipped)
         return None if value is ABSENT else value

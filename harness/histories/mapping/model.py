@@ -15,18 +15,22 @@ from ...api.errors import UserError, make_unknown_name_error
 
 ROLES: Final = (
     *("process", "type", "id", "operation", "key", "argument", "expected", "new", "condition", "result"),
+    *("reads", "writes", "appends"),
     *("outcome", "error", "index", "time", "start", "end", "duration"),
 )
 """What a field can mean. `value` is accepted as shorthand for both `argument` and `result`."""
 TIME_ROLES: Final = ("time", "start", "end", "duration")
 NANOSECONDS: Final = {"ns": 1, "us": 10**3, "ms": 10**6, "s": 10**9}
-MEANINGS: Final = ("invoke", "ok", "fail", "info", "error", "rejected", "missing")
+MEANINGS: Final = ("invoke", "ok", "fail", "info", "error", "rejected", "missing", "skip")
 """What a value of a `type`, `outcome` or `error` field can mean. `conversion.combine_outcomes` defines them."""
 CHOICES: Final = {
     "layout": ("events", "calls", "operations"),
     "order": ("file", "reversed", "time", "process"),
     "decimals": ("numbers", "text"),
+    "keys": ("invocation", "completion"),
 }
+UNANSWERED: Final = "?"
+"""The value of an open question in a proposed mapping file."""
 MAX_MAPPING_FILE_BYTES: Final = 1 << 20
 _TABLE_OPTIONS: Final = {
     "--field": "fields",
@@ -53,7 +57,9 @@ class HistoryMapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     units: dict[str, str] = {}
     """The unit (`ns`, `us`, `ms` or `s`) of each of the roles `time`, `start`, `end` and `duration`."""
     outcomes: dict[str, str] = {}
-    """The meaning of each outcome value, by `FIELD:VALUE`, `VALUE` or `FIELD:*`."""
+    """The meaning of each outcome value, by `FIELD:VALUE`, `VALUE` or `FIELD:*`. `OPERATION/FIELD:VALUE`
+    applies only to the operations of that name.
+    """
     operations: dict[str, str] = {}
     """The model's name for each operation that the file names differently."""
     ignore: tuple[str, ...] = ()
@@ -62,6 +68,8 @@ class HistoryMapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """What orders the events: the `file`, the file `reversed`, their `time`, or only each `process`."""
     decimals: str | None = None
     """Whether table cells such as 1.10 are `numbers` or `text`."""
+    keys: str | None = None
+    """Whether the key of the `invocation` or of the `completion` counts, if they differ."""
 
     def get_field_paths_for_role(self, role: str) -> list[str]:
         """Return the paths of the fields that can supply `role` (such as `key` or `start`), in order of
@@ -69,12 +77,24 @@ class HistoryMapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         """
         return [path.strip() for path in self.fields.get(role, "").split(",") if path.strip()]
 
-    def get_meaning(self, path: str, word: str) -> str | None:
+    def get_meaning(self, path: str, word: str, f: str = "") -> str | None:
         """Return the outcome, such as `ok` or `fail`, that this mapping assigns to the value `word` of the
-        field at `path`, or None if it assigns none.
+        field at `path` in an operation named `f`, or None if it assigns none.
         """
-        found = self.outcomes.get
-        return found(f"{path}:{word}") or found(word) or found(f"{path}:*")
+        get = self.outcomes.get
+        return (f and get(f"{f}/{path}:{word}")) or get(f"{path}:{word}") or get(word) or get(f"{path}:*")
+
+    def rename(self, f: Any) -> Any:
+        """Return the model's name for the operation that the file calls `f`. Case is ignored."""
+        if isinstance(f, dict) and len(f) == 1:
+            [f] = f
+        if not self.operations or f is None:
+            return self.operations.get("*", f)
+        word = format_field_value_as_lookup_key(f)
+        if word in self.operations:
+            return self.operations[word]
+        same = (name for key, name in self.operations.items() if key.lower() == word.lower())
+        return next(same, self.operations.get("*", f))
 
     def copy_with_overrides(self, other: HistoryMapping) -> HistoryMapping:
         """Return a copy of this mapping in which every option that `other` sets takes its value from
@@ -190,6 +210,16 @@ def _mapping_from_dict(given: Any) -> HistoryMapping:
         mapping = msgspec.convert(plain, HistoryMapping)
     except msgspec.ValidationError as error:
         raise UserError(f"invalid mapping: {error}") from None
+    unanswered = [
+        f"{name}.{key}"
+        for name in _TABLE_OPTIONS.values()
+        for key, value in getattr(mapping, name).items()
+        if UNANSWERED in map(str.strip, value.split(","))
+    ]
+    if unanswered:
+        raise UserError(
+            f'the mapping has open questions: replace the "{UNANSWERED}" of {", ".join(unanswered)}'
+        )
     for role in mapping.fields:
         _raise_if_name_is_unknown("field role", role, (*ROLES, "value"))
     for role, unit in mapping.units.items():

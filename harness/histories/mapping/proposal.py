@@ -5,7 +5,7 @@ specified it.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -18,11 +18,13 @@ from ..normalize.misnamed_fields import AMOUNTS, COUNTS
 from ..normalize.records import is_transaction_body
 from ..normalize.spans import DURATION_NAME, find_end_time_field, find_start_and_end_time_fields
 from ..normalize.timestamps import parse_timestamp
+from . import transactions
 from . import vocabulary as words
 from .catalog import Catalog
 from .conversion import RESULT, used_field_paths
-from .model import ROLES, HistoryMapping, format_field_value_as_lookup_key
-from .paths import REMAINDER, get_normalized_field_name, split_paths
+from .model import ROLES, TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
+from .paths import ABSENT, REMAINDER, get_normalized_field_name, make_field_getter_for_path, split_paths
+from .questions import Question
 from .time_proposal import find_start_and_end_field_pair, infer_event_order, infer_time_units
 
 _MAX_LISTED_FIELDS: Final = 20
@@ -32,7 +34,16 @@ def infer_missing_field_mappings(catalog: Catalog, stated: HistoryMapping) -> Hi
     """Complete the user's field mapping (`stated`) by inferring the rest from the file. If an essential
     field cannot be inferred, raise `UserError` with the option to pass.
     """
-    return _Proposer(catalog, stated).propose()
+    mapping, questions = propose_mapping(catalog, stated)
+    if questions:
+        raise UserError(questions[0].message)
+    return mapping
+
+
+def propose_mapping(catalog: Catalog, stated: HistoryMapping) -> tuple[HistoryMapping, list[Question]]:
+    """Infer as much of the mapping as possible. Return it and the questions that remain."""
+    proposer = _Proposer(catalog, stated)
+    return proposer.propose(), proposer.questions
 
 
 def match_spelling(catalog: Catalog, stated: HistoryMapping) -> HistoryMapping:
@@ -80,20 +91,42 @@ def list_unused_field_paths(catalog: Catalog, mapping: HistoryMapping) -> list[s
     nor ignores them, and no checker reads them.
     """
     used = used_field_paths(mapping)
+    # A remainder such as `Output.**` is read only from records that lack the fields before it.
+    remainders: dict[str, list[Sequence[str]]] = {}
+    for paths in map(mapping.get_field_paths_for_role, ROLES):
+        for place, path in enumerate(paths):
+            if path.endswith(REMAINDER):
+                earlier = [one for one in paths[:place] if one.startswith(path.removesuffix("**"))]
+                remainders.setdefault(path.removesuffix(REMAINDER), []).append(earlier)
 
-    def iter_unused_nested_field_paths(parent: str) -> Iterable[str]:
-        for path in catalog.list_child_field_paths(parent):
-            if path in used or (
-                path in words.CHECKER_FIELDS and (mapping.layout == "events" or path != "end")
-            ):
+    def is_in_remainder(path: str, parent: str) -> bool:
+        select = make_field_getter_for_path(path)
+        return any(
+            select(record) is not ABSENT
+            and all(make_field_getter_for_path(one)(record) is ABSENT for one in earlier)
+            for earlier in remainders.get(parent, ())
+            for record in catalog.records
+        )
+
+    def iter_unused(parent: str) -> Iterator[str]:
+        steps = {
+            one.removeprefix(f"{parent}.").partition(".")[0] for one in used if one.startswith(f"{parent}.")
+        }
+        selected = [f"{parent}.{step}" for step in sorted(steps) if step == "*" or step.isdecimal()]
+        for path in selected or catalog.list_child_field_paths(parent):
+            if path in mapping.ignore:
                 continue
-            yield from (
-                iter_unused_nested_field_paths(path)
-                if any(one.startswith(f"{path}.") for one in used)
-                else [path]
-            )
+            if any(one.startswith(f"{path}.") for one in used):
+                if path not in used or path in remainders or any(one.startswith(f"{path}.*") for one in used):
+                    yield from iter_unused(path)
+            elif not (
+                path in used
+                or (path in words.CHECKER_FIELDS and (mapping.layout == "events" or path != "end"))
+                or is_in_remainder(path, parent)
+            ):
+                yield path
 
-    return [*iter_unused_nested_field_paths("")]
+    return [*iter_unused("")]
 
 
 class _Proposer:
@@ -115,24 +148,33 @@ class _Proposer:
         }
         self.request = [""]
         """The maps that hold the fields of a request. The empty path is the record itself."""
+        self.questions: list[Question] = []
 
     def propose(self) -> HistoryMapping:
         clients = tuple(
             path for path in self._list_fields_not_yet_mapped() if not self._does_field_contain_objects(path)
         )
         self._assign_fields_to_role("process", filter(None, [find_client_field(clients)]))
+        self._infer_transaction_maps()
         layout = self._infer_record_kind()
         self._infer_operation_name_field(layout)
         if layout == "events":
             self._map_standard_event_fields()
         else:
             self._infer_payload_fields(layout)
+        if layout == "calls" and not (self.fields.get("process") or self.fields.get("id")):
+            message = "returns cannot be matched with calls: give the call record and the return record of each operation the same 'id', or pass --field id=FIELD"
+            self.questions.append(Question(message, keys=("id",)))
         self._map_status_values_to_outcomes(layout)
         fields = {role: self.fields[role] for role in ROLES if role in self.fields}
         mapping = msgspec.structs.replace(
             self.stated, layout=layout, fields=fields, outcomes=self.outcomes, operations=self.operations
         )
-        mapping = msgspec.structs.replace(mapping, units=infer_time_units(self.catalog, mapping))
+        try:
+            mapping = msgspec.structs.replace(mapping, units=infer_time_units(self.catalog, mapping))
+        except UserError as error:
+            roles = tuple(role for role in TIME_ROLES if fields.get(role) and role not in mapping.units)
+            self.questions.append(Question(str(error), "units", roles))
         return msgspec.structs.replace(
             mapping, order=mapping.order or infer_event_order(self.catalog, mapping)
         )
@@ -160,16 +202,15 @@ class _Proposer:
         distinct = dict.fromkeys(values) if {*map(type, values)} == {str} else values
         return [*dict.fromkeys(map(format_field_value_as_lookup_key, distinct))]
 
-    def _make_missing_field_error(self, what: str, options: str) -> UserError:
+    def _ask_for_field(self, what: str, options: str, *roles: str) -> None:
         listed = ", ".join(self.catalog.list_child_field_paths()[:_MAX_LISTED_FIELDS])
-        return UserError(
-            f"chaos cannot infer which field holds {what}: pass {options} (the fields are: {listed})"
-        )
+        message = f"chaos cannot infer which field holds {what}: pass {options} (the fields are: {listed})"
+        self.questions.append(Question(message, keys=roles))
 
     def _infer_record_kind(self) -> str:
         layout = self.stated.layout
         if layout != "operations" and not self.fields.get("start"):
-            candidates = self._find_unmapped_fields_by_name(words.TYPE_NAMES)
+            candidates = self._find_unmapped_fields_by_name((*words.TYPE_NAMES, *words.MESSAGE_NAMES))
             self._assign_fields_to_role(
                 "type", [path for path in candidates if self._does_field_mark_invocations(path)][:1]
             )
@@ -180,7 +221,7 @@ class _Proposer:
                 for path in self._find_unmapped_fields_by_name(["type"])
                 for word in self._list_distinct_field_values(path)
             )
-            if layout or self.fields.get("start") or self.fields.get("end"):
+            if layout or self.questions or self.fields.get("start") or self.fields.get("end"):
                 return "operations"
             if not has_types and (self._find_transaction_field() or self.stated.order == "process"):
                 self._infer_time_field()
@@ -198,10 +239,13 @@ class _Proposer:
                 or ("FIELD",) * 2
             )
             interval = HistoryMapping(fields={"start": start, "end": end}).format_as_command_line()
-            raise self._make_missing_field_error(
+            self._ask_for_field(
                 "the start and end of an operation, or the 'type' of an event",
                 f"{interval}, or --field type=FIELD",
+                "start",
+                "end",
             )
+            return "operations"
         self._infer_time_field()
         return layout or ("calls" if self._has_call_and_return_records() else "events")
 
@@ -264,6 +308,13 @@ class _Proposer:
             else [*filter(does_field_hold_times, aliases)][:1],
         )
 
+    def _infer_transaction_maps(self) -> None:
+        """Find the fields with the reads and writes of transactions that have no list of steps."""
+        for role in transactions.ROLES if not self._find_transaction_field() else ():
+            for path in self._find_unmapped_fields_by_name([role]):
+                if {*map(type, self.catalog.list_non_null_field_values(path))} <= {dict, list}:
+                    self._assign_fields_to_role(role, [path])
+
     def _infer_time_fields(self) -> None:
         """Find the fields that give each operation's time span: two of its start, end and duration, or
         none of them.
@@ -303,10 +354,10 @@ class _Proposer:
             and not self._find_unmapped_fields_by_name(["type"])
             and not self._find_transaction_field()
         ):
-            for path in filter(is_time_field, free):
-                raise UserError(
-                    f"'{path}' may be when an operation began or ended: pass --field start={path} or --field end={path}"
-                )
+            self._assign_fields_to_role("duration", durations[:1] if any(map(is_time_field, free)) else [])
+            for path in [*filter(is_time_field, free)][:1]:
+                message = f"'{path}' may be when an operation began or ended: pass --field start={path} or --field end={path}"
+                self.questions.append(Question(message, keys=("start", "end")))
 
     def _check_time_pair(self, start: str | None) -> None:
         """Handle a file that has a start time but no end time, or the reverse. Drop an inferred start
@@ -328,8 +379,10 @@ class _Proposer:
             else None
         )
         option = HistoryMapping(fields={role: pair[1] if pair and pair[0] == start else "FIELD"})
-        raise self._make_missing_field_error(
-            f"the {role} of an operation", f"{option.format_as_command_line()} or --field duration=FIELD"
+        self._ask_for_field(
+            f"the {role} of an operation",
+            f"{option.format_as_command_line()} or --field duration=FIELD",
+            role,
         )
 
     def _is_duration_field(self, path: str, start: str | None) -> bool:
@@ -365,6 +418,8 @@ class _Proposer:
         """Return the field that holds a transaction's list of reads and writes in every record, if there
         is such a field.
         """
+        if maps := [self.fields[role] for role in transactions.ROLES if self.fields.get(role)]:
+            return maps
         if self.stated.fields.get("operation") or self._find_unmapped_fields_by_name(
             words.OPERATION_NAMES[:-1]
         ):
@@ -380,13 +435,16 @@ class _Proposer:
         ][:1]
 
     def _infer_operation_name_field(self, layout: str) -> None:
-        if transactions := self._find_transaction_field():
-            if layout == "operations" or transactions != ["value"] or not self._are_all_values_transactions():
+        if any(map(self.fields.get, transactions.ROLES)):
+            self.operations.setdefault("*", "txn")
+            return
+        if steps := self._find_transaction_field():
+            if layout == "operations" or steps != ["value"] or not self._are_all_values_transactions():
                 self.operations.setdefault("*", "txn")
             results = self._find_unmapped_fields_by_name(words.RESULT_NAMES)
-            self._assign_fields_to_role("argument", transactions)
+            self._assign_fields_to_role("argument", steps)
             self._assign_fields_to_role(
-                "result", [*results, *transactions] if layout == "operations" else [*transactions, *results]
+                "result", [*results, *steps] if layout == "operations" else [*steps, *results]
             )
             return
         containers = (*words.ARGUMENT_NAMES, *(["value"] if layout == "calls" else []))
@@ -440,9 +498,16 @@ class _Proposer:
                 "operation",
                 self.catalog.drop_redundant_field_paths(preferred + named) or inner or typed or plain,
             )
-        if not self.fields.get("operation") and not self.operations.get("*") and layout != "events":
-            raise self._make_missing_field_error(
-                "the name of an operation, such as read or write", "--field operation=FIELD"
+        if (
+            not self.fields.get("operation")
+            and not self.operations.get("*")
+            and (
+                layout != "events"
+                or not any(map(is_transaction, self.catalog.get_field_value_of_each_record("value")))
+            )
+        ):
+            self._ask_for_field(
+                "the name of an operation, such as read or write", "--field operation=FIELD", "operation"
             )
 
     def _are_all_values_transactions(self) -> bool:
@@ -481,7 +546,8 @@ class _Proposer:
             self._assign_fields_to_role("outcome", self._outcome_fields())
 
     def _outcome_fields(self) -> list[str]:
-        paths = (key.partition(":")[0] for key in self.stated.outcomes if ":" in key)
+        keys = (key for key, meaning in self.stated.outcomes.items() if ":" in key and meaning != "skip")
+        paths = (key.partition(":")[0] for key in keys)
         return [path for path in paths if path not in self.taken and self.catalog.has_field_at_path(path)]
 
     def _infer_payload_fields(self, layout: str) -> None:

@@ -10,7 +10,7 @@ from .conversion import STANDARD_FIELDS
 from .model import HistoryMapping
 
 MAX_SHOWN_OPTIONS: Final = 30
-MAX_SHOWN_FIELDS: Final = 20
+MAX_SHOWN_FIELDS: Final = 200
 
 
 class MappingReport(msgspec.Struct, frozen=True, kw_only=True):

@@ -67,7 +67,8 @@ def _find_time_unit_of_field(catalog: Catalog, role: str, path: str) -> str | No
         return (
             "ns"
             if any(
-                isinstance(value, str) and value[:1].isdigit() and value[-1:].isalpha() for value in values
+                isinstance(value, str) and value[:1].isdigit() and (value[-1:].isalpha() or is_date(value))
+                for value in values
             )
             else None
         )

@@ -3,21 +3,35 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from decimal import Decimal, InvalidOperation
 from math import isfinite
 from typing import Any, Final
 
 from ...api.errors import UserError
-from ..normalize.timestamps import parse_timestamp
+from ..normalize.timestamps import TIME_OF_DAY, parse_timestamp
 from .model import NANOSECONDS
 
 _PART: Final = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+) ?(ms|us|µs|μs|ns|h|m|s)")
 _UNITS: Final = {**NANOSECONDS, "µs": 1_000, "μs": 1_000, "m": 60 * 10**9, "h": 3_600 * 10**9}
 _MAX_EXPONENT: Final = 30
+_HALF_DAY_NS: Final = 12 * _UNITS["h"]
 
 
 def is_date(value: Any) -> bool:
     return isinstance(value, str) and ":" in value and type(parse_timestamp(value)) is int
+
+
+def reject_midnight(values: Sequence[Any]) -> None:
+    """Raise `UserError` if some of the timestamps are times of day and their order is uncertain."""
+    clocks = [value for value in values if isinstance(value, str) and TIME_OF_DAY.fullmatch(value.strip())]
+    if not clocks:
+        return
+    first, last = min(clocks, key=parse_timestamp), max(clocks, key=parse_timestamp)
+    if any(is_date(value) and not TIME_OF_DAY.fullmatch(value.strip()) for value in values):
+        raise UserError(f"the time {first} has no date, but others have one: add the date to every time")
+    if parse_timestamp(last) - parse_timestamp(first) > _HALF_DAY_NS:
+        raise UserError(f"midnight may lie between the times {last} and {first}: add the date to every time")
 
 
 def convert_timestamp_to_nanoseconds(value: Any, unit: int, path: str) -> int:
@@ -41,6 +55,8 @@ def convert_duration_to_nanoseconds(value: Any, unit: int, path: str) -> tuple[i
     digit.
     """
     text = str(value).strip()
+    if clock := TIME_OF_DAY.fullmatch(text):
+        text = f"{clock[1]}h{clock[2]}m{clock[3]}.{clock[4] or ''}s"
     try:
         parts = [(Decimal(text), unit)]
     except InvalidOperation:

@@ -16,6 +16,7 @@ OPERATION_NAMES: Final = (
     *("f", "op", "operation", "action", "method", "function", "func", "fn", "command", "cmd", "kind"),
 )
 TYPE_NAMES: Final = ("type", "event", "kind", "phase", "stage", "state", "eventkind", "eventtype")
+MESSAGE_NAMES: Final = ("msg", "message")
 ID_NAMES: Final = ("id", "opid", "callid", "operationid", "requestid", "invocationid")
 KEY_NAMES: Final = ("key", "k")
 VALUE_NAMES: Final = ("value", "val", "v", "element", "elem", "item", "member", "data", "payload", "content")

@@ -12,6 +12,7 @@ An operation that the checker does not know is rejected, and the error suggests 
 from __future__ import annotations
 
 import difflib
+import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final
@@ -122,8 +123,9 @@ def make_unknown_operation_error(f: str, known: Iterable[str], who: str) -> User
     near = difflib.get_close_matches(f, names, n=1, cutoff=0.5)
     meant, every = f": did you mean '{near[0]}'?" if near else "", ", ".join(names)
     return UserError(
-        f"operation with {who} does not know '{f}', which may have changed the state being checked{meant} (known: {every}); leave such "
-        f"operations out with --ignore {f}"
+        f"operation with {who} does not know '{f}', which may have changed the state being checked{meant} (known: {every}); pass "
+        f"--operation {shlex.quote(f'{f}=NAME')} with the known name for it, or --ignore {shlex.quote(f)} if it neither reads nor "
+        "changes that state"
     )
 
 

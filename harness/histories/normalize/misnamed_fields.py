@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
+
+import msgspec
 
 from ...api.errors import UserError
 from ...api.history.ops import Op, Process
@@ -18,7 +20,7 @@ _KEYS: Final = frozenset(
 )  # fmt: skip
 """Field names that probably hold a key. Each may have the suffix `id`, `name` or `key`."""
 _ENDING: Final = re.compile(r"(?<=.)[-_ ]?(id|name|key)$", re.IGNORECASE)
-_WRITE_FUNCTIONS: Final = frozenset(
+WRITE_FUNCTIONS: Final = frozenset(
     {"write", "w", "put", "set", "append", "enqueue", "push", "insert", "send", "cas", "txn"}
 )
 """Operations that require a value."""
@@ -45,45 +47,12 @@ def reject_key_stored_in_wrong_field(ops: Sequence[Op]) -> None:
 
 
 def reject_misplaced_value(beginning: Sequence[Op]) -> None:
-    """Raise `UserError` if written values, read values or amounts appear to be in a field other than
-    `value`. Ignoring them could hide anomalies.
-    """
-    if not any(op.extra for op in beginning):
-        return
+    """Raise `UserError` if the amount of a counter operation is in a field other than `value`."""
     for op in beginning:
-        amount = next((name for name in AMOUNTS if name in op.extra), None)
-        if op.type == "invoke" and op.value is None and op.f.lower() in COUNTS and amount is not None:
-            raise UserError(
-                f"operation with index {op.index}: '{op.f}' has no 'value', and '{amount}' is ignored: pass --field argument={shlex.quote(amount)},value"
-            )
-    _reject_misnamed_read_value([op for op in beginning if not op.is_fault])
-    giving = [op for op in beginning if op.f.lower() in _WRITE_FUNCTIONS and not op.is_fault]
-    if not giving or any(op.value is not None for op in giving):
-        return
-    first = giving[0]
-    others = [name for name in first.extra if first.extra[name] is not None]
-    if others:
-        raise UserError(
-            f"operation with index {first.index}: '{first.f}' has no 'value', and neither has any other write: pass "
-            f"--field value={shlex.quote(others[0]) if len(others) == 1 else 'FIELD'} for the field with the written value (there {'is' if len(others) == 1 else 'are'} {', '.join(map(repr, others))})"
-        )
-
-
-def _reject_misnamed_read_value(ops: Sequence[Op]) -> None:
-    """Raise `UserError` if the results of reads appear to be in the wrong field: no read has a `value`,
-    but another field of the reads contains values that were written.
-    """
-    reads = [op for op in ops if op.type == "ok" and op.f.lower() in READ_FUNCTIONS]
-    if not reads or any(op.value is not None for op in reads):
-        return
-    elsewhere = {name for op in ops if op.f.lower() not in READ_FUNCTIONS for name in op.extra}
-    written = {str(op.value) for op in ops if op.value is not None}
-    for op in reads:
-        for name, said in op.extra.items():
-            seen = said if isinstance(said, list) else [said]
-            if name not in elsewhere and not written.isdisjoint(map(str, seen)):
+        if op.extra and op.type == "invoke" and op.value is None and op.f.lower() in COUNTS:
+            for amount in (name for name in AMOUNTS if name in op.extra):
                 raise UserError(
-                    f"operation with index {op.index}: '{op.f}' has no 'value', and '{name}' contains a written value: pass --field result={shlex.quote(name)},value"
+                    f"operation with index {op.index}: '{op.f}' has no 'value', and '{amount}' is ignored: pass --field argument={shlex.quote(amount)},value"
                 )
 
 
@@ -131,17 +100,35 @@ def reject_inconsistent_keys(beginning: Sequence[Op]) -> None:
 
 
 def _reject_key_mismatch(ops: Sequence[Op]) -> None:
-    keys: dict[Process, object] = {}
-    for op in ops:
+    for pair in iter_key_mismatches(ops):
+        raise UserError(f"{describe_key_mismatch(ops, pair)}: pass --keys invocation or --keys completion")
+
+
+def iter_key_mismatches(ops: Sequence[Op]) -> Iterator[tuple[int, int]]:
+    """Yield the positions of each invocation and completion that have different keys."""
+    invoked: dict[Process, int] = {}
+    for place, op in enumerate(ops):
         if op.type == "invoke":
-            keys[op.process] = op.key
-            continue
-        key = keys.get(op.process)
-        if op.key is None or key in (None, op.key) or op.is_fault:
-            continue
+            invoked[op.process] = place
         # The completion of a `send` may name the partition that was chosen for the key.
-        if str(key) != str(op.key) and op.f != "send":
-            raise UserError(
-                f"operation with index {op.index}: '{op.f}' completes with the key {op.key!r}, but was invoked with "
-                f"{key!r}: give both events the same key, and concurrent operations different processes"
-            )
+        elif op.key is not None and op.process in invoked and not op.is_fault and op.f != "send":
+            key = ops[invoked[op.process]].key
+            if key not in (None, op.key) and str(key) != str(op.key):
+                yield invoked[op.process], place
+
+
+def describe_key_mismatch(ops: Sequence[Op], pair: tuple[int, int]) -> str:
+    invocation, completion = ops[pair[0]], ops[pair[1]]
+    return (
+        f"operation with index {completion.index}: '{completion.f}' completes with the key {completion.key!r}, "
+        f"but was invoked with {invocation.key!r}"
+    )
+
+
+def unify_keys(ops: Sequence[Op], source: str) -> list[Op]:
+    """Give both events of each operation the key of its `invocation` or of its `completion`."""
+    unified = [*ops]
+    for invocation, completion in iter_key_mismatches(ops):
+        kept, changed = (invocation, completion) if source == "invocation" else (completion, invocation)
+        unified[changed] = msgspec.structs.replace(ops[changed], key=ops[kept].key)
+    return unified

@@ -82,5 +82,5 @@ def test_transactions_without_a_value_are_none(tmp_path: Path) -> None:
     events = [{"process": 0, "type": kind, "f": "txn", "ops": [["w", "x", 1]]} for kind in ("invoke", "ok")]
     path = tmp_path / "history"
     path.write_text("".join(json.dumps(event) + "\n" for event in events))
-    with pytest.raises(UserError, match=r"'txn' has no 'value'.*there is 'ops'"):
+    with pytest.raises(UserError, match=r"no 'txn' has a mapped argument.*'ops' is unused"):
         chaos_harness.check(path, model="rw-register")

@@ -350,7 +350,7 @@ def test_times_of_porcupine_may_be_text_and_what_looks_like_a_comment_may_be_a_v
             b'{"process":0,"type":"invoek","f":"write"}\n',
             "line 1: unknown type 'invoek': did you mean 'invoke'?",
         ),
-        (b'{"process":0,"type":"invoke","value":3}\n', "line 1: the operation has no 'f'"),
+        (b'{"process":0,"type":"invoke","value":3}\n', "pass --field operation=FIELD"),
         (
             b'{"process":0,"type":"invoke","f":"r","time":"noon"}\n',
             "'time' must be a number or a date",

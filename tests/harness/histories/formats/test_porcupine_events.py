@@ -98,7 +98,7 @@ def test_a_return_may_say_that_it_failed() -> None:
 @pytest.mark.parametrize(
     ("events", "sentence"),
     [
-        ([{"kind": "call", "op": "read"}, {"kind": "return"}], "event 1: returns cannot be matched"),
+        ([{"kind": "call", "op": "read"}, {"kind": "return"}], "returns cannot be matched"),
         ([{"kind": "call", "id": 0, "op": "read"}, {"kind": "return", "id": 1}], "event 2: this return matches no open call"),
         ([{"kind": "call", "id": 0, "op": "read"}] * 2 + [{"kind": "return", "id": 0}], "event 2: an earlier call with the same id"),
     ],

@@ -125,7 +125,7 @@ def test_a_read_that_is_not_ok_may_have_found_nothing() -> None:
         (("write", 0, {"status": "aborted"}), "is ok, but has the status aborted"),
         (("write", 0, {"error": "timeout"}), "is ok, but has the error"),
         (("write", 0, {"value": "timeout"}), "is ok, but has the answer"),
-        (("write", 0, {"key": "y"}), "completes with the key 'y', but was invoked with 'x'"),
+        (("read", 149, {"key": "y"}), "completes with the key 'y', but was invoked with 'x'"),
         (("write", 10**400, {}), "at most 300 digits"),
         (("write", json.loads("[" * 150 + "]" * 150), {}), "nested too deeply"),
     ],

@@ -62,7 +62,7 @@ def test_a_unit_in_the_name_is_that_of_the_times() -> None:
 def test_what_was_written_has_to_be_the_value(field: str) -> None:
     stale = register((0, "write", 1), (0, "write", 2), (1, "read", 1))
     events = [{field if name == "value" else name: one for name, one in event.items()} for event in stale]
-    with pytest.raises(UserError, match=f"'write' has no 'value'.*there is '{field}'"):
+    with pytest.raises(UserError, match=f"no 'write' has a mapped argument, and '{field}' is unused"):
         chaos_harness.check(events, model="register")
 
 

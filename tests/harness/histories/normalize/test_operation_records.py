@@ -205,9 +205,7 @@ def test_keys_and_values_under_unknown_names_are_found_out() -> None:
     with pytest.raises(UserError, match="'register' is ignored: pass --field key=register"):
         chaos_harness.check(keys, model="register")
     values = [{**at, "op": f, "thing": v} for at, (f, _, v) in zip(times, steps, strict=True)]
-    with pytest.raises(
-        UserError, match=r"'write' has no 'value', and neither has any other write: .*'thing'"
-    ):
+    with pytest.raises(UserError, match=r"no 'write' has a mapped argument.*--field argument=thing"):
         chaos_harness.check(values, model="register")
 
 
@@ -243,7 +241,7 @@ def test_an_ok_that_says_that_it_was_none_is_named(said: dict[str, Any], sentenc
 def test_what_was_read_under_an_unknown_name_is_found_out(name: str) -> None:
     write, read = {"process": 0, "f": "write", "value": 1}, {"process": 0, "f": "read"}
     events = [{**write, "type": "invoke"}, {**write, "type": "ok"}, {**read, "type": "invoke"}]
-    with pytest.raises(UserError, match=r"'read' has no 'value', and '\w+' contains a written value"):
+    with pytest.raises(UserError, match=f"no 'read' has a mapped result.*--field result=value,{name}"):
         chaos_harness.check([*events, {**read, "type": "ok", name: 1}], model="register")
     assert (
         chaos_harness.check([*events, {**read, "type": "ok", "replica": "n1"}], model="register").verdict

@@ -50,7 +50,7 @@ def test_dates_of_a_table(tmp_path: Any) -> None:
     assert not chaos_harness.check(path, model="register")
 
 
-@pytest.mark.parametrize("told", ["23:59:58", "2026-13-01T00:00", "yesterday", 7, None])
+@pytest.mark.parametrize("told", ["24:59:58", "2026-13-01T00:00", "yesterday", 7, None])
 def test_what_is_no_date_stays_what_it_is(told: Any) -> None:
     assert parse_timestamp(told) is told
 

@@ -1,0 +1,137 @@
+"""Interpretation of what a write returns in an imported history.
+
+The models ignore it, because it is usually a status or a revision. But some interfaces return the value that the write
+replaced, as Java's `Map.put` does. Such a write is a successful compare-and-set of that value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+
+from ...harness.api.checker import CheckContext
+from ...harness.api.errors import UserError
+from ...harness.api.history.columns import OK, Columns, InternTable
+from ...harness.api.results import Result, Verdict
+from ...harness.api.settings import Scope
+from ...harness.histories.normalize.booleans import Truth
+from .cas_results import add_note
+from .models import Model, get_model
+from .partition import Calls, Mask, extract_supported
+
+AUTO, PREVIOUS, IGNORED = "auto", "previous", "ignored"
+WRITE_RESULT: Final = Scope("checker")(
+    "linearizable.write-result",
+    AUTO,
+    "Meaning of the value that a write or append returns in a history file: the previous value of the key, or "
+    "something that is not checked, such as a revision",
+    choices=(AUTO, PREVIOUS, IGNORED),
+)
+MODELS_WITH_WRITES: Final = ("register", "cas-register", "kv")
+_SAMPLE_SIZE: Final = 200
+
+
+def check_write_results(
+    check: Callable[[Columns, Model], Result], columns: Columns, model: Model, context: CheckContext
+) -> Result:
+    """Run `check` with the meaning of the writes' results that the user stated. Without one, raise `UserError`
+    if the results look like previous values and the verdict depends on that.
+    """
+    stated = WRITE_RESULT.parse(context.config.get(WRITE_RESULT.name, AUTO))
+    if model.name not in MODELS_WITH_WRITES or stated == IGNORED:
+        return check(columns, model)
+    swapping = model if model.name == "kv" else get_model("cas-register")
+    calls, _ = extract_supported(columns, swapping)
+    is_null = np.array([value is None for value in columns.values] or [False])[columns.answered[calls.row]]
+    kinds = [code for code, f in enumerate(calls.fs) if f in ("write", "put", "append")]
+    writes = np.isin(calls.f, kinds) & (calls.outcome == OK)
+    # Puts may return the previous value while appends or deletes return nothing, or the reverse.
+    names = columns.f[calls.row]
+    own_results = writes & ~is_null & (calls.answered != calls.asked)
+    returning = [writes & (names == name) for name in np.unique(names[own_results])]
+    if stated == PREVIOUS:
+        chosen = [rows for rows in returning if not _are_flags(calls, rows & own_results)]
+        return check(_convert_to_swaps(columns, calls, chosen if returning else [writes], is_null), swapping)
+    result = check(columns, model)
+    # One constant, such as OK or 1, is a status.
+    returning = [
+        rows for rows in returning if len(np.unique(np.where(is_null, -1, calls.answered)[rows])) > 1
+    ]
+    if result.verdict is not Verdict.VALID or not returning:
+        return result
+    option = f"--set {WRITE_RESULT.name}"
+    initial = context.options.get("initial")
+    chosen = [rows for rows in returning if _resemble_written_values(calls, rows & own_results, initial)]
+    f = columns.fs[names[(chosen or returning)[0]][0]]
+    if not chosen:
+        return add_note(
+            result,
+            f"the results of '{f}' were not checked: if they are previous values, pass {option}={PREVIOUS}",
+        )
+    if check(_convert_to_swaps(columns, calls, chosen, is_null), swapping).verdict is Verdict.INVALID:
+        raise UserError(
+            f"'{f}' may return the previous value, and the verdict depends on it: pass {option}={PREVIOUS} "
+            f"(invalid) or {option}={IGNORED} (valid)"
+        )
+    return result
+
+
+def _are_flags(calls: Calls, rows: Mask) -> bool:
+    """Return True if the results are booleans, although no boolean was written."""
+    results, arguments = np.unique(calls.answered[rows]), np.unique(calls.asked)
+    return all(isinstance(calls.values[code], Truth) for code in results) and not any(
+        isinstance(calls.values[code], Truth) for code in arguments
+    )
+
+
+def _resemble_written_values(calls: Calls, rows: Mask, initial: Any) -> bool:
+    """Return True if at least half of the results are values that a key may have had before the write."""
+    written = {initial} if isinstance(initial, int | str) else set[Any]()
+    for f, code in set(zip(calls.f.tolist(), calls.asked.tolist(), strict=True)):
+        written.add(calls.values[code][1] if calls.fs[f] == "cas" else calls.values[code])
+    has_appends = "append" in calls.fs and bool((calls.f == calls.fs.index("append")).any())
+    pieces = tuple(value for value in written if type(value) is str and value and has_appends)
+    sample = calls.select_rows(np.flatnonzero(rows)[:_SAMPLE_SIZE])
+    count = 0
+    for asked, answered in zip(sample.asked, sample.answered, strict=True):
+        own, result = calls.values[asked], calls.values[answered]
+        is_joined = type(result) is str and result.startswith(pieces) and not result.endswith(str(own))
+        count += result in written or is_joined
+    return 2 * count >= len(sample)
+
+
+def _convert_to_swaps(columns: Columns, calls: Calls, chosen: list[Mask], is_null: Mask) -> Columns:
+    """Return the columns of `calls`, with each chosen write replaced by a compare-and-set of its result."""
+    table = InternTable()
+    table.intern_values(calls.values)
+    f, asked, answered = calls.f.copy(), calls.asked.copy(), calls.answered.copy()
+    for row in (row for rows in chosen for row in np.flatnonzero(rows).tolist()):
+        old, new = None if is_null[row] else calls.values[answered[row]], calls.values[asked[row]]
+        if calls.fs[f[row]] == "append" and old is not None:
+            new = (*old, new) if isinstance(old, tuple) else f"{old}{new}"
+        f[row] = calls.fs.index("cas")
+        asked[row] = answered[row] = table.intern_value((old, new))
+    unchanged = (
+        "process",
+        "start",
+        "end",
+        "outcome",
+        "invoke_index",
+        "invoke_time",
+        "complete_index",
+        "complete_time",
+    )
+    return replace(
+        columns,
+        **{name: getattr(columns, name)[calls.row] for name in unchanged},
+        f=f,
+        key=calls.key,
+        asked=asked,
+        answered=answered,
+        fs=calls.fs,
+        keys=calls.keys,
+        values=tuple(table.things),
+    )
