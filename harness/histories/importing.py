@@ -36,7 +36,7 @@ from .mapping.proposal import (
     match_spelling,
     propose_mapping,
 )
-from .mapping.questions import Gap, find_gaps, list_exchanges
+from .mapping.questions import Gap, find_gaps, leaves_layout_open, list_exchanges
 from .mapping.report import MappingReport, find_inferred_part_of_mapping
 from .mapping.times import reject_midnight
 from .normalize.events import build_imported_history
@@ -213,7 +213,13 @@ class HistorySource:
                 history, _ = source._build_history(mapping, TieBreak(), False)
         alternatives = list_mapping_ambiguities(catalog, stated, mapping, unused, history)
         _unify_keys(history, mapping, alternatives)
-        questions += [gap.ask(mapping) for gap in _list_certain_gaps(catalog, mapping, unused)]
+        if leaves_layout_open(questions):
+            # Requests and responses may be separate records, so missing values and flags mean nothing yet.
+            alternatives = [
+                one for one in alternatives if not one.only_excuses and len(one.other.outcomes) != 1
+            ]
+        else:
+            questions += [gap.ask(mapping) for gap in _list_certain_gaps(catalog, mapping, unused)]
         return format_draft(catalog, mapping, unused, questions, alternatives, known)
 
     def _prepare(self, stated: HistoryMapping) -> tuple[HistorySource, HistoryMapping, HistoryMapping]:

@@ -67,6 +67,7 @@ def read(
     others: list[Found] = []
     warnings: list[str] = []
     lines = text.split("\n")
+    names = [name for name in names if not _is_in_every_line(name)]
     for number, line in enumerate(lines, start=1):
         if (event := _parse_event_in_log_line(line, names)) is not None:
             found.append((number, event))
@@ -138,7 +139,7 @@ def _make_relation(events: list[dict[str, Any]], stated: HistoryMapping) -> Call
     shared = {
         name: {str(event[name]) for event in events if name in event}
         for name in (names if not is_whole and set(MESSAGE_NAMES).issuperset(typed) else ())
-        if name not in (*MESSAGE_NAMES, LOG_TIME) and name.lower() not in _LEVELS and not is_time_field(name)
+        if not _is_in_every_line(name)
     }
     # A field with one value, such as the host, does not tell operations apart.
     shared = {
@@ -159,6 +160,11 @@ def _make_relation(events: list[dict[str, Any]], stated: HistoryMapping) -> Call
         )
 
     return is_related
+
+
+def _is_in_every_line(name: str) -> bool:
+    """Return True for the fields that a logger adds to every line."""
+    return name in (*MESSAGE_NAMES, LOG_TIME) or name.lower() in _LEVELS or is_time_field(name)
 
 
 def _get_log_message(form: Any) -> str | None:

@@ -18,11 +18,13 @@ from ..normalize.events import TYPES
 from .alternatives import Alternative
 from .catalog import Catalog
 from .model import CHOICES, TIME_ROLES, UNANSWERED, HistoryMapping, format_field_value_as_lookup_key
-from .questions import Question
+from .questions import Question, leaves_layout_open
 
 OPEN: Final = "OPEN:"
 _MAX_ENTRIES: Final = 100
 _MAX_EXAMPLES: Final = 6
+_MAX_CHILDREN: Final = 12
+_MAX_DEPTH: Final = 6
 _WIDTH: Final = 110
 _TABLES: Final = ("fields", "units", "outcomes", "operations")
 _ROLES: Final = {
@@ -58,11 +60,15 @@ def format_draft(
 ) -> str:
     """Return the mapping as TOML, with each open question marked. `known` are the operations of the model."""
     required = {(one.table, key) for one in questions for key in one.keys}
-    is_layout_open = ("fields", "start") in required and ("fields", "end") in required
+    is_layout_open = leaves_layout_open(questions)
     choices = [choice for one in alternatives for choice in (one.proposed, one.other)]
     contested = {entry[:2] for choice in choices for entry in _iter_entries(choice)}
     if is_layout_open:
-        contested |= {("", "layout"), ("", "order")}
+        contested |= {
+            ("", "layout"),
+            ("", "order"),
+            *((t, r) for t in ("fields", "units") for r in ("start", "end")),
+        }
         required -= {("fields", "start"), ("fields", "end")}
     lines = [
         *_comment(
@@ -82,11 +88,19 @@ def format_draft(
         for name, key in sorted(required):
             if name == table:
                 lines.append(_format_entry(key, ",".join(filter(None, (entries.get(key), UNANSWERED)))))
+        if table == "fields" and ("fields", "operation") in required:
+            lines.append('# For transactions with reads and writes, set operation = "".')
         if table == "":
             lines += _describe_unused(catalog, unused, mapping)
         elif table == "fields":
-            taken = {key for name, key in (*required, *contested) if name == table}
-            lines += _offer_roles(mapping, taken, is_layout_open) if unused else []
+            stated = entries.keys() - {key for name, key in contested if name == table}
+            lines += (
+                _offer_roles(
+                    mapping, {*stated, *(key for name, key in required if name == table)}, is_layout_open
+                )
+                if unused
+                else []
+            )
         elif table == "units" and not any(role in entries for role in TIME_ROLES):
             lines.append('# start = "ms"  # for each time field: s, ms, us or ns')
         elif table == "outcomes":
@@ -116,21 +130,30 @@ def _describe_unused(catalog: Catalog, unused: Sequence[str], mapping: HistoryMa
     if not unused:
         return
     yield from _comment(f"{OPEN} these fields are unused. Give each a role in [fields], or ignore it.")
+    unused = [*islice((leaf for path in unused for leaf in _iter_leaves(catalog, path)), _MAX_ENTRIES + 1)]
     for path in unused[:_MAX_ENTRIES]:
         values = catalog.list_non_null_field_values(path)
         examples = [*islice(dict.fromkeys(_quote(value)[:40] for value in values[:1_000]), _MAX_EXAMPLES)]
         yield f"#   {_quote(path)} in {len(values)} of {len(catalog.records)} records: {', '.join(examples)}"
     if len(unused) > _MAX_ENTRIES:
-        yield f"#   and {len(unused) - _MAX_ENTRIES} more"
+        yield "#   and more"
     if not mapping.ignore:
         yield "# ignore = []"
+
+
+def _iter_leaves(catalog: Catalog, path: str) -> Iterator[str]:
+    """Yield the path, followed by those of its nested fields unless these are many, and so probably data."""
+    yield path
+    children = catalog.list_child_field_paths(path) or catalog.list_child_field_paths(f"{path}.0")
+    for child in children if len(children) <= _MAX_CHILDREN and path.count(".") < _MAX_DEPTH else ():
+        yield from _iter_leaves(catalog, child)
 
 
 def _offer_roles(mapping: HistoryMapping, taken: Collection[str], is_layout_open: bool) -> Iterator[str]:
     unfit = () if is_layout_open else _PAIRED if mapping.layout == "operations" else _TIMED
     for role, description in _ROLES.items():
-        if role not in mapping.fields and role not in taken and role not in unfit:
-            yield f'# {role} = ""  # {description}'
+        if role not in taken and role not in unfit:
+            yield f"# {_format_entry(role, mapping.fields.get(role, ''))}  # {description}"
 
 
 def _ask_outcomes(catalog: Catalog, mapping: HistoryMapping) -> Iterator[str]:

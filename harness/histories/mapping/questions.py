@@ -36,6 +36,11 @@ class Question(NamedTuple):
     """The entries of that table of the mapping that need an answer."""
 
 
+def leaves_layout_open(questions: Sequence[Question]) -> bool:
+    """Return True if it is unknown whether a record is a whole operation or an event."""
+    return any(one.table == "fields" and not {"start", "end"}.isdisjoint(one.keys) for one in questions)
+
+
 class Exchange(NamedTuple):
     """A successful operation. If the file has one record per operation, `request` is `response`."""
 

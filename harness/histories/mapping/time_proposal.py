@@ -146,6 +146,7 @@ def find_start_and_end_field_pair(
         if (
             len({*columns[start]}) > 1 < len({*columns[end]})
             and columns[start] != columns[end]
+            and len({is_date(catalog.get_field_value_of_each_record(path)[0]) for path in (start, end)}) == 1
             and all(began <= ended for _, began, ended in spans)
             and all(one[0] != other[0] or one[2] <= other[1] for one, other in pairwise(spans))
         ):
