@@ -22,8 +22,7 @@ from typing import Any, Final, NamedTuple
 
 from ...harness.api.history.columns import OPEN
 from .search import SearchResult
-from .shipped.kv import split_into_parts
-from .specification import Call, Model
+from .specification import Call, Model, split_into_parts
 
 UNSEEN: Final = None
 _DEADLINE_POLL_STATES: Final = 1_024

@@ -19,8 +19,7 @@ from ...harness.histories.normalize.numbers_as_text import parse_if_numeric_stri
 from ..counter_results import UpdateResultKind
 from ..sums import Exact, are_sums_equal_within_tolerance, parse_exact, to_plain
 from .custom_model import load_built_in_model_files
-from .shipped.kv import split_into_parts
-from .specification import ILLEGAL, Call, Model
+from .specification import ILLEGAL, Call, Model, split_into_parts
 
 __all__ = [
     "ILLEGAL",

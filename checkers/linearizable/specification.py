@@ -77,3 +77,8 @@ class _UnknownResult:
 
 
 UNKNOWN: Final = _UnknownResult()
+
+
+def split_into_parts(value: Any) -> tuple[Any, ...]:
+    """Return the state of the `kv` model after a put of `value`."""
+    return value if isinstance(value, tuple) else () if value is None else (value,)

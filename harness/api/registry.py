@@ -54,6 +54,11 @@ def list_names(group: Group) -> tuple[str, ...]:
     return tuple(_get_entry_points(group))
 
 
+def is_bundled(group: Group, name: str) -> bool:
+    """Return True if the plug-in is part of chaos, without importing it."""
+    return _get_entry_points(group)[name].module.startswith("chaos_harness.")
+
+
 def get_bundled_plugin_module_names(system: str, workload: str) -> list[str]:
     """Return the module names of the system and workload if they are bundled with chaos, without importing
     them.
@@ -134,9 +139,9 @@ def _limit_blas_threads() -> Iterator[None]:
         os.environ.pop(BLAS_THREADS, None)
 
 
-def load_available(group: Group) -> Iterator[tuple[str, Any]]:
+def load_available(group: Group, omitted: Collection[str] = ()) -> Iterator[tuple[str, Any]]:
     """Yield (name, instance) for every plug-in in the group, skipping those that fail to load."""
-    for name in list_names(group):
+    for name in (name for name in list_names(group) if name not in omitted):
         with contextlib.suppress(UserError):
             yield name, load(group, name)
 

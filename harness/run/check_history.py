@@ -7,7 +7,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -38,6 +38,14 @@ class CheckedHistory(NamedTuple):
     report: MappingReport
 
 
+_CHECKERS_BY_MODEL: Final = {
+    "bank": ("bank",),
+    "kafka": ("elle", "log"),
+    "list-append": ("elle",),
+    "rw-register": ("elle",),
+    "unique-ids": ("unique-ids",),
+}
+"""The bundled checkers of each model that `linearizable` does not check. A test compares this with their `models`."""
 _Check = Callable[[Reading], CheckedHistory]
 
 
@@ -179,6 +187,15 @@ def _ambiguity_error(name: str, alternative: Alternative, proposed: Verdict, oth
 
 def find_checkers_for_model(model: str) -> tuple[str, ...]:
     """Return the names of the checkers that support `model`. Each checks a different property of it."""
+    # Importing every checker would take longer than checking a small history.
+    bundled = _CHECKERS_BY_MODEL.get(model, ("linearizable",))
+    unrelated = {
+        name for name in registry.list_names("checkers") if registry.is_bundled("checkers", name)
+    } - {*bundled}
+    if names := tuple(
+        name for name, made in registry.load_available("checkers", unrelated) if model in made.models
+    ):
+        return names
     known = {name: () for _, made in registry.load_available("checkers") for name in made.models}
     if registry.is_adapter_file_path(model) and CUSTOM_MODEL in known:
         model = CUSTOM_MODEL

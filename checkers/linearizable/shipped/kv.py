@@ -30,18 +30,18 @@ string or a list.
 
 def step(parts: Parts, f: str, value: Any, answer: Any) -> Parts:
     if f == "put":
-        return split_into_parts(value)
+        return _convert_value_to_tuple(value)
     if f == "append":
         return (*parts, value)
     if f == "cas":
         old, new = value
         assert _does_stored_content_equal_value(parts, old)
-        return split_into_parts(new)
+        return _convert_value_to_tuple(new)
     assert _does_stored_content_equal_value(parts, answer)
     return parts
 
 
-def split_into_parts(value: Any) -> Parts:
+def _convert_value_to_tuple(value: Any) -> Parts:
     return value if isinstance(value, tuple) else () if value is None else (value,)
 
 

@@ -547,7 +547,8 @@ class _Proposer:
 
     def _outcome_fields(self) -> list[str]:
         keys = (key for key, meaning in self.stated.outcomes.items() if ":" in key and meaning != "skip")
-        paths = (key.partition(":")[0] for key in keys)
+        names = [key.partition(":")[0] for key in keys]
+        paths = [*names, *(name.partition("/")[2] for name in names if "/" in name)]
         return [path for path in paths if path not in self.taken and self.catalog.has_field_at_path(path)]
 
     def _infer_payload_fields(self, layout: str) -> None:
