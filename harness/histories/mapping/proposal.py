@@ -13,7 +13,7 @@ import msgspec
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.history.pairs import find_compare_and_set_fields
 from ..normalize.events import TYPES, is_transaction
-from ..normalize.field_aliases import find_client_field, is_time_field
+from ..normalize.field_aliases import OPERATION_FIELDS, find_client_field, is_time_field
 from ..normalize.misnamed_fields import AMOUNTS, COUNTS
 from ..normalize.records import is_transaction_body
 from ..normalize.spans import DURATION_NAME, find_end_time_field, find_start_and_end_time_fields
@@ -420,9 +420,7 @@ class _Proposer:
         """
         if maps := [self.fields[role] for role in transactions.ROLES if self.fields.get(role)]:
             return maps
-        if self.stated.fields.get("operation") or self._find_unmapped_fields_by_name(
-            words.OPERATION_NAMES[:-1]
-        ):
+        if self.stated.fields.get("operation") or self._find_unmapped_fields_by_name(OPERATION_FIELDS):
             return []
         return [
             path
@@ -454,17 +452,15 @@ class _Proposer:
             else []
         )
         self.request += nested
-        named = self._find_unmapped_fields_by_name(words.OPERATION_NAMES)
+        # `name` may be the key or the logger, so it is the last resort.
+        names = [name for name in words.OPERATION_NAMES if name != "name"]
+        fallback = [
+            *filter(self.catalog.is_field_set_in_every_record, self._find_unmapped_fields_by_name(["name"]))
+        ]
+        named = self._find_unmapped_fields_by_name(names)
         if layout == "events":
-            named = (
-                named
-                + [
-                    path
-                    for path in self._find_unmapped_fields_by_name(["name"])
-                    if self.catalog.is_field_set_in_every_record(path)
-                ]
-            )[:1]
-        inner = self._find_unmapped_fields_by_name((*words.OPERATION_NAMES, "type"), nested)
+            named = (named + fallback)[:1]
+        inner = self._find_unmapped_fields_by_name((*names, "type"), nested)
         if self.fields.get("operation"):
             parents = [path.rpartition(".")[0] for path in self.stated.get_field_paths_for_role("operation")]
             self.request += (
@@ -473,7 +469,7 @@ class _Proposer:
         elif (
             named
             and self._does_field_contain_objects(named[0])
-            and (inside := self._find_unmapped_fields_by_name((*words.OPERATION_NAMES, "type"), named[:1]))
+            and (inside := self._find_unmapped_fields_by_name((*names, "type"), named[:1]))
         ):
             self.request.append(named[0])
             self._assign_fields_to_role("operation", inside[:1])
@@ -496,7 +492,11 @@ class _Proposer:
             ]
             self._assign_fields_to_role(
                 "operation",
-                self.catalog.drop_redundant_field_paths(preferred + named) or inner or typed or plain,
+                self.catalog.drop_redundant_field_paths(preferred + named)
+                or inner
+                or typed
+                or plain
+                or fallback[:1],
             )
         if (
             not self.fields.get("operation")

@@ -10,11 +10,10 @@ import re
 from typing import Final
 
 from ..normalize.conventions import CONDITIONAL_FUNCTIONS
+from ..normalize.field_aliases import FUNCTIONS
 from ..normalize.misnamed_fields import COUNTS
 
-OPERATION_NAMES: Final = (
-    *("f", "op", "operation", "action", "method", "function", "func", "fn", "command", "cmd", "kind"),
-)
+OPERATION_NAMES: Final = FUNCTIONS
 TYPE_NAMES: Final = ("type", "event", "kind", "phase", "stage", "state", "eventkind", "eventtype")
 MESSAGE_NAMES: Final = ("msg", "message")
 ID_NAMES: Final = ("id", "opid", "callid", "operationid", "requestid", "invocationid")

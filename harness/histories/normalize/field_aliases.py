@@ -8,7 +8,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
-FUNCTIONS: Final = (
+OPERATION_FIELDS: Final = (
     "f",
     "op",
     "operation",
@@ -19,9 +19,10 @@ FUNCTIONS: Final = (
     "fn",
     "command",
     "cmd",
-    "name",
 )
 """Field names for the operation's name, in order of precedence."""
+FUNCTIONS: Final = (*OPERATION_FIELDS, "kind", "name")
+"""The same, followed by the names that often mean something else."""
 _CLIENTS: Final = (
     "process",
     "client",
