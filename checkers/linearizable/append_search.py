@@ -158,7 +158,9 @@ def _iter_windows(ops: Sequence[_Op]) -> Iterator[_Window]:
         later = bisect_left(starts, op.end)
         in_flight = sorted(other for other in (*in_flight, *by_start[started:later]) if other >= place)
         started = later
-        gets, swaps, puts, appends, writes = [], [], [], [], 0
+        gets, swaps, writes = [], [], 0
+        puts: list[tuple[int, str, Call]] = []
+        appends: list[tuple[int, str, Call]] = []
         for other in in_flight:
             (_, call, expects, text), bit = ops[other], 1 << (other - place)
             if text is None:
