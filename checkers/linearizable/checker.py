@@ -48,6 +48,7 @@ from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.normalize.conventions import match_operation_name
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
 from ...harness.histories.normalize.type_mismatches import check_matching_types
+from ...harness.histories.normalize.values import has_keys
 from ..counter_results import ResultInterpretation, UpdateResultKind
 from ..lock_values import AUTO, LOCK_VALUE, NAME, check_keyless_history, get_lock_value_setting
 from ..tables.reader import read_columnar_history
@@ -70,7 +71,6 @@ from .models import (
     make_totals_model,
 )
 from .normalize import (
-    does_any_operation_have_key,
     list_lock_acquire_attempts,
     normalize_history,
     reject_ambiguous_lock_history,
@@ -207,7 +207,7 @@ class LinearizableChecker(Checker):
             return result
 
         stated = get_lock_value_setting(context)
-        if stated != AUTO or does_any_operation_have_key(columns):
+        if stated != AUTO or has_keys(columns):
             return check_lock_reading(stated)
         gone = {columns.processes[who] for who in columns.process[columns.outcome == INFO]}
         return check_keyless_history(

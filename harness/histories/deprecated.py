@@ -114,3 +114,11 @@ class TimestampConverter:
             return told
         self._unit = 10**9 if time % 1 else self._unit
         return convert_timestamp_to_nanoseconds(told, self._unit, "time")
+
+
+def check_false_writes(ops: Iterable[Op]) -> None:
+    """Raise `UserError` if a write is marked as `ok` but returned false, which suggests a rejection."""
+    from .normalize.values import Dialect, normalize_values
+
+    stores = {"write": "write", "enqueue": "enqueue"}
+    normalize_values(History(ops).columns, Dialect(stores, stores, has_pairs=False))

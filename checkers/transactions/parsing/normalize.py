@@ -5,6 +5,7 @@ This module applies the harness's conventions for imported histories to the colu
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -18,7 +19,7 @@ from ....harness.api.history.ops import Op
 from ....harness.api.history.pairs import make_hashable
 from ....harness.histories.normalize.booleans import separate_booleans
 from ....harness.histories.normalize.conventions import make_unknown_operation_error
-from ....harness.histories.normalize.numbers_as_text import NumberCoercer, iter_scalars
+from ....harness.histories.normalize.numbers_as_text import coerce_results
 from ....harness.histories.normalize.type_mismatches import check_matching_types
 from ..micro_operations import INTERNED, NIL, READ, WRITE, WRITES, Ints, Model, Transactions, format_key
 from .loading import TRANSACTION
@@ -151,30 +152,25 @@ def _parse_numeric_strings(txns: Transactions) -> tuple[Transactions, str | None
     if not texts:
         return txns, None
     written = sort_and_deduplicate(txns.value[txns.kind == WRITE])
-    numbers = NumberCoercer(
-        scalar for code in written for scalar in iter_scalars(txns.decode_value(int(code)))
-    )
-    others = np.array(texts, dtype=np.int64)
-    if int in numbers.kinds:
-        others = sort_and_deduplicate(np.concatenate((txns.value[txns.kind == READ], txns.elements)))
-        others = others[others > NIL]
-    read = np.setdiff1d(others, written)
-    if not len(read) or not numbers:
+
+    def iter_results() -> Iterator[tuple[int, Any]]:
+        read = np.concatenate((txns.value[txns.kind == READ], txns.elements))
+        for code in np.setdiff1d(np.concatenate((read[read > NIL], texts)), written).tolist():
+            yield code, txns.decode_value(code)
+
+    changes, warning = coerce_results(map(txns.decode_value, written.tolist()), iter_results())
+    if not changes:
         return txns, None
-    meant = [
-        _find_integer_encoding_of_value(txns, numbers.coerce_read_value(txns.decode_value(int(code))))
-        for code in read
-    ]
-    if numbers.met is None:
-        return txns, None
-    codes = np.array(
-        [old if new is None else new for old, new in zip(read, meant, strict=True)], dtype=np.int64
+    old = np.array(sorted(changes), dtype=np.int64)
+    meant = (_find_integer_encoding_of_value(txns, changes[code]) for code in old.tolist())
+    new = np.array(
+        [was if code is None else code for was, code in zip(old, meant, strict=True)], dtype=np.int64
     )
     return replace(
         txns,
-        value=_remap_integer_encoded_values(txns.value, read, codes),
-        elements=_remap_integer_encoded_values(txns.elements, read, codes),
-    ), numbers.format_type_conversion_warning()
+        value=_remap_integer_encoded_values(txns.value, old, new),
+        elements=_remap_integer_encoded_values(txns.elements, old, new),
+    ), warning
 
 
 def _remap_integer_encoded_values(values: Ints, old: Ints, new: Ints) -> Ints:

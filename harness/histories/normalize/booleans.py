@@ -30,7 +30,8 @@ def contains_boolean(value: Any) -> bool:
     if not isinstance(value, list | tuple):
         return False
     kinds = set(map(type, value))
-    return bool in kinds or (not kinds.isdisjoint((list, tuple, dict)) and any(map(contains_boolean, value)))
+    is_nested = any(issubclass(kind, list | tuple | dict) for kind in kinds)
+    return bool in kinds or (is_nested and any(map(contains_boolean, value)))
 
 
 def separate_booleans(value: Any) -> Any:

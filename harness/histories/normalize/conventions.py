@@ -6,14 +6,14 @@
     "1"              treated as 1, with a warning, if only the number was written; and vice versa
     false            as the result of a compare-and-set or similar operation: becomes `fail`
 
-An operation that the checker does not know is rejected, and the error suggests the closest known name.
+`values` implements the rules for keys and values. An operation that the checker does not know is rejected, and the error suggests the closest known name.
 """
 
 from __future__ import annotations
 
 import difflib
 import shlex
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
@@ -23,10 +23,6 @@ from ...api.errors import UserError, make_unknown_name_error
 from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ...api.history.ops import Op, Process
-from ...api.history.pairs import convert_map_to_pair, is_pair
-from .booleans import contains_boolean, separate_booleans
-from .numbers_as_text import NumberCoercer, apply_to_nested_scalars, iter_scalars
-from .rejections import check_false_writes
 
 FINAL_READ: Final = "final-read"
 _FINAL: Final = "final?"
@@ -36,7 +32,7 @@ _MUTATING_FUNCTIONS: Final = frozenset({"write", "add", "enqueue", "remove"})
 CONDITIONAL_FUNCTIONS: Final = frozenset({"cas", "acquire", "renew", "release", "transfer"})
 """Operations that had no effect if they return false."""
 _READS: Final = frozenset({"read", FINAL_READ})
-_BY_ONE: Final = frozenset({"increment", "decrement"})
+BY_ONE: Final = frozenset({"increment", "decrement"})
 """Operations whose amount defaults to 1."""
 
 
@@ -71,13 +67,19 @@ def normalize_history(
         op if op.is_fault else _rename_operation_to_known_name(op, known)
         for op in _copy_final_flags(history.ops)
     ]
-    check_false_writes(ops)
-    ops = _split_key_value_pairs(_reads_to_pairs(_convert_maps_to_pairs(_normalize_booleans(ops))))
-    ops = _copy_to_invocations(ops)
-    ops, warnings = (ops, []) if strict_types else _coerce_read_values(ops, initial)
+    from . import values  # needs NumPy
+
+    dialect = values.Dialect({name: name for name in known.values()}, _MUTATING_FUNCTIONS)
+    before = History(ops).columns
+    columns = values.split_pairs(values.pair_bare_keys(values.normalize_values(before, dialect), dialect))
+    columns, warning = values.copy_written_values(columns, dialect), None
+    if not strict_types:
+        has_offsets = any(map(_is_kafka_send_or_poll_operation, ops))
+        columns, warning = values.coerce_numbers(columns, dialect, initial, has_offsets=has_offsets)
+    ops = values.apply_changes(ops, before, columns)
     if initial is not None and "write" in known.values():
         ops = _initial_reads_to_none(ops, initial)
-    return History(ops, (*history.warnings, *warnings))
+    return History(ops, (*history.warnings, *filter(None, [warning])))
 
 
 def _normalize_array_backed_history(
@@ -96,7 +98,7 @@ def _normalize_array_backed_history(
         {f: known.get(match_operation_name(f, known), f) for f in history.table.fs}
     )
     plain = is_already_normalized(
-        renamed.table, initial, mutating=_MUTATING_FUNCTIONS, reads=_READS, by_one=_BY_ONE
+        renamed.table, initial, mutating=_MUTATING_FUNCTIONS, reads=_READS, by_one=BY_ONE
     )
     return renamed if plain else None
 
@@ -167,98 +169,6 @@ def _copy_final_flags(ops: list[Op]) -> list[Op]:
     return marked
 
 
-def _normalize_booleans(ops: list[Op]) -> list[Op]:
-    """Convert conditional operations that returned false to `fail`, and make other booleans distinct from
-    numbers.
-    """
-    return [
-        op
-        if op.is_fault or not (contains_boolean(op.value) or contains_boolean(op.key))
-        else msgspec.structs.replace(op, type="fail", value=None)
-        if op.type == "ok" and op.value is False and op.f in CONDITIONAL_FUNCTIONS
-        else msgspec.structs.replace(
-            op,
-            value=separate_booleans(op.value),
-            key=separate_booleans(op.key),
-        )
-        for op in ops
-    ]
-
-
-def _convert_maps_to_pairs(ops: list[Op]) -> list[Op]:
-    """Convert `{key, value}` maps to `[key, value]` if every invocation uses that form."""
-    asked = [op.value for op in ops if op.type == "invoke" and not op.is_fault]
-    if not asked or any(convert_map_to_pair(value) is value for value in asked):
-        return ops
-    return [
-        op if op.is_fault else msgspec.structs.replace(op, value=convert_map_to_pair(op.value)) for op in ops
-    ]
-
-
-def _reads_to_pairs(ops: list[Op]) -> list[Op]:
-    """If every write has the form `[key, value]`, convert reads that pass only a key, and their results,
-    to that form.
-    """
-    asked: list[Any] = []
-    for op in ops:
-        if op.key is not None and not op.is_fault:
-            return ops
-        if op.type == "invoke" and op.f in _MUTATING_FUNCTIONS and not is_pair(op.value):
-            return ops
-        if op.type == "invoke" and op.f in _READS:
-            asked.append(op.value)
-    if not asked or any(value is None or (is_pair(value) and value[1] is not None) for value in asked):
-        return ops
-    keys: dict[Process, Any] = {}
-    paired: list[Op] = []
-    for op in ops:
-        if not op.is_fault and op.f in _READS:
-            if op.type == "invoke":
-                keys[op.process] = op.value[0] if is_pair(op.value) else op.value
-            if op.type == "invoke" or not (is_pair(op.value) and op.value[0] == keys[op.process]):
-                answer = None if op.type == "invoke" else op.value
-                op = msgspec.structs.replace(op, value=[keys[op.process], answer])
-        paired.append(op)
-    return paired
-
-
-def _split_key_value_pairs(ops: list[Op]) -> list[Op]:
-    """Split each operation's `[key value]` pair into separate key and value fields. This is done only if
-    every operation has such a pair and reads are invoked as `[key nil]`.
-    """
-    clients = [op for op in ops if not op.is_fault]
-    if not any(op.type == "invoke" and _is_single_key_read_request(op.value) for op in clients):
-        return ops
-    if not all(op.key is None and (is_pair(op.value) or _is_completion_without_value(op)) for op in clients):
-        return ops
-    return [
-        op
-        if op.is_fault or op.value is None
-        else msgspec.structs.replace(op, key=op.value[0], value=op.value[1])
-        for op in _copy_invocation_keys(ops)
-    ]
-
-
-def _copy_invocation_keys(ops: list[Op]) -> Iterator[Op]:
-    """Give each completion without a value the key of its invocation."""
-    asked: dict[Any, Any] = {}
-    for op in ops:
-        if op.is_fault:
-            yield op
-        elif op.type == "invoke":
-            asked[op.process] = op.value
-            yield op
-        elif _is_completion_without_value(op) and is_pair(asked.get(op.process)):
-            yield msgspec.structs.replace(op, value=[asked[op.process][0], None])
-        else:
-            yield op
-
-
-def _is_completion_without_value(op: Op) -> bool:
-    """Return True for a completion whose value is missing or is a placeholder such as `:timed-out`."""
-    return op.type != "invoke" and (op.value is None or (op.type != "ok" and not is_pair(op.value)))
-
-
 def are_values_lock_names(acquired: Iterable[tuple[Process, Any]], gone: Collection[Process]) -> bool:
     """Return True if the values of `acquire` operations may be lock names instead of holder names, because
     several processes use the same value.
@@ -283,28 +193,6 @@ def reject_ambiguous_locks(acquired: Iterable[tuple[Process, Any]]) -> None:
             f"'acquire' has the values {one} and {other}, which may be two locks or two holders of one: give a lock's name as "
             "'key', or pass --set lock.value=name or --set lock.value=holder"
         )
-
-
-def _is_single_key_read_request(value: Any) -> bool:
-    """Return True if a read's invocation value has the form `[key nil]`, which requests one key. In
-    contrast, a read of a whole set of pairs has no argument.
-    """
-    return is_pair(value) and value[0] is not None and value[1] is None
-
-
-def _copy_to_invocations(ops: list[Op]) -> list[Op]:
-    """Copy written values from `ok` events to invocations that have none.
-
-    Raises `UserError` if values appear only in `ok` events and an indeterminate write therefore has no value.
-    """
-    if all(op.value is not None for op in ops if op.f in _MUTATING_FUNCTIONS and op.type == "invoke"):
-        return ops
-    silent = [o for o in History(ops).operations if o.f in _MUTATING_FUNCTIONS and o.invoke.value is None]
-    told = {o.invoke.index: o.value for o in silent if o.outcome == "ok" and o.value is not None}
-    for operation in silent if told else ():
-        if operation.outcome == "info" and operation.value is None:
-            raise make_missing_value_error(operation.f, operation.invoke.index)
-    return [op if op.index not in told else msgspec.structs.replace(op, value=told[op.index]) for op in ops]
 
 
 def make_missing_value_error(f: str, index: int) -> UserError:
@@ -340,30 +228,12 @@ def _keyless_steps(txn: Op) -> list[list[Any]]:
     return [[f, value] for f, _, value in txn.value or ()]
 
 
-def _coerce_read_values(ops: list[Op], initial: Any) -> tuple[list[Op], list[str]]:
-    written = set(iter_scalars(initial))
-    for op in ops:
-        if op.type == "invoke" and not op.is_fault:
-            written.update(iter_scalars(1 if op.value is None and op.f in _BY_ONE else op.value))
-    numbers = NumberCoercer(written)
-    if not numbers or (int in numbers.kinds and any(map(_is_kafka_send_or_poll_operation, ops))):
-        return ops, []
-    read = [
-        op
-        if op.type == "invoke"
-        or op.is_fault
-        or op.f in _MUTATING_FUNCTIONS
-        or not any(type(s) in numbers.kinds for s in iter_scalars(op.value))
-        else msgspec.structs.replace(op, value=apply_to_nested_scalars(op.value, numbers.coerce_read_value))
-        for op in ops
-    ]
-    return (ops, []) if numbers.met is None else (read, [numbers.format_type_conversion_warning()])
-
-
 def _is_kafka_send_or_poll_operation(op: Op) -> bool:
     """Return True if the operation sends to or polls a Kafka-like log. Its results then contain offsets,
     which are numbers that no client wrote.
     """
     return op.f in ("send", "poll") or (
-        op.f == "txn" and any(f in ("send", "poll") for f, *_ in op.value or ())
+        op.f == "txn"
+        and isinstance(op.value, list)
+        and any(isinstance(step, list) and step[:1] in (["send"], ["poll"]) for step in op.value)
     )

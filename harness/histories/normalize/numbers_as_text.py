@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from ...api.checker import CheckContext
+from ...api.history.pairs import Fields
 from ...api.settings import Scope
 
 STRICT_TYPES: Final = Scope("checker")(
@@ -65,6 +66,26 @@ class NumberCoercer:
         return f"{found} (if the system must preserve types, pass --set {STRICT_TYPES.name}=true)"
 
 
+def coerce_results(
+    written: Iterable[Any], results: Iterable[tuple[int, Any]], *, has_offsets: bool = False
+) -> tuple[dict[int, Any], str | None]:
+    """Convert numbered results to the type in which they were written. Return those that changed, by number,
+    and a warning if any did.
+
+    With `has_offsets`, the results contain numbers that no client wrote, so numbers are not converted.
+    """
+    numbers = NumberCoercer(iter_scalars([*written]))
+    if not numbers or (has_offsets and int in numbers.kinds):
+        return {}, None
+    changes = {
+        code: converted
+        for code, value in results
+        if any(type(scalar) in numbers.kinds for scalar in iter_scalars(value))
+        and (converted := apply_to_nested_scalars(value, numbers.coerce_read_value)) != value
+    }
+    return changes, numbers.format_type_conversion_warning() if changes else None
+
+
 def is_integer_text(value: Any) -> bool:
     return type(value) is str and _WHOLE.fullmatch(value) is not None
 
@@ -80,7 +101,9 @@ def parse_if_numeric_string(value: Any) -> Any:
 
 
 def iter_scalars(value: Any) -> Iterator[Any]:
-    if isinstance(value, list | tuple | set | frozenset):
+    if isinstance(value, Fields):
+        yield from iter_scalars([part for _, part in value])
+    elif isinstance(value, list | tuple | set | frozenset):
         for part in value:
             yield from iter_scalars(part)
     elif isinstance(value, dict):
@@ -95,6 +118,8 @@ def apply_to_nested_scalars(value: Any, meant: Callable[[Any], Any]) -> Any:
     """
     if type(value) in (str, int, float):
         return meant(value)
+    if isinstance(value, Fields):
+        return Fields((key, apply_to_nested_scalars(part, meant)) for key, part in value)
     if isinstance(value, list | tuple):
         return type(value)(apply_to_nested_scalars(part, meant) for part in value)
     if isinstance(value, dict):

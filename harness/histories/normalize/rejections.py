@@ -9,16 +9,11 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from ...api.errors import UserError
-from ...api.history.ops import Op, Process
 
 _LOCK_REJECTIONS: Final = frozenset(
     {"false", "no", "busy", "locked", "taken", "held", "denied", "refused", "fail", "failed"}
 )
 """Results that suggest that a lock was not granted."""
-_STORE: Final = frozenset({"write", "enqueue"})
-"""Operations for which false suggests a rejection. `add` is excluded, because it may return false for an
-existing element.
-"""
 
 
 def check_lock_rejections(acquired: Iterable[tuple[int, str, Any]]) -> None:
@@ -38,20 +33,6 @@ def check_lock_rejections(acquired: Iterable[tuple[int, str, Any]]) -> None:
     for index, f, answer in told if len(answers) == 1 else ():
         if answer is None:
             raise rejected_ok_error(index, f, answer)
-
-
-def check_false_writes(ops: Iterable[Op]) -> None:
-    """Raise `UserError` if a write is marked as successful (`ok`) but returned false, which suggests a
-    rejection. A write that may have stored a boolean is accepted.
-    """
-    asked: dict[Process, Any] = {}
-    for op in ops:
-        if op.type == "invoke":
-            asked[op.process] = op.value
-            continue
-        wrote_truth = isinstance(asked.get(op.process), bool | None)
-        if op.type == "ok" and op.value is False and op.f in _STORE and not wrote_truth:
-            raise rejected_ok_error(op.index, op.f, op.value)
 
 
 def rejected_ok_error(index: int, f: str, answer: Any) -> UserError:
