@@ -47,6 +47,7 @@ nav:
       - PostgreSQL: explanation/postgresql.md
       - Choosing an adapter: how-to/choose-an-adapter.md
       - Single-file adapter: how-to/test-your-own-system.md
+      - Drivers in any language: how-to/write-a-driver.md
       - Packaged adapter: how-to/write-an-adapter.md
       - Simulated system: how-to/add-a-system.md
       - Choosing a Kafka workload: how-to/choose-a-log-workload.md
@@ -87,6 +88,7 @@ nav:
       - Published bugs: reference/published-bugs.md
       - Bug catalogue: reference/bugs.md
       - Situations: reference/situations.md
+      - Driver protocol: reference/driver-protocol.md
       - History format: reference/history.md
       - Result format: reference/result.md
       - Environment variables: reference/environment.md

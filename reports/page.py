@@ -357,6 +357,8 @@ def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[Na
         config = spec.get("config") or spec
         if program := config.get("app.command"):
             facts.append(NamedValue("Program", str(program)))
+        elif driver := spec.get("driver"):
+            facts.append(NamedValue("Driver", str(driver)))
         # A system without a `client` setting has only one client, which is not worth listing.
         elif client := config.get("client"):
             facts.append(NamedValue("Client", str(client)))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import inspect
 import re
+import runpy
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
@@ -48,6 +49,7 @@ def render_pages() -> dict[str, str]:
         "bugs.md": _render_bugs(),
         "published-bugs.md": _render_published_bugs(),
         "situations.md": _render_situations(),
+        "driver-protocol.md": runpy.run_path(str(HERE / "driver_protocol.py"))["render"](),
     }
     return {name: f"{NOTE}\n{text.rstrip()}\n" for name, text in pages.items()}
 

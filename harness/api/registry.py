@@ -35,6 +35,8 @@ BASE_PACKAGES = ("chaos_harness.harness.api.", "chaos_harness.harness.adapters."
 """The packages that define base classes for plugins."""
 SINGLE_FILE_ADAPTER = "chaos_harness.harness.adapters.single_file.system:SingleFileSystem"
 """The system class for `--system FILE.py`. Like an entry point, it is loaded by name."""
+TOML_SYSTEM = "chaos_harness.harness.adapters.single_file.toml_system:load_system"
+"""The factory for `--system FILE.toml`."""
 BUNDLED_FAULTS = "chaos_harness.harness.faults.kinds"
 """The package that is searched for the bundled fault kinds."""
 BLAS_THREADS = "OPENBLAS_NUM_THREADS"
@@ -71,7 +73,7 @@ def is_adapter_file_path(system: str) -> bool:
     """Return True if a `--system` value is the path of a single-file adapter rather than a registered
     name.
     """
-    return system.endswith(".py") or "/" in system
+    return system.endswith((".py", ".toml")) or "/" in system
 
 
 def get_event_classes_of_system(system: str) -> Any:
@@ -93,7 +95,7 @@ def load(group: Group, name: str) -> Any:
     Raises `UserError` if the name is unknown, or the class cannot be loaded or lacks required members.
     """
     if group == "systems" and is_adapter_file_path(name):
-        return resolve_name(SINGLE_FILE_ADAPTER)(Path(name))
+        return resolve_name(TOML_SYSTEM if name.endswith(".toml") else SINGLE_FILE_ADAPTER)(Path(name))
     module, _, wanted = BASES[group].partition(".")
     kind = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", wanted).lower()
     points = _get_entry_points(group)

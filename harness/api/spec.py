@@ -130,6 +130,13 @@ class Spec(msgspec.Struct, frozen=True, kw_only=True):
     ] = ""
     """Fault episodes reused by coverage-guided search. Ignored if `schedule` is set."""
     client: Annotated[str, OptionInfo(help="Client library to use.")] = "aiokafka"
+    driver: Annotated[
+        str,
+        OptionInfo(
+            help="Program that performs the operations with its own client library (see `chaos new driver`).",
+            metavar="COMMAND",
+        ),
+    ] = ""
     version: int = FORMAT_VERSION
     chaos_version: str = ""
 

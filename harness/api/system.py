@@ -132,6 +132,10 @@ class System(ABC):
     """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
     unprivileged: bool = False
     """True if the external programs refuse to run as root."""
+    driver: str = ""
+    """The command of the driver that provides the workload's clients, if there is one. `--driver` replaces it."""
+    accepts_driver: bool = True
+    """False if `--driver` cannot replace the system's clients."""
 
     @property
     def message_kinds(self) -> frozenset[str]:

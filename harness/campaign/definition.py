@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 import secrets
+import shlex
 from collections.abc import Container, Iterable, Mapping
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
@@ -20,6 +21,7 @@ from ..api.errors import UserError, make_unknown_name_error
 from ..api.generators import UNTHROTTLED
 from ..api.schedule import Schedule
 from ..api.spec import Field, OptionInfo, Spec, copy_as_base_spec_class, list_user_settable_spec_fields
+from ..drivers.command import anchor_command
 from ..run import store
 from ..run.config_parsing import convert_config_data_to_type, parse_duration_ms, parse_key_value_settings
 from ..run.nemesis_names import normalize_nemesis_names
@@ -151,6 +153,10 @@ def _parse_option_value(field: Field, value: Any, place: str, own: bool, folder:
         )
     if field.name == "system" and isinstance(value, (str, Path)):
         return _resolve_adapter_file_path(str(value), folder)
+    if field.name == "driver" and isinstance(value, str) and value and folder != Path():
+        return anchor_command(str(value), folder)
+    if field.name == "driver" and isinstance(value, Path):
+        return shlex.quote(str((folder / value).absolute()))
     if field.name == "seed" and isinstance(value, str):
         return _parse_seed(value, place)
     if field.name == "rate" and isinstance(value, (str, float)):

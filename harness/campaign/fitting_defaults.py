@@ -9,6 +9,8 @@ from ..adapters.single_file.adapter import load_adapter
 from ..api import registry
 from ..api.spec import Spec
 from ..api.system import System
+from ..drivers.protocol import list_provided
+from ..run.drivers import find_driver
 
 BUNDLED_SYSTEMS = ("broker", "quorum")
 """The systems that need no installed server, and can therefore be chosen without asking."""
@@ -23,31 +25,38 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
     `given` names the fields that the user set. They never change. If nothing fits, the default stays, and
     `resolve_plan` explains the conflict.
     """
-    if "system" not in given:
+    if "system" not in given and not spec.driver:
         if "workload" in given:
             yield from _choose_system_for_workload(spec)
         return
     system: System = registry.load("systems", spec.system)
-    if "workload" not in given and (workload := supported_workload(system, spec.workload)) != spec.workload:
-        reason = f"system '{spec.system}' cannot run the default workload '{spec.workload}'"
+    driver = find_driver(spec, system)
+    subject = f"system '{spec.system}'" if driver is None else "the driver"
+    offered = system.capabilities if driver is None else list_provided(driver.declaration)
+    if "workload" not in given and (workload := _choose_workload(offered, spec.workload)) != spec.workload:
+        reason = f"{subject} cannot run the default workload '{spec.workload}'"
         yield "workload", workload, f"using --workload {workload}: {reason}"
-    if "backend" not in given and spec.backend == "sim" and system.programs is not None:
+    if "backend" not in given and spec.backend == "sim" and (driver or system.programs is not None):
         in_containers = (
             registry.is_adapter_file_path(spec.system) and load_adapter(Path(spec.system)).uses_containers
         )
         backend = "docker" if in_containers else "local"
-        yield "backend", backend, f"using --on {backend}: system '{spec.system}' cannot be simulated"
+        yield "backend", backend, f"using --on {backend}: {subject} cannot be simulated"
 
 
 def supported_workload(system: System, default: str) -> str:
     """Choose a workload that the system can run, preferring `default`. If the system can run no workload
     at all, return `default`.
     """
+    return _choose_workload(system.capabilities, default)
+
+
+def _choose_workload(offered: frozenset[str], default: str) -> str:
     for name in (default, *PREFERRED_WORKLOADS):
-        if registry.load("workloads", name).requires <= system.capabilities:
+        if registry.load("workloads", name).requires <= offered:
             return name
     others = registry.load_available("workloads")
-    return next((name for name, workload in others if workload.requires <= system.capabilities), default)
+    return next((name for name, workload in others if workload.requires <= offered), default)
 
 
 def _choose_system_for_workload(spec: Spec) -> Iterator[tuple[str, str, str]]:

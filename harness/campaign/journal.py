@@ -27,7 +27,10 @@ class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
     """The specification whose key is `asked`. Older journals omit it."""
 
 
-FIELDS_ADDED_LATER: Final = ("episodes",)
+FIELDS_ADDED_LATER: Final = (
+    "episodes",
+    "driver",
+)
 """Specification fields that older journals lack. They are omitted from the key if they have their default
 value.
 """

@@ -29,7 +29,7 @@ HELP_TEXTS = {
     "this option, a run lasts until its checklist is complete, and the default applies only to --nemesis and --schedule."
 }
 EXCLUDED_FIELDS = frozenset(
-    {"episodes", "system", "workload", "expect", "situations", "consistency_model", "bugs"}
+    {"episodes", "system", "workload", "expect", "situations", "consistency_model", "bugs", "driver"}
 )
 
 

@@ -23,10 +23,16 @@ from .unused_options import warn_about_ineffective_flags
 @click.command(
     "doctor",
     cls=SectionedCommand,
-    sections={"What to check": "--on --system --nodes --set", "Maintenance": "--clean --build-base"},
+    sections={"What to check": "--on --system --driver --nodes --set", "Maintenance": "--clean --build-base"},
 )
 @click.option("--on", "backend", metavar="BACKEND", help="Check only this backend.")
 @click.option("--system", help="Start this system and test that clients can connect, write and read.")
+@click.option(
+    "--driver",
+    default="",
+    metavar="COMMAND",
+    help="Test this driver against --system (default: broker), including how it reports a timeout.",
+)
 @click.option(
     "--nodes", type=click.IntRange(min=1), default=3, show_default=True, help="Number of nodes for --system."
 )
@@ -42,6 +48,7 @@ from .unused_options import warn_about_ineffective_flags
 def command(
     backend: str | None,
     system: str | None,
+    driver: str,
     nodes: int,
     settings: tuple[str, ...],
     clean: bool,
@@ -55,6 +62,8 @@ def command(
     namespaces and mounted disk images behind, all labelled with the run's name. --clean removes the leftovers of runs that are no
     longer active, and all unused node images except the newest.
     """
+    if driver and system is None:
+        system = "broker"
     if system is None:
         warn_about_ineffective_flags("--nodes --set", "without --system")
     if system is not None:
@@ -64,7 +73,7 @@ def command(
             "--on --build-base" if clean else "--on", "with --clean" if clean else "with --build-base"
         )
     if system is not None:
-        return _run_system_adapter_self_test(system, nodes, backend or "local", settings, as_json)
+        return _run_system_adapter_self_test(system, driver, nodes, backend or "local", settings, as_json)
     if clean:
         return _remove_leftover_resources(as_json)
     if build_base:
@@ -97,12 +106,16 @@ def command(
 
 
 def _run_system_adapter_self_test(
-    system: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
+    system: str, driver: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
 ) -> int:
-    from ..self_test.suite import list_supported_faults, plan_self_test, run_self_tests
+    from ..self_test.suite import list_capabilities, list_supported_faults, plan_self_test, run_self_tests
 
     plan, capabilities = plan_self_test(
-        system, nodes=nodes, backend=backend, settings=options.parse_key_value_settings(settings)
+        system,
+        nodes=nodes,
+        backend=backend,
+        settings=options.parse_key_value_settings(settings),
+        driver=driver,
     )
     findings = plan.backend.run(
         lambda cluster: run_self_tests(plan, capabilities, cluster),
@@ -117,10 +130,10 @@ def _run_system_adapter_self_test(
     able = [
         (name, workload)
         for name, workload in registry.load_available("workloads")
-        if adapter is None or adapter.supports_workload(name)
+        if adapter is None or adapter.get("driver") or adapter.supports_workload(name)
     ]
     told = {
-        "workloads": [name for name, one in able if one.requires <= plan.system.offers(plan.spec.config)],
+        "workloads": [name for name, one in able if one.requires <= list_capabilities(plan)],
         "faults": list_supported_faults(plan),
     }
     if as_json:

@@ -11,7 +11,7 @@ OTHER = "Other options"
 
 SHARED_SECTIONS = {
     "System under test": "--system --on --nodes --profile --set --bug",
-    "Workload": "--workload --client --clients --rate --time-limit",
+    "Workload": "--workload --client --driver --clients --rate --time-limit",
     "Faults": "--nemesis --schedule --episodes --final",
     "Expected results": "--expect --sometimes --consistency-model",
     "Seeds and execution": "--seed --seeds --guided --runs --budget --explore --strategy --cores --executor --journal",

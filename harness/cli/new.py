@@ -1,28 +1,36 @@
-"""`chaos new system NAME` and `chaos new app NAME`: create an adapter or a contract from a template."""
+"""`chaos new`: create an adapter, a contract or a driver from a template."""
 
 from __future__ import annotations
 
 import re
+import shlex
 from importlib.resources import files
 from pathlib import Path
 
 import click
 
 from ..api.errors import UserError
+from ..drivers.template import TEMPLATES, Template
 from . import options
 
 
 @click.command("new")
-@click.argument("what", type=click.Choice(["system", "app"]))
+@click.argument("what", type=click.Choice(["system", "app", "driver"]))
 @click.argument("name", required=False)
+@click.option("--language", type=click.Choice(list(TEMPLATES)), help="Language of the driver.")
 @options.add_debug_option
-def command(what: str, name: str | None) -> int:
-    """Create NAME.py from a template.
+def command(what: str, name: str | None, language: str | None) -> int:
+    """Create an adapter, a contract or a driver from a template.
 
     `chaos new system NAME` writes an adapter for your own system, which defines how to start a node and how clients
     read and write. `chaos new app [NAME]` writes a contract for `chaos app`, which defines your application's
-    input format and its correct outputs. Its default name is contract.
+    input format and its correct outputs. Its default name is contract. `chaos new driver [NAME] --language
+    LANGUAGE` writes a driver into the directory NAME, by default driver.
     """
+    if (what == "driver") != (language is not None):
+        raise click.UsageError(f"`chaos new driver`, and only it, needs --language {'|'.join(TEMPLATES)}.")
+    if language is not None:
+        return _write_driver(Path("driver" if name is None else name), TEMPLATES[language])
     if name is None and what == "system":
         raise click.UsageError("Missing argument 'NAME'.")
     name = "contract" if name is None else name
@@ -46,6 +54,26 @@ def command(what: str, name: str | None) -> int:
     except OSError as error:
         raise UserError(f"cannot write {file}: {error.strerror}") from None
     click.echo(f"wrote {file}: {advice}")
+    return 0
+
+
+def _write_driver(folder: Path, template: Template) -> int:
+    if not re.fullmatch(r"\w[\w-]*", folder.name):
+        raise UserError(f"{str(folder)!r} is not a valid name: use only letters, digits, - and _")
+    try:
+        folder.mkdir()
+        for file, text in template.read().items():
+            (folder / file).write_text(text)
+    except FileExistsError:
+        raise UserError(f"{folder} already exists: choose another name") from None
+    except OSError as error:
+        raise UserError(f"cannot write {folder}: {error.strerror}") from None
+    paths = [str(folder / file) for file in template.sources]
+    driver = shlex.quote(shlex.join([*template.run, paths[0]]))
+    click.echo(
+        f"wrote {', '.join(paths)}: try it on the bundled store, then replace its client with your library"
+    )
+    click.echo(f"  chaos test --system quorum --profile raft --clients 3 --time-limit 20s --driver {driver}")
     return 0
 
 

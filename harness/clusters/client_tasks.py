@@ -13,8 +13,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextvars import ContextVar, copy_context
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
+from ..api.cluster import Evidence
 from ..api.node import Address
 from ..client_log import CURRENT_HOST
+from ..drivers.process import DriverProcess
 
 T = TypeVar("T")
 
@@ -29,6 +31,8 @@ class TaskHost:
         self._tasks: dict[asyncio.Future[Any], None] = {}
         self._transports: list[asyncio.BaseTransport] = []
         self._promises: dict[asyncio.Future[Any], None] = {}
+        self.processes: list[DriverProcess] = []
+        """The drivers that run on this host."""
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         loop = asyncio.get_running_loop()
@@ -59,6 +63,17 @@ class TaskHost:
         self.kill_immediately()
         await asyncio.sleep(0)
 
+    async def pause(self, paused: bool) -> Evidence:
+        """Stop or continue the host's drivers. A client without a driver cannot be paused."""
+        running = [process for process in self.processes if process.alive]
+        if not running:
+            why = "runs in the harness process, which cannot be paused" if paused else "was not paused"
+            return Evidence(False, f"{self.name} {'has no running driver' if self.processes else why}")
+        done = all([await process.pause(paused) for process in running])
+        return Evidence(
+            done, f"the driver of {self.name} is {'stopped' if done == paused else 'not stopped'}"
+        )
+
     def kill_immediately(self) -> None:
         """Reset the client's connections and cancel its tasks, without waiting for them to notice."""
         promises, self._promises = self._promises, {}
@@ -70,6 +85,8 @@ class TaskHost:
                 cast(asyncio.Transport, transport).abort()
         for task in tasks:
             task.cancel()
+        for process in self.processes:
+            process.kill()
         for promise in promises:
             if not promise.done():
                 promise.set_exception(ConnectionAbortedError(f"client {self.name} was killed"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from ..api.cluster import UNIMPAIRED, CutMode, Evidence, LinkQuality
 from ..api.node import Address
@@ -36,6 +36,8 @@ class Network:
         """
         self.direct_clients = False
         """True if clients may bypass their proxies. Faults on their links then have no effect."""
+        self.get_driver_pids: Callable[[], Mapping[str, int]] = dict
+        """Returns the driver of each client host, whose connections to advertised addresses use its links."""
 
     def register_nodes(self, nodes: Mapping[str, NodeHandle]) -> None:
         """Register the nodes, so that every address that a client may learn is routed to the right node."""

@@ -132,6 +132,7 @@ class RealCluster(Generic[Node]):
         self._hosts: dict[str, TaskHost] = {}
         self._news = NodeEventMonitor(self._nodes, self.now_ns)
         self._network = network or Network(seed)
+        self._network.get_driver_pids = self._get_driver_pids
         self._client_processes = ClientProcessPool(cast(Cluster, self), self._network)
 
     # ── membership ───────────────────────────────────────────────────────────────────────────────────
@@ -164,6 +165,10 @@ class RealCluster(Generic[Node]):
 
     def client_host(self, name: str) -> TaskHost:
         return self._hosts.setdefault(name, TaskHost(name))
+
+    def _get_driver_pids(self) -> dict[str, int]:
+        # The thread of the proxies calls this, so the dictionary is copied.
+        return {host.name: p.pid for host in [*self._hosts.values()] for p in host.processes if p.alive}
 
     def address(self, node: str, *, client: str) -> Address:
         return self._network.address(node, client)
@@ -332,12 +337,12 @@ class RealCluster(Generic[Node]):
 
     async def pause(self, node: str) -> Evidence:
         if node in self.topology.clients:
-            return Evidence(False, f"{node} runs in the harness process, which cannot be paused")
+            return await self.client_host(node).pause(True)
         return await self._nodes[node].pause(True)
 
     async def resume(self, node: str) -> Evidence:
         if node in self.topology.clients:
-            return Evidence(False, f"{node} was not paused")
+            return await self.client_host(node).pause(False)
         return await self._nodes[node].pause(False)
 
     def arm(

@@ -25,8 +25,10 @@ from ..api.spec import FINALS, Spec
 from ..api.system import System
 from ..api.topology import NodeInfo, Topology, make_client_host_names
 from ..api.workload import RealDefaults, Workload
+from ..drivers.system import SETTINGS as DRIVER_SETTINGS
 from . import timeouts
 from .disk_images import enable_disk_images_if_needed
+from .drivers import Driver, attach_driver, check_workload, find_driver
 from .episodes import Episode, build_schedule_from_fault_groups
 from .high_load import choose_event_loop, validate_load_options
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
@@ -52,6 +54,7 @@ class Plan(msgspec.Struct, frozen=True):
     """The episodes of the schedule. Empty if the schedule was given instead of generated."""
     drawn: Mapping[str, Value] = {}
     """The settings whose values were chosen at random from the seed."""
+    driver: Driver | None = None
 
 
 @functools.cache
@@ -90,7 +93,10 @@ def resolve_plan(spec: Spec) -> Plan:
         )
     if system.one_address and spec.backend in ISOLATED_BACKENDS:
         raise UserError(f"system '{spec.system}' can run only on this machine: use --on local")
-    _check_system_supports_workload(spec, system, workload)
+    if (driver := find_driver(spec, system)) is None:
+        _check_system_supports_workload(spec, system, workload)
+    else:
+        attach_driver(driver, spec, system)
     for checker in workload.checkers:
         registry.load("checkers", checker)
     for bug in spec.bugs:
@@ -103,6 +109,8 @@ def resolve_plan(spec: Spec) -> Plan:
             raise registry.unknown_name_error_for_system(system, "bug", bug, lambda s: s.bugs)
     settings = dict(spec.settings)
     declared = list_declared_settings(system, workload)
+    if driver is None and system.accepts_driver:
+        declared = _without_driver_settings(declared, settings)
     if any(s.name == "client" for s in declared):
         settings.setdefault("client", spec.client)
     chosen = merge_profile_with_user_settings(spec.profile, settings, spec.system, system, workload)
@@ -114,8 +122,9 @@ def resolve_plan(spec: Spec) -> Plan:
     config = dict(resolve_settings(declared, {**chosen, **draws}))
     # The plan keeps the references, so that they are what gets stored.
     expanded = expand_environment_references(config, to_run=False)
-    absent = workload.get_required_capabilities(config) - system.offers(config)
-    if absent:
+    if driver is not None:
+        check_workload(driver, spec, system, workload, config)
+    elif absent := workload.get_required_capabilities(config) - system.offers(config):
         raise UserError(
             f"workload '{spec.workload}' needs {', '.join(sorted(absent))}, which system '{spec.system}' does not "
             "offer in this configuration: `chaos list systems` shows its settings and profiles"
@@ -153,6 +162,7 @@ def resolve_plan(spec: Spec) -> Plan:
     resolved = msgspec.structs.replace(
         spec,
         system=one_file.make_system_path_absolute(spec.system),
+        driver=driver.command if driver and spec.driver else "",
         # Keep `any` unresolved: each borrowed episode resolves it with its own seed.
         nemesis=spec.nemesis if spec.episodes else nemesis,
         concurrency=concurrency,
@@ -161,7 +171,14 @@ def resolve_plan(spec: Spec) -> Plan:
         config=config | choose_event_loop(spec, config),
         chaos_version=get_chaos_version(),
     )
-    return Plan(resolved, system, workload, backend, topology, schedule, episodes, draws)
+    return Plan(resolved, system, workload, backend, topology, schedule, episodes, draws, driver)
+
+
+def _without_driver_settings(declared: tuple[Setting, ...], given: Mapping[str, Any]) -> tuple[Setting, ...]:
+    for setting in DRIVER_SETTINGS:
+        if setting.name in given:
+            raise UserError(f"--set {setting.name} needs a driver: pass --driver, or remove this setting")
+    return tuple(setting for setting in declared if setting not in DRIVER_SETTINGS)
 
 
 def _get_real_defaults(spec: Spec, workload: Workload) -> RealDefaults:

@@ -32,6 +32,8 @@ from ..api.system import ClusterView, System
 from ..api.topology import Topology
 from ..api.workload import Invocation, Test
 from ..app.scenarios import ROUNDS
+from ..drivers.pool import Pool
+from ..drivers.system import DrivenSystem
 from ..faults import ticks
 from ..faults.injector import Injector
 from ..faults.pacing import Wait
@@ -164,6 +166,10 @@ class Runner:
         self._simulated = plan.spec.backend == "sim"
         self._injector: Injector | None = None
         self._scenarios: ScenarioRunner | None = None
+        self._driven: DrivenSystem | None = None
+        if plan.driver is not None:
+            pool = Pool(plan.driver.command, plan.spec.config)
+            self._driven = DrivenSystem(plan.system, plan.driver.declaration, pool)
 
     async def run_all_phases_and_stop_cluster(self, cluster: Cluster) -> None:
         """Run all phases on `cluster`, then stop it. Raises `UserError` if the run cannot start or its
@@ -196,11 +202,17 @@ class Runner:
         try:
             await self._await_and_record_any_error("run", self._run_phases(cluster, view, writer))
             writer.flush()
+            if self._driven is not None:
+                self._driven.pool.raise_error()
+                for reason in self._driven.pool.list_problems():
+                    self._record_blocking_error(reason, code="driver-failed")
         except UserError:
             if type(plan.system).clear is not System.clear:
                 await self._stop_cluster(cluster)
             raise
         finally:
+            if self._driven is not None:
+                self._driven.pool.close()
             recording.phases.end_ns = recording.end_ns = cluster.now_ns()
             recording.steps = dict(sorted(cluster.steps.items()))
         self._show_wait(cluster, "the nodes to stop", STOP_TIMEOUT_S * 1000)
@@ -238,8 +250,11 @@ class Runner:
         await self._start_cluster(cluster)
         self._show_wait(cluster, "the cluster to become ready", spec.config["ready.timeout.ms"])
         await self._wait_until_cluster_is_ready(cluster)
+        if self._driven is not None:
+            self._show_wait(cluster, "the driver to start", int(self._driven.pool.start_timeout_s * 1000))
+            await self._driven.verify(cluster, spec.config)
         test = Test(
-            system=plan.system,
+            system=self._workload_system,
             cluster=cluster,
             topology=plan.topology,
             config=spec.config,
@@ -268,7 +283,10 @@ class Runner:
         )
         self._recording.waits = injector.pacer.waits
         draws = random.Random(f"{spec.seed}:generator")
-        create_remote_client = await self._prepare_clients_for_high_load(cluster)
+        if self._driven is None:
+            create_remote_client = await self._prepare_clients_for_high_load(cluster)
+        else:
+            create_remote_client = partial(self._driven.create_workload_client, plan.workload, test)
         workers = [
             (Worker if self._simulated else BurstWorker)(
                 slot,
@@ -296,6 +314,11 @@ class Runner:
             raise
         for worker in workers:
             await worker.close()
+
+    @property
+    def _workload_system(self) -> System:
+        """The system from which the workload gets its clients."""
+        return cast(System, self._driven or self._plan.system)
 
     def _choose_injector_class(self) -> Callable[..., Injector]:
         spec = self._plan.spec
@@ -628,7 +651,7 @@ class Runner:
                 )
 
     async def _direct_all_workers_to_node(self, test: Test, workers: Sequence[Worker], node: str) -> None:
-        pinned = msgspec.structs.replace(test, system=cast(System, PinnedSystem(self._plan.system, node)))
+        pinned = msgspec.structs.replace(test, system=cast(System, PinnedSystem(self._workload_system, node)))
         for worker in workers:
             await worker.switch_test(pinned)
 

@@ -45,7 +45,10 @@ def describe_stored_code(spec: Spec, *, to_run: bool) -> list[str]:
     if not to_run:
         return found
     if registry.is_adapter_file_path(spec.system):
-        found.append(f"the Python file {spec.system}")
+        what = "the commands in" if spec.system.endswith(".toml") else "the Python file"
+        found.append(f"{what} {spec.system}")
+    if spec.driver:
+        found.append(f"the driver `{spec.driver}`")
     if record.startswith("@") and ".py:" in record:
         found.append(f"the Python function {record[1:]}")
     if config.get("app.contract"):

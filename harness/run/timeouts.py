@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ..api.settings import Scope, Setting
+from ..drivers.system import SETTINGS as DRIVER_SETTINGS
 from ..faults import ticks
 from . import fault_frequency, high_load, overtime, replica_catch_up, replica_reads
 
@@ -52,6 +53,7 @@ SETTINGS: tuple[Setting, ...] = (
     ticks.SETTING,
     overtime.OVERTIME,
     *high_load.SETTINGS,
+    *DRIVER_SETTINGS,
     harness(
         "ops.limit",
         0,

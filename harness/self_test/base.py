@@ -147,9 +147,14 @@ class AdapterSelfTest:
     live cluster. Clients are assigned to the nodes round-robin.
     """
 
+    probes = PROBES
+    answer_s = ANSWER_S
+    rejection = "raised DefiniteFailure"
+    rejection_advice = "raise it only"
+
     def __init__(self, system: System, cluster: Cluster, config: Mapping[str, Any], capability: str) -> None:
         self._system, self._cluster, self._config, self._capability = system, cluster, config, capability
-        self._means = PROBES[capability]
+        self._means = self.probes[capability]
         self._prefix = f"doctor-{capability}"  # a queue and a lock with the same name may collide
         self._hosts = cluster.topology.clients
         self._compares = capability == "key-value" and "compare-and-set" in system.offers(config)
@@ -168,7 +173,7 @@ class AdapterSelfTest:
         return [each for each in found if each is not None]
 
     def _get_node_assigned_to_client(self, slot: int) -> str:
-        return getattr(self._clients[slot], "node", self._hosts[slot])
+        return getattr(self._clients[slot], "node", None) or self._hosts[slot]
 
     async def _run_call_on_client_host(self, slot: int, call: Awaitable[Any]) -> Outcome:
         async def await_client_call() -> Any:
@@ -176,14 +181,14 @@ class AdapterSelfTest:
 
         future = self._cluster.client_host(self._hosts[slot]).spawn(await_client_call())
         try:
-            return Outcome("ok", await asyncio.wait_for(future, ANSWER_S))
+            return Outcome("ok", await asyncio.wait_for(future, self.answer_s))
         except DefiniteFailure as error:
             return Outcome("refused", why=_shorten_error_message(error))
         except UserError:
             raise
         except TimeoutError:
             await self._cluster.client_host(self._hosts[slot]).kill()
-            return Outcome("unknown", why=f"no response within {ANSWER_S:g} s")
+            return Outcome("unknown", why=f"no response within {self.answer_s:g} s")
         except Exception as error:
             at = find_user_line_in_traceback(error.__cause__) if error.__cause__ else ""
             return Outcome("unknown", why=f"{at or type(error).__name__}: {_shorten_error_message(error)}")
@@ -214,7 +219,7 @@ class AdapterSelfTest:
 
     async def _find_node_with_value(self, key: str, number: int) -> str:
         """Return a node at which the value becomes readable, or an empty string."""
-        async with asyncio.timeout(SETTLE_S + ANSWER_S * len(self._clients)):
+        async with asyncio.timeout(SETTLE_S + self.answer_s * len(self._clients)):
             for _ in range(2):
                 for slot in range(len(self._clients)):
                     if (await self._read_key(slot, key)).value == self._means.made(number):
@@ -238,7 +243,7 @@ class AdapterSelfTest:
                 refusing.append(at)
                 if shown := await self._describe_false_rejection(key, number):
                     return Finding(
-                        f"{write} at {at} raised DefiniteFailure ({put.why}), but {shown}: raise it only "
+                        f"{write} at {at} {self.rejection} ({put.why}), but {shown}: {self.rejection_advice} "
                         "if the write did not and will not take effect",
                         good=False,
                     )

@@ -10,9 +10,12 @@ from ..api.cluster import Cluster
 from ..api.deadlines import await_with_timeout
 from ..api.errors import UserError
 from ..api.spec import Spec
+from ..drivers.protocol import list_provided
+from ..run.drivers import find_driver
 from ..run.nemesis_selection import list_injectable_fault_kinds
 from ..run.plan import Plan, resolve_plan
 from .base import PROBES, AdapterSelfTest, Finding
+from .drivers import DRIVER_PROBES, check_driver
 from .locks import LockSelfTest
 from .roles import check_role_function
 
@@ -24,20 +27,23 @@ WORKLOADS = {
     "messages": "messages",
     "locks": "lock",
     "ordered-logs": "log",
+    "log": "produce",
 }
 """The workload whose default settings are used to test each capability."""
 
 
 def plan_self_test(
-    system: str, *, nodes: int, backend: str, settings: Mapping[str, Any]
+    system: str, *, nodes: int, backend: str, settings: Mapping[str, Any], driver: str = ""
 ) -> tuple[Plan, list[str]]:
     """Return the run plan for an adapter self-test, which has one client per node, together with the
     client interfaces (capabilities) that the system supports with the given settings.
 
     Raises `UserError` if none of its capabilities can be tested.
     """
-    offered = registry.load("systems", system).capabilities
-    kinds = [kind for kind in PROBES if kind in offered]
+    loaded = registry.load("systems", system)
+    found = find_driver(Spec(system=system, driver=driver, settings=dict(settings)), loaded)
+    offered = loaded.capabilities if found is None else list_provided(found.declaration)
+    kinds = [kind for kind in (PROBES if found is None else DRIVER_PROBES) if kind in offered]
     if not kinds:
         raise UserError(
             f"--system {system}: the self-test can only check the client interfaces {', '.join(PROBES)}, and the system supports none of them"
@@ -49,10 +55,18 @@ def plan_self_test(
         nodes=nodes,
         concurrency=nodes,
         settings=dict(settings),
+        driver=driver,
     )
     plan = resolve_plan(spec)
-    offers = plan.system.offers(plan.spec.config)
-    return plan, [kind for kind in kinds if kind in offers]
+    return plan, [kind for kind in kinds if kind in list_capabilities(plan)]
+
+
+def list_capabilities(plan: Plan) -> frozenset[str]:
+    """Return the capabilities of the plan's driver, or else those of its system."""
+    if plan.driver is not None:
+        return list_provided(plan.driver.declaration)
+    offered: frozenset[str] = plan.system.offers(plan.spec.config)
+    return offered
 
 
 def list_supported_faults(plan: Plan) -> list[str]:
@@ -69,6 +83,8 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         await cluster.start()
         ready_s, simulated = int(config["ready.timeout.ms"]) / 1000, plan.spec.backend == "sim"
         await await_with_timeout(plan.system.ready(cluster), ready_s, simulated=simulated)
+        if plan.driver is not None:
+            return await check_driver(plan.driver, plan.system, capabilities, cluster, config)
         adapter = getattr(plan.system, "adapter", None)
         told = None if adapter is None else await check_role_function(adapter, cluster, config)
         found = [] if told is None else [told]

@@ -16,7 +16,9 @@ import msgspec
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.registry import is_adapter_file_path
 from ...api.settings import Scope, Setting
+from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
+from .toml_file import mask_secrets_in_description, read_description
 
 FUNCTIONS: Mapping[str, tuple[str, ...]] = {
     "key-value": ("get", "put"),
@@ -158,7 +160,7 @@ def load_adapter(path: Path) -> Adapter:
 
 @lru_cache(maxsize=8)
 def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
-    text = path.read_text(errors="replace")
+    text = read_text(path) if path.suffix == ".toml" else path.read_text(errors="replace")
     meant = _ORIGIN.search(text)
     if MASKED_NOTE in text:
         raise UserError(
@@ -166,6 +168,8 @@ def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
             + (f" in {meant[1]}" if meant else "")
         )
     folder = Path(meant[1]) if meant else path.parent
+    if path.suffix == ".toml":
+        return Adapter(path, folder, read_description(text, path, folder))
     module = execute_source_as_module(text, path, folder)
     adapter = Adapter(path, folder, module)
     _require_functions(adapter)
@@ -266,7 +270,10 @@ def copy_adapter_to_run_directory(path: Path, folder: Path) -> None:
     so that relative paths still resolve.
     """
     adapter = load_adapter(path)
-    text = mask_secrets_in_adapter_source(path.read_text())
+    if path.suffix == ".toml":
+        text = mask_secrets_in_description(read_text(path))
+    else:
+        text = mask_secrets_in_adapter_source(path.read_text())
     if not _ORIGIN.search(text):
         text = f"{text.rstrip()}\n\n# chaos: what the file says is meant in {adapter.folder}\n"
     (folder / path.name).write_text(text)

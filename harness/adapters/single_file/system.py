@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import time
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -71,7 +72,6 @@ class SingleFileSystem(ExternalSystem):
         self.adapter: Adapter = load_adapter(path)
         self.name = self.adapter.name  # type: ignore[misc]
         self.description = (self.adapter.module.__doc__ or self.name).strip().partition("\n")[0]
-        self.capabilities = self.adapter.capabilities
         self.changes = list_supported_changes(self.adapter)
         self.exits_when_removed = self.adapter.get("exits_when_removed") is True
         self.reports_leaders = callable(self.adapter.get("role"))
@@ -92,6 +92,10 @@ class SingleFileSystem(ExternalSystem):
         self._written: tuple[int, float] | None = None
         self._doubt: tuple[str, str] | None = None
         """The reason why the last probe write may not have taken effect, and the node that received it."""
+
+    @cached_property
+    def capabilities(self) -> frozenset[str]:  # type: ignore[override]
+        return self.adapter.capabilities
 
     def command(self) -> Sequence[str]:
         return ("-m", "chaos_harness.harness.adapters.single_file.node", str(self.adapter.path))
@@ -257,8 +261,7 @@ class SingleFileSystem(ExternalSystem):
         asked = self.adapter.get("ready")
         kind = next(kind for kind in PROBED if kind in self.capabilities)
         clients = {
-            node: create_client(self.adapter, kind, cluster, HOST, self._config, self._learned, node=node)
-            for node in list_client_facing_nodes(cluster)
+            node: self._create_operator_client(cluster, node) for node in list_client_facing_nodes(cluster)
         }
         try:
             if asked is not None:

@@ -75,7 +75,9 @@ def replay_spec(entry: Entry, today: Spec | None) -> Spec:
             settings.pop(key, None)
         elif today.settings[key] != then.settings.get(key):
             settings[key] = today.settings[key]
-    changed = {n: getattr(today, n) for n in ("client", "profile") if getattr(today, n) != getattr(then, n)}
+    changed = {
+        n: getattr(today, n) for n in ("client", "driver", "profile") if getattr(today, n) != getattr(then, n)
+    }
     bugs = (
         *(b for b in spec.bugs if b in today.bugs or b not in then.bugs),
         *(b for b in today.bugs if b not in then.bugs),

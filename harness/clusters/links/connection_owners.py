@@ -74,6 +74,9 @@ class SocketOwners:
         """Yield (node, descriptor path) for all nodes, then (None, path) for the harness and its client
         processes.
         """
+        # Listing descendants reads all of /proc, so try the first processes on their own.
+        for name, first in pids.items():
+            yield from ((name, file) for file in _list_open_files(first))
         nodes: set[int] = set()
         for name, first in pids.items():
             for pid in iter_process_tree(first):

@@ -160,19 +160,25 @@ class Links:
         return made
 
     async def open_proxy_shared_by_all_sources(
-        self, target: str, address: Address, source: Callable[[Address, Address], str]
+        self,
+        target: str,
+        address: Address,
+        source: Callable[[Address, Address], str],
+        *,
+        on: str = "",
+        at: Address = ANYWHERE,
     ) -> Address:
         """Open a single proxy to `target` that all sources share, and return its address.
 
         `source(peer address, local address)` identifies the source of each connection. It is called in the
-        proxy thread.
+        proxy thread. The proxy listens at `at`, and belongs to the host `on`.
         """
 
         def create_connection(near: Address, far: Address) -> Connection:
             return self._create_connection(source(near, far), target, address)
 
         return await self._await_in_proxy_thread(
-            self._listen_in_source_namespace("", ANYWHERE, lambda: SharedProxyProtocol(create_connection))
+            self._listen_in_source_namespace(on, at, lambda: SharedProxyProtocol(create_connection))
         )
 
     def expose_udp_ports(

@@ -38,7 +38,7 @@ class HostNetwork(LocalNetwork):
         super().__init__(seed, clients)
         self._shared = shared
         self._nodes: Mapping[str, LocalNode] = {}
-        self._whose = SocketOwners(self._get_node_pids)
+        self._whose = SocketOwners(lambda: {**self.get_driver_pids(), **self._get_node_pids()})
         self._without_linux = None if is_linux() else ProcessSockets(self._get_node_pids)
         self._past: Counter[Link] = Counter()
         self._hear_datagrams: set[str] = set()
@@ -115,7 +115,9 @@ class HostNetwork(LocalNetwork):
         datagrams = [
             each.inode for each in list_bound_sockets("self") if each.protocol == "udp" and each.hears
         ]
-        whose = self._whose.map_sockets_to_nodes()
+        whose = {
+            inode: name for inode, name in self._whose.map_sockets_to_nodes().items() if name in self._nodes
+        }
         self._hear_datagrams = {whose[inode] for inode in datagrams if inode in whose}
         names = {(end.near, end.far): whose.get(end.inode, UNKNOWN_CLIENT) for end in ends if end.far}
         listening = {end.near for end in ends if not end.far}

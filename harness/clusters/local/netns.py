@@ -9,6 +9,7 @@ import time
 from collections.abc import Mapping, Sequence
 
 from ...api.node import Address
+from ..links.connection_owners import SocketOwners
 from ..links.listening_ports import EVERY, BoundSocket, list_bound_sockets
 from ..links.namespace import Namespace
 from .network import UNKNOWN_CLIENT, LocalNetwork
@@ -47,6 +48,7 @@ class NamespaceNetwork(LocalNetwork):
         self._looking_s = 0.0
         """The CPU time of the most recent port scan."""
         self._shut_in = False
+        self._drivers = SocketOwners(lambda: self.get_driver_pids())
 
     async def set_up_links(self, nodes: Mapping[str, LocalNode]) -> None:
         self._nodes = nodes
@@ -73,11 +75,19 @@ class NamespaceNetwork(LocalNetwork):
                 continue
             place = inside if member == UNKNOWN_CLIENT else at
             try:
-                await self.proxies.open(member, owner, inside, at=place)
+                if member == UNKNOWN_CLIENT:
+                    await self.proxies.open_proxy_shared_by_all_sources(
+                        owner, inside, self._identify_client, on=member, at=place
+                    )
+                else:
+                    await self.proxies.open(member, owner, inside, at=place)
             except OSError:
                 continue
             shown.append((member, place))
         return shown
+
+    def _identify_client(self, near: Address, far: Address) -> str:
+        return (self._drivers(near, far) if self.get_driver_pids() else None) or UNKNOWN_CLIENT
 
     # ── dynamically opened ports ─────────────────────────────────────────────────────────────────────
 
@@ -151,5 +161,6 @@ class NamespaceNetwork(LocalNetwork):
         if self._following is not None:
             self._following.cancel()
         super().close()
+        self._drivers.close()
         for network in self.proxies.networks.values():
             network.close()

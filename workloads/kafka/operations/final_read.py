@@ -48,7 +48,8 @@ class Reader:
         """Create a reader. `show` is the function that formats a record for the history. If `times` is
         true, each record's timestamp is also stored, in milliseconds.
         """
-        self._log = log
+        # The library of a driver is under test, so the authoritative log is read with the system's own client.
+        self._log: Log = getattr(log, "reference", log)
         self._show = show
         self._times = times
         self._isolation = isolation

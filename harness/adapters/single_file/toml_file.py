@@ -1,0 +1,78 @@
+"""Reads a system that is described in TOML, as a module with the variables of a single-file adapter."""
+
+from __future__ import annotations
+
+import sys
+import tomllib
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import msgspec
+
+from ...api.errors import UserError, make_unknown_name_error
+from ...api.masking import mask_secrets_in_config_file, register_file_secrets
+from ...drivers import embedded
+from ...drivers.command import anchor_command
+from .masked_copy import MASKED_NOTE
+from .node_info import StartingNode
+
+
+class Description(msgspec.Struct, kw_only=True):
+    """The keys of the file. All but the first four mean the same as in a single-file adapter."""
+
+    driver: str
+    embedded: bool = False
+    description: str | None = None
+    guarantee: str | None = None
+    start: str | list[str] | None = None
+    image: str | None = None
+    compose: str | None = None
+    services: list[str] | None = None
+    port: int | None = None
+    ports: list[str] | None = None
+    failover: float | None = None
+    server_version: str | None = None
+    settings: dict[str, Any] | None = None
+
+
+def read_description(text: str, path: Path, folder: Path) -> ModuleType:
+    """Parse and validate the file. Relative paths are resolved against `folder`. Raises `UserError`."""
+    try:
+        given = tomllib.loads(text)
+        for key in given.keys() - set(Description.__struct_fields__):
+            raise make_unknown_name_error("key", key, Description.__struct_fields__)
+        if "driver" not in given:
+            raise UserError('names no driver: add a line such as driver = "node driver.js"')
+        description = msgspec.convert(given, Description)
+        command = anchor_command(description.driver, folder)
+    except (tomllib.TOMLDecodeError, msgspec.ValidationError, UserError, RecursionError) as error:
+        raise UserError(f"{path}: {error}") from None
+    has_server = bool(description.start or description.image or description.compose)
+    if has_server and description.embedded:
+        raise UserError(
+            f"{path}: an embedded store has no server: remove `embedded`, or the command or image"
+        )
+    if not has_server and not description.embedded:
+        raise UserError(
+            f'{path}: does not define how to start a node: add start = "my-server --listen {{address}}", '
+            "or embedded = true if the driver itself contains the store"
+        )
+
+    def start_relay(node: StartingNode) -> list[str]:
+        options = embedded.RelayOptions(command, node.host, node.port, node.data, dict(node.settings))
+        return [sys.executable, "-P", "-m", embedded.__name__, msgspec.json.encode(options).decode()]
+
+    module = ModuleType(path.stem, description.description)
+    variables = msgspec.structs.asdict(description) | {"driver": command, "promise": description.guarantee}
+    if description.embedded:
+        variables["start"] = start_relay
+    vars(module).update({name: value for name, value in variables.items() if value is not None})
+    return module
+
+
+def mask_secrets_in_description(text: str) -> str:
+    """Return the text of the file for a run directory. If it had secrets, a note marks it as unusable."""
+    register_file_secrets(text)
+    masked = mask_secrets_in_config_file(text)
+    return text if masked == text else f"{masked}\n{MASKED_NOTE}"

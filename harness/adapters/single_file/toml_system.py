@@ -1,0 +1,137 @@
+"""The `System` implementation for a TOML file, whose only client is a driver."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any, cast
+
+from ...api.capabilities import DefiniteFailure
+from ...api.cluster import Cluster
+from ...api.errors import UserError
+from ...api.history.history import History
+from ...api.results import Anomaly
+from ...api.spec import Spec
+from ...api.topology import NodeInfo, Topology
+from ...drivers import embedded, protocol, stores
+from ...drivers.pool import Pool, Session, read_declaration
+from ...drivers.system import DrivenSystem, create_session
+from .adapter import PROBE, load_adapter
+from .adapter_client import AdapterClient
+from .client import list_client_facing_nodes
+from .system import HOST, PROBED, SingleFileSystem
+
+
+def load_system(path: Path) -> SingleFileSystem:
+    return EmbeddedSystem(path) if load_adapter(path).get("embedded") else ServerSystem(path)
+
+
+class Probe:
+    """Makes the calls of a single-file adapter's health check through a driver."""
+
+    def __init__(self, node: str, driver: stores.Caller, *, has_jobs: bool = False) -> None:
+        self.node, self._driver, self._has_jobs = node, driver, has_jobs
+
+    async def call(self, function: str, *arguments: Any) -> Any:
+        if function == "receive" and self._has_jobs:
+            function, arguments = "send", (PROBE, PROBE)
+        try:
+            return (await self._driver.call(protocol.REQUESTS[function](*arguments))).value
+        except asyncio.CancelledError:
+            # The next probe would wait behind this one.
+            await self._driver.close()
+            raise
+
+    async def close(self) -> None:
+        if not isinstance(self._driver, Session):
+            await self._driver.close()
+
+
+class TomlSystem(SingleFileSystem):
+    @property
+    def declaration(self) -> protocol.Declaration:
+        return read_declaration(self.driver or self.adapter.get("driver"), self._config)
+
+    def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
+        advice = f"to rule out a bug in the driver, run `chaos doctor --system {spec.system}`"
+        return (advice,) if anomalies else ()
+
+
+class ServerSystem(TomlSystem):
+    """Servers that the file starts, and a driver that connects to them."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path)
+        self.driver = self.adapter.get("driver")
+        self._probing: dict[str, Session] = {}
+
+    @cached_property
+    def capabilities(self) -> frozenset[str]:  # type: ignore[override]
+        return protocol.list_provided(self.declaration)
+
+    @cached_property
+    def _pool(self) -> Pool:
+        return Pool(self.driver, self._config)
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        return DrivenSystem(self, self.declaration, self._pool).client(capability, cluster, host, config)
+
+    def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
+        has_jobs = "jobs" in self.declaration.capabilities
+        return cast(AdapterClient, Probe(node, self._probing[node], has_jobs=has_jobs))
+
+    async def is_healthy(self, cluster: Cluster) -> bool:
+        # The drivers outlive one check, because starting them may take longer than a probe may.
+        for node in list_client_facing_nodes(cluster):
+            if node not in self._probing:
+                self._probing[node] = create_session(self._pool, self, cluster, HOST, self._config, node)
+            try:
+                await self._probing[node].start()
+            except DefiniteFailure as error:
+                self.lacking, self._at = str(error), node
+                return False
+        if not self.capabilities.isdisjoint(PROBED) and not await super().is_healthy(cluster):
+            return False
+        while self._probing:
+            await self._probing.popitem()[1].close()
+        return True
+
+    async def clear(self, cluster: Cluster, config: Mapping[str, Any]) -> None:
+        self._probing.clear()
+        self._pool.close()
+
+
+class EmbeddedSystem(TomlSystem):
+    """A store inside the driver, which is the only node."""
+
+    accepts_driver = False
+
+    @cached_property
+    def capabilities(self) -> frozenset[str]:  # type: ignore[override]
+        return self.declaration.capabilities & embedded.CAPABILITIES
+
+    def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
+        return super().nodes(1, config)
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        super().validate(topology, config)
+        if not self.capabilities:
+            names = ", ".join(sorted(embedded.CAPABILITIES))
+            raise UserError(
+                f"{self.adapter.path}: the driver of an embedded store must declare one of {names}"
+            )
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        return self.create_pinned_client(cluster.members[0], capability, cluster, host, config)
+
+    def create_pinned_client(
+        self, node: str, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]
+    ) -> Any:
+        client = stores.CLIENTS[capability](embedded.RelayConnection(cluster, node, host))
+        client.node = node
+        return client
+
+    def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
+        return cast(AdapterClient, Probe(node, embedded.RelayConnection(cluster, node, HOST)))

@@ -1,0 +1,138 @@
+"""An embedded store, which has no server: its driver is the node.
+
+The node runs a relay, `python -m chaos_harness.harness.drivers.embedded OPTIONS`, which starts the driver in the
+data directory and passes the requests of all clients to it. To the harness the relay is a server like any other, so
+kills, pauses and power losses work as usual.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import os
+import signal
+import sys
+from typing import Any
+
+import msgspec
+
+from ..api.capabilities import DefiniteFailure, Indeterminate
+from ..api.cluster import Cluster
+from ..api.errors import UserError
+from .conversation import Conversation, Unsupported, Violation, to_exception
+from .process import DriverProcess
+from .protocol import MAX_LINE_BYTES, REQUESTS, Hello, Open, Request, Response
+
+CAPABILITIES = frozenset(
+    {"key-value", "compare-and-set", "counters", "sets", "transactions"}
+    | {"messages", "acknowledgements", "ordered-logs"}
+)
+"""The capabilities whose requests do not depend on which client sends them."""
+STOP_TIMEOUT_S = 5.0
+
+
+class RelayOptions(msgspec.Struct, frozen=True):
+    command: str
+    host: str
+    port: int
+    directory: str
+    settings: dict[str, Any]
+
+
+class RelayConnection:
+    """A client's connection to the node of an embedded store."""
+
+    def __init__(self, cluster: Cluster, node: str, host: str) -> None:
+        self._address = functools.partial(cluster.address, node, client=host)
+        self._writer: asyncio.StreamWriter | None = None
+        self._conversation: Conversation | None = None
+        self._reading: asyncio.Task[None] | None = None
+
+    async def call(self, request: Request) -> Response:
+        if self._conversation is None or self._reading is None or self._reading.done():
+            await self.close()
+            try:
+                reader, self._writer = await asyncio.open_connection(*self._address())
+            except OSError as error:
+                raise DefiniteFailure(f"not connected: {error}") from None
+            self._conversation = Conversation(self._writer.write, lambda event: None)
+            self._reading = asyncio.create_task(_read_responses(reader, self._conversation))
+        response = await self._conversation.send(request)
+        if response.type == "ok":
+            return response
+        error = to_exception(response.type, response.error, response.code)
+        if isinstance(error, Unsupported):
+            raise UserError(f"the driver does not support `{request.op}`, which this workload needs")
+        raise error
+
+    async def close(self) -> None:
+        if self._reading is not None:
+            self._reading.cancel()
+        if self._writer is not None:
+            self._writer.close()
+        self._reading = self._writer = None
+
+
+async def _read_responses(reader: asyncio.StreamReader, conversation: Conversation) -> None:
+    try:
+        with contextlib.suppress(OSError, Violation):
+            while data := await reader.read(1 << 16):
+                conversation.feed(data)
+    finally:
+        conversation.fail_pending(Indeterminate("the connection to the node was lost"))
+
+
+async def relay(options: RelayOptions) -> str | None:
+    """Serve clients until SIGTERM arrives, or until the driver fails. In that case, return the reason."""
+    loop = asyncio.get_running_loop()
+    ended: asyncio.Future[str | None] = loop.create_future()
+
+    def end(reason: object = None) -> None:
+        if not ended.done():
+            ended.set_result(None if reason is None else f"driver `{options.command}` {reason}")
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        def respond(number: int, future: asyncio.Future[Response]) -> None:
+            if not writer.is_closing() and future.exception() is None:
+                writer.write(msgspec.json.encode(msgspec.structs.replace(future.result(), id=number)) + b"\n")
+
+        with contextlib.closing(writer), contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+            while line := await reader.readline():
+                fields = msgspec.json.decode(line)
+                request = msgspec.convert(fields, REQUESTS[fields["op"]])
+                driver.conversation.send(request).add_done_callback(functools.partial(respond, fields["id"]))
+
+    async def open_and_listen() -> asyncio.Server | None:
+        opening = Open("node", None, [], options.directory, options.settings, {})
+        for request in (Hello(), opening):
+            if (response := await driver.conversation.send(request)).type != "ok":
+                end(f"failed in `{request.op}`: {response.error}")
+                return None
+        return await asyncio.start_server(
+            serve, options.host, options.port, limit=MAX_LINE_BYTES, reuse_address=True
+        )
+
+    driver = DriverProcess(options.command, {}, lambda event: None, end)
+    loop.add_signal_handler(signal.SIGTERM, end)
+    listening = asyncio.create_task(open_and_listen())
+    listening.add_done_callback(
+        lambda task: task.cancelled() or not task.exception() or end(task.exception())
+    )
+    reason = await ended
+    listening.cancel()
+    if reason is None:
+        await driver.close(STOP_TIMEOUT_S)
+    driver.kill()
+    return reason
+
+
+if __name__ == "__main__":
+    logging.basicConfig(format="%(message)s")
+    given = msgspec.json.decode(sys.argv[1], type=RelayOptions)
+    os.chdir(given.directory)
+    try:
+        sys.exit(asyncio.run(relay(given)))
+    except UserError as error:
+        sys.exit(str(error))

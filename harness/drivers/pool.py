@@ -1,0 +1,279 @@
+"""The driver processes of a run: how they start, and what happens when one misbehaves."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import secrets
+import time
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, NoReturn, Protocol
+
+from ..api.capabilities import DefiniteFailure
+from ..api.errors import UserError, make_unknown_name_error
+from ..api.settings import Scope
+from ..nodes import stray_processes
+from ..nodes.undo_watchdog import UndoWatchdog
+from .command import check_command, is_file, split_command
+from .conversation import Unsupported, Violation, to_exception
+from .process import DriverProcess, Exited
+from .protocol import CAPABILITIES, VERSION, Declaration, Event, Hello, Open, Request, Response, Return
+
+START_TIMEOUT = Scope("harness")(
+    "driver.start.timeout.ms",
+    30_000,
+    "How long a driver may take to respond to `hello` and `open`, including a build by `go run` or `cargo run`",
+    minimum=1,
+)
+MARKER = "CHAOS_DRIVER"
+"""The environment variable by which the processes that a driver has detached are found and killed."""
+CLOSE_TIMEOUT_S = 1.0
+
+
+class Host(Protocol):
+    """A client host that kills and pauses the `processes` on it."""
+
+    name: str
+    processes: list[Any]
+
+    def kill_immediately(self) -> None: ...
+
+
+class Pool:
+    """Starts the drivers of one run, and collects their failures.
+
+    A driver that breaks the protocol cannot be trusted, so it ends the run with `error`. One that crashes after
+    drivers have performed operations may have found a bug in its library. It is replaced, and the run goes on
+    with a `problem`, so that anomalies are still reported.
+    """
+
+    def __init__(self, command: str, config: Mapping[str, Any]) -> None:
+        self.command = command
+        self.start_timeout_s = int(config.get(START_TIMEOUT.name, START_TIMEOUT.default)) / 1000
+        self.error: UserError | None = None
+        self.answered: set[type[Request]] = set()
+        self._hang_s = 0.9 * int(config.get("op.timeout.ms", 10_000)) / 1000
+        self._hung: dict[type[Request], str] = {}
+        self._crashes: list[str] = []
+        self._processes: list[DriverProcess] = []
+        self._marker = secrets.token_hex(8)
+        self._watchdog = UndoWatchdog()
+
+    def spawn(
+        self, on_event: Callable[[Event], None], on_failure: Callable[[Violation], None]
+    ) -> DriverProcess:
+        self.raise_error()
+        if not self._processes:
+            self._watchdog.set_undo_module(MARKER, stray_processes.__name__, MARKER, self._marker)
+        process = DriverProcess(self.command, {MARKER: self._marker}, on_event, on_failure)
+        self._processes = [*(each for each in self._processes if each.alive), process]
+        return process
+
+    def record_failure(self, process: DriverProcess, violation: Violation) -> UserError:
+        """Record why a driver cannot be used any longer, and return that as an error."""
+        waiting = [request.op for request, _ in process.conversation.pending.values()]
+        when = f"during `{waiting[0]}`, " if waiting else ""
+        error = UserError(f"{when}driver `{self.command}` {violation}{process.quote_errors()}")
+        if isinstance(violation, Exited) and self.answered - {Hello, Open}:
+            self._crashes.append(str(error))
+        elif self.error is None:
+            self.error = error
+        return error
+
+    def record_wait(self, process: DriverProcess, request: Request, seconds: float) -> None:
+        """Record that the caller gave up on a request. That is normal during faults, but not for all of a kind."""
+        if seconds >= self._hang_s and type(request) not in self.answered:
+            self._hung[type(request)] = (
+                f"driver `{self.command}` never responded to `{request.op}`: make sure that it flushes standard "
+                f"output, and that its library times out before op.timeout.ms{process.quote_errors()}"
+            )
+
+    def raise_error(self) -> None:
+        if self.error is not None:
+            raise self.error
+
+    def list_crashes(self) -> Iterator[str]:
+        if self._crashes:
+            count = len(self._crashes)
+            yield (f"drivers crashed {count} times; first: " if count > 1 else "") + self._crashes[0]
+
+    def list_problems(self) -> Iterator[str]:
+        """Yield the failures that did not end the run, but prevent the verdict `valid`."""
+        yield from self.list_crashes()
+        yield from (message for kind, message in self._hung.items() if kind not in self.answered)
+
+    def close(self) -> None:
+        """Kill all drivers and whatever they have started."""
+        processes, self._processes = self._processes, []
+        for process in processes:
+            process.kill()
+        if processes:
+            stray_processes.kill_marked_processes(MARKER, self._marker)
+            self._watchdog.set_undo_command(MARKER)
+        self._watchdog.close()
+
+
+class Session:
+    """A driver on a client host. Its process starts on first use, and again after it was killed.
+
+    Without `opening`, the driver is only greeted.
+    """
+
+    def __init__(self, pool: Pool, host: Host | None, opening: Callable[[], Open] | None) -> None:
+        self.pool, self._host, self._opening = pool, host, opening
+        self.on_event: Callable[[Event], None] = self.return_to_library
+        self.declaration = Declaration(VERSION, frozenset())
+        self._process: DriverProcess | None = None
+        self._ready = False
+        self._starting = asyncio.Lock()
+
+    async def start(self) -> DriverProcess:
+        """Start and open the driver unless it is running. Raises `DefiniteFailure` if it cannot connect."""
+        async with self._starting:
+            if self._process is not None and self._process.alive and self._ready:
+                return self._process
+            self.kill()
+            process = self._process = self.pool.spawn(lambda event: self.on_event(event), self._fail)
+            if self._host is not None:
+                self._host.processes = [*(each for each in self._host.processes if each.alive), process]
+            self.declaration = (await self._set_up(process, Hello())).value
+            if self._opening is not None:
+                await self._set_up(process, self._opening())
+            self._ready = True
+            return process
+
+    async def _set_up(self, process: DriverProcess, request: Request) -> Response:
+        timeout_s, began = self.pool.start_timeout_s, time.monotonic()
+        try:
+            async with asyncio.timeout(timeout_s):
+                response = await process.conversation.send(request)
+        except TimeoutError:
+            reason = (
+                f"did not respond within {timeout_s:g} s (make sure that it flushes standard output after "
+                f"each line, or increase --set {START_TIMEOUT.name})"
+            )
+        except asyncio.CancelledError:
+            self.pool.record_wait(process, request, time.monotonic() - began)
+            raise
+        else:
+            if response.type == "ok":
+                self.pool.answered.add(type(request))
+                return response
+            reason = f"failed ({response.error})"
+        message = f"`{request.op}` of driver `{self.pool.command}` {reason}"
+        if type(request) not in self.pool.answered:
+            message += process.quote_errors()
+        self.kill()
+        raise DefiniteFailure(message)
+
+    async def call(self, request: Request, *, optional: bool = False) -> Response:
+        """Send a request and return its successful response. Otherwise raise the exception for its outcome, which
+        is `Unsupported` only for an `optional` request.
+        """
+        process = self._process
+        if process is None or not (self._ready and process.alive):
+            process = await self.start()
+        began = time.monotonic()
+        try:
+            response = await process.conversation.send(request)
+        except asyncio.CancelledError:
+            self.pool.record_wait(process, request, time.monotonic() - began)
+            raise
+        self.pool.answered.add(type(request))
+        if response.type == "ok":
+            return response
+        error = to_exception(response.type, response.error, response.code)
+        if isinstance(error, Unsupported) and not optional:
+            await self.reject(f"does not support `{request.op}`, which this workload needs ({error})")
+        raise error
+
+    def return_to_library(self, event: Event) -> None:
+        """Let the callback that reported an event return, if it is waiting."""
+        if event.callback is not None:
+            self.notify(Return(event.callback))
+
+    def notify(self, request: Request) -> None:
+        """Send a request whose outcome does not matter, if the driver is running."""
+        if self._process is not None and self._process.alive:
+            self._process.conversation.send(request)
+
+    def is_pending(self, request: Request) -> bool:
+        return self._process is not None and request.id in self._process.conversation.pending
+
+    async def reject(self, reason: str) -> NoReturn:
+        """End the run because of something that the driver did or cannot do."""
+        self._fail(Violation(reason))
+        await asyncio.sleep(0)  # If the caller runs on the host, it is cancelled here.
+        raise self.pool.error or UserError(f"driver `{self.pool.command}` {reason}")
+
+    def _fail(self, violation: Violation) -> None:
+        if self._process is None:
+            self.pool.error = self.pool.error or UserError(f"driver `{self.pool.command}` {violation}")
+            return
+        error = self.pool.record_failure(self._process, violation)
+        self._process.conversation.fail_pending(error)
+        self.kill()
+        # Killing the host records its operation as `info`. An exception would reach the workload, which records
+        # some errors as `fail`.
+        if self._host is not None:
+            self._host.kill_immediately()
+
+    def kill(self) -> None:
+        self._ready = False
+        if self._process is not None:
+            self._process.kill()
+
+    async def close(self) -> None:
+        self._ready = False
+        if self._process is not None:
+            await self._process.close(CLOSE_TIMEOUT_S)
+
+
+def read_declaration(command: str, settings: Mapping[str, Any]) -> Declaration:
+    """Run a driver to learn what it supports. Raises `UserError` if it does not work."""
+    check_command(command)
+    timeout_ms = START_TIMEOUT.parse(settings.get(START_TIMEOUT.name, START_TIMEOUT.default))
+    version = tuple(path.stat().st_mtime_ns for path in map(Path, split_command(command)) if is_file(path))
+    return _read_declaration(command, int(timeout_ms), version)
+
+
+@functools.lru_cache(maxsize=32)
+def _read_declaration(command: str, timeout_ms: int, version: object) -> Declaration:
+    async def greet() -> Declaration:
+        with contextlib.closing(Pool(command, {START_TIMEOUT.name: timeout_ms})) as pool:
+            session = Session(pool, None, None)
+            try:
+                await session.start()
+            except DefiniteFailure as error:
+                raise UserError(str(error)) from None
+            return session.declaration
+
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        declaration = asyncio.run(greet())
+    else:
+        with ThreadPoolExecutor(1) as thread:
+            declaration = thread.submit(lambda: asyncio.run(greet())).result()
+    _check_declaration(command, declaration)
+    return declaration
+
+
+def _check_declaration(command: str, declaration: Declaration) -> None:
+    where = f"driver `{command}`"
+    if declaration.protocol != VERSION:
+        raise UserError(
+            f"{where} speaks version {declaration.protocol} of the protocol, but this chaos speaks version {VERSION}"
+        )
+    if not declaration.capabilities:
+        raise UserError(f"{where} declares no capabilities: choose from {', '.join(CAPABILITIES)}")
+    for name in sorted(declaration.capabilities):
+        if name not in CAPABILITIES:
+            raise UserError(
+                f"{where} declares an {make_unknown_name_error('capability', name, CAPABILITIES)}"
+            )
+        if (needed := CAPABILITIES[name].needs) and needed not in declaration.capabilities:
+            raise UserError(f"{where} declares {name}, which also needs {needed}")

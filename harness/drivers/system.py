@@ -1,0 +1,133 @@
+"""A system whose workload clients are drivers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any, cast
+
+from ..api.capabilities import DefiniteFailure
+from ..api.cluster import Cluster
+from ..api.errors import UserError
+from ..api.settings import Setting
+from ..api.system import System
+from ..api.topology import CLIENT_HOST_PREFIX
+from ..api.workload import Client, Test, Workload
+from . import kafka, stores
+from .pool import START_TIMEOUT, Host, Pool, Session
+from .protocol import Declaration, Node, Open, list_provided
+
+SETTINGS: tuple[Setting, ...] = (START_TIMEOUT, kafka.ROLE, kafka.DEFAULTS)
+KAFKA = frozenset({"log", "log-transactions", "groups"})
+
+
+def list_offered(declaration: Declaration, config: Mapping[str, Any]) -> frozenset[str]:
+    """Return the capabilities of a run with a driver, including those of the Kafka clients that it leaves to the
+    system.
+    """
+    others = {"producer": {"groups"}, "consumer": {"log-transactions"}}.get(
+        config.get(kafka.ROLE.name, ""), ()
+    )
+    return list_provided(declaration).union(others if "log" in declaration.capabilities else ())
+
+
+class DrivenSystem:
+    """Stands in for `system` in a workload's test. The harness itself keeps using the system's own client."""
+
+    def __init__(self, system: System, declaration: Declaration, pool: Pool) -> None:
+        self._system, self._declaration, self.pool = system, declaration, pool
+        self.capabilities = list_provided(declaration)
+        self._created: list[Session] = []
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._system, name)
+
+    def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
+        return list_offered(self._declaration, config)
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        return self.create_pinned_client("", capability, cluster, host, config)
+
+    def create_pinned_client(
+        self, node: str, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]
+    ) -> Any:
+        session = create_session(self.pool, self._system, cluster, host, config, node)
+        self._created.append(session)
+        if capability in KAFKA:
+            brokers = [n.name for n in cluster.topology.with_role("broker") if n.name in cluster.members]
+            bootstrap = ",".join("{}:{}".format(*cluster.address(name, client=host)) for name in brokers)
+            reference = self._system.client(capability, cluster, host, config)
+            return kafka.KafkaClient(session, reference, bootstrap, host, config)
+        if capability == "watches":
+            return stores.WatchClient(session)
+        if capability == "messages" and "jobs" in self._declaration.capabilities:
+            return stores.JobClient(session)
+        client = stores.CLIENTS[capability](session)
+        client.node = node or None
+        return client
+
+    def create_workload_client(
+        self, workload: Workload, test: Test, slot: int, process: int, host: str
+    ) -> Client:
+        """Create a workload's client whose drivers start when it is opened, and not during its first operation.
+        Raises `UserError` if a driver has broken the protocol.
+        """
+        self.pool.raise_error()
+        self._created = []
+        return cast(Client, _StartingClient(workload.client(test, slot, process, host), self._created))
+
+    async def start_created(self) -> None:
+        """Start the drivers of the clients that have been created so far."""
+        sessions, self._created = self._created, []
+        for session in sessions:
+            await session.start()
+
+    async def verify(self, cluster: Cluster, config: Mapping[str, Any]) -> None:
+        """Raise `UserError` unless a driver can be opened on the healthy cluster."""
+        session = create_session(self.pool, self._system, cluster, cluster.topology.clients[0], config)
+        try:
+            await session.start()
+        except DefiniteFailure as error:
+            raise UserError(str(error)) from None
+        await session.close()
+
+
+class _StartingClient:
+    def __init__(self, client: Client, sessions: list[Session]) -> None:
+        self._client, self._sessions = client, tuple(sessions)
+        self.invoke, self.close = client.invoke, client.close
+
+    async def open(self) -> None:
+        await asyncio.gather(*(session.start() for session in self._sessions))
+        await self._client.open()
+
+
+def create_session(
+    pool: Pool, system: System, cluster: Cluster, host: str, config: Mapping[str, Any], only: str = ""
+) -> Session:
+    """Create a session on a client host. Hosts are assigned to nodes round-robin, unless `only` names a node."""
+
+    def describe_cluster() -> Open:
+        nodes = [
+            Node(info.name, info.role, *cluster.address(info.name, client=host))
+            for info in cluster.topology.nodes
+            if info.name in ((only,) if only else cluster.members)
+        ]
+        role = _choose_role(nodes)
+        serving = [node for node in nodes if node.role == role]
+        slot = host.removeprefix(CLIENT_HOST_PREFIX)
+        return Open(
+            client=host,
+            node=serving[int(slot) % len(serving) if slot.isdecimal() else 0],
+            nodes=nodes,
+            directory=None,
+            settings={setting.name: config[setting.name] for setting in system.settings},
+            credentials={},
+        )
+
+    return Session(pool, cast(Host, cluster.client_host(host)), describe_cluster)
+
+
+def _choose_role(nodes: list[Node]) -> str:
+    """Return the role of the nodes that serve clients. A system lists them first, except for Compose files."""
+    return next((role for role in ("node", "broker") if any(n.role == role for n in nodes)), nodes[0].role)

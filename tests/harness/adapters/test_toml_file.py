@@ -1,0 +1,40 @@
+import pytest
+
+from chaos_harness.harness.adapters.single_file.adapter import copy_adapter_to_run_directory, load_adapter
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.errors import UserError
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("", "names no driver"),
+        ("driver = ", "Invalid value"),
+        ('driver = "x"', "how to start a node"),
+        ('driver = "x"\nstrat = "y"', "did you mean 'start'"),
+        ('driver = "x"\nstart = 3', r"\$.start"),
+        ('driver = "x"\nstart = "y"\nembedded = true', "has no server"),
+        ('driver = "x"\nembedded = true\nsettings.a = [1]', "setting 'a'"),
+    ],
+)
+def test_invalid_file(tmp_path, text, message):
+    (path := tmp_path / "store.toml").write_text(text)
+    with pytest.raises(UserError, match=f"store.toml.*{message}"):
+        registry.load("systems", str(path))
+
+
+def test_copy_finds_the_driver_next_to_the_original(tmp_path):
+    (tmp_path / "driver.py").touch()
+    (path := tmp_path / "store.toml").write_text('driver = "python3 driver.py"\nembedded = true', "utf-16")
+    (run := tmp_path / "run").mkdir()
+    copy_adapter_to_run_directory(path, run)
+    assert load_adapter(run / "store.toml").get("driver") == f"python3 {tmp_path}/driver.py"
+
+
+def test_copy_has_no_secret(tmp_path):
+    path = tmp_path / "store.toml"
+    path.write_text('driver = "x"\nstart = "y --token=tok-3f9a1c77"\n[settings]\npassword = "pw-8d2e55b1"\n')
+    (run := tmp_path / "run").mkdir()
+    copy_adapter_to_run_directory(path, run)
+    text = (run / "store.toml").read_text()
+    assert "3f9a1c77" not in text and "8d2e55b1" not in text
