@@ -6,7 +6,7 @@ PYTEST := $(BIN)/pytest $(TEST_FLAGS)
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
+.PHONY: kafka-clients install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
 	check-properties check-audit check-published-bugs check-sanitizers docs screenshots site clean
 
 install: $(VENV)/installed $(VENV)/used
@@ -90,6 +90,10 @@ check-audit: $(VENV)/installed
 check-published-bugs: $(VENV)/installed
 	$(BIN)/chaos bugs --reproduce --out $${TMPDIR:-/tmp}/chaos-published-bugs
 
+# Build the drivers of nine Kafka clients, run `chaos client` on each, and rewrite docs/reference/kafka-clients.md.
+# It needs Go, Node.js 22.22 or later, a JDK and Maven.
+kafka-clients: $(VENV)/installed
+	$(BIN)/python benchmarks/kafka_clients.py
 # The tests of the C code under AddressSanitizer and UndefinedBehaviorSanitizer. Requires GCC on Linux.
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.
 # PYTHONMALLOC=malloc exposes reads past the end of Python objects. Leak detection is off because CPython

@@ -48,6 +48,7 @@ nav:
       - Choosing an adapter: how-to/choose-an-adapter.md
       - Single-file adapter: how-to/test-your-own-system.md
       - Drivers in any language: how-to/write-a-driver.md
+      - Kafka client libraries: how-to/test-a-kafka-client.md
       - Packaged adapter: how-to/write-an-adapter.md
       - Simulated system: how-to/add-a-system.md
       - Choosing a Kafka workload: how-to/choose-a-log-workload.md
@@ -86,6 +87,7 @@ nav:
       - Settings: reference/settings.md
       - Audited files: reference/audit-files.md
       - Published bugs: reference/published-bugs.md
+      - Kafka clients: reference/kafka-clients.md
       - Bug catalogue: reference/bugs.md
       - Situations: reference/situations.md
       - Driver protocol: reference/driver-protocol.md

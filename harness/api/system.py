@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 
 from .cluster import Cluster, Evidence
 from .containers import Container, Image
+from .error_response import ErrorInjector
 from .external_server import ExternalServer
 from .node import Address, NodeEvent, NodeProgram
 from .permitted_anomalies import Cost, Strain
@@ -94,6 +95,8 @@ class System(ABC):
     """
     request_matchers: Mapping[str, RequestMatcher] = {}
     """Maps each type of client request that the fault `delay-request` can delay to a function that recognizes it."""
+    error_injector: ErrorInjector | None = None
+    """The errors that the fault `error-response` can return to clients, if the system supports that fault."""
     programs: Mapping[str, str] | None = None
     """For systems that run external programs: maps each required executable to the Debian package that
     provides it.

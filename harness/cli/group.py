@@ -31,6 +31,7 @@ COMMAND_SECTIONS = {
     "Run tests": {
         "test": "run a workload under fault injection and check the history",
         "app": "test your Kafka application for lost or duplicate output under faults",
+        "client": "test the guarantees of a Kafka client library, in any language",
         "audit": "test whether your Kafka configuration files can lose data, and suggest a fix",
         "ci": "run the test suite in chaos.toml, with JUnit and Markdown output",
     },
@@ -53,7 +54,7 @@ COMMAND_SECTIONS = {
     },
     "Set up and look up": {
         "list": "list systems, workloads, nemeses, checkers, backends and settings",
-        "new": "create an adapter file for your own system",
+        "new": "create an adapter, a contract or a driver from a template",
         "doctor": "check which backends this machine can run, and suggest fixes",
         "up": "start a local cluster for manual experiments",
     },

@@ -62,10 +62,10 @@ class RelayConnection:
         response = await self._conversation.send(request)
         if response.type == "ok":
             return response
-        error = to_exception(response.type, response.error, response.code)
-        if isinstance(error, Unsupported):
+        outcome = to_exception(response.type, response.error, response.code)
+        if isinstance(outcome, Unsupported):
             raise UserError(f"the driver does not support `{request.op}`, which this workload needs")
-        raise error
+        raise outcome
 
     async def close(self) -> None:
         if self._reading is not None:
@@ -105,21 +105,19 @@ async def relay(options: RelayOptions) -> str | None:
                 driver.conversation.send(request).add_done_callback(functools.partial(respond, fields["id"]))
 
     async def open_and_listen() -> asyncio.Server | None:
-        opening = Open("node", None, [], options.directory, options.settings, {})
-        for request in (Hello(), opening):
-            if (response := await driver.conversation.send(request)).type != "ok":
-                end(f"failed in `{request.op}`: {response.error}")
-                return None
-        return await asyncio.start_server(
-            serve, options.host, options.port, limit=MAX_LINE_BYTES, reuse_address=True
-        )
+        try:
+            for request in (Hello(), Open("node", None, [], options.directory, options.settings, {})):
+                if (response := await driver.conversation.send(request)).type != "ok":
+                    end(f"failed in `{request.op}`: {response.error}")
+                    return None
+            return await asyncio.start_server(serve, options.host, options.port, limit=MAX_LINE_BYTES)
+        except OSError as error:
+            end(f"cannot be served: {error}")
+            return None
 
     driver = DriverProcess(options.command, {}, lambda event: None, end)
     loop.add_signal_handler(signal.SIGTERM, end)
     listening = asyncio.create_task(open_and_listen())
-    listening.add_done_callback(
-        lambda task: task.cancelled() or not task.exception() or end(task.exception())
-    )
     reason = await ended
     listening.cancel()
     if reason is None:

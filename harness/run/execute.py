@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import platform
+import shlex
 import signal
 import threading
 import time
@@ -238,6 +239,11 @@ def check_and_explain(
     if recording.excess is not None:
         result.excess = recording.excess
         result.results = blame_schedule(result.results, recording.excess, history)
+    if spec.driver and result.anomalies:
+        doctor = shlex.join(["chaos", "doctor", "--system", spec.system, "--driver", spec.driver])
+        result.remarks += (
+            f"the cause may also be the driver or its library: check the driver with `{doctor}`",
+        )
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
     told = (event.fields.get("version") for event in recording.events if event.kind == STARTED)

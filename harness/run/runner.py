@@ -19,6 +19,7 @@ import msgspec
 
 from ..api.cluster import ClientFactory, Cluster
 from ..api.deadlines import await_with_timeout
+from ..api.error_response import ERROR_RESPONSE, InjectsErrors
 from ..api.errors import UserError
 from ..api.generators import Generator, LimitThenIdle
 from ..api.history.history import HistoryWriter
@@ -247,6 +248,8 @@ class Runner:
         plan, spec = self._plan, self._plan.spec
         self._record_start_of_run_phase("start", cluster)
         self._show_wait(cluster, "the nodes to start", spec.config["start.timeout.ms"])
+        if ERROR_RESPONSE in plan.schedule.kinds:
+            cast(InjectsErrors, cluster).intercept_clients(plan.system.error_injector)
         await self._start_cluster(cluster)
         self._show_wait(cluster, "the cluster to become ready", spec.config["ready.timeout.ms"])
         await self._wait_until_cluster_is_ready(cluster)

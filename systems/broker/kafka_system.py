@@ -16,6 +16,7 @@ from .guarantee import describe_guarantee
 from .observation.view import BrokerView
 from .permitted_anomalies import list_permitted_anomalies
 from .profiles import PROFILES
+from .protocol.error_injection import KafkaErrorInjector
 from .protocol.request_matching import REQUEST_MATCHERS
 from .settings import AS_KAFKA
 
@@ -23,6 +24,7 @@ from .settings import AS_KAFKA
 class KafkaSystem(System):
     capabilities = frozenset({"log", "log-transactions", "groups"})
     request_matchers = REQUEST_MATCHERS
+    error_injector = KafkaErrorInjector()
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:

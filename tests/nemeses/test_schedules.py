@@ -107,6 +107,8 @@ def check_own_params(fault: Fault) -> None:
             assert set(fault.params) - {"age_ms"} == {"graceful"}
         case "delay-request":
             assert set(fault.params) == {"request", "latency_ms"}
+        case "error-response":
+            assert set(fault.params) in ({"share"}, {"request", "when"})
         case "sink-failure":
             assert set(fault.params) == {"how"}
         case _:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import cast
 
+from ...api.error_response import Interceptor
 from ...api.node import Address
 from .link import Link, Pipe, reset
 from .namespace import Namespace
@@ -45,6 +46,7 @@ class Connection:
         """True if the connection was opened while the link dropped packets, so the target cannot see it
         before the heal.
         """
+        self.interceptor: Interceptor | None = None
         self.far: asyncio.Transport | None = None
         """The transport to the target, once connected."""
 
@@ -134,8 +136,15 @@ class Endpoint(asyncio.Protocol):
     def __init__(self, says: Pipe, hears: Pipe, connection: Connection) -> None:
         self._says, self._hears, self._connection = says, hears, connection
         self._dials = says is connection.out
-        # Bind the method directly to avoid an extra call for every chunk of data.
-        self.data_received = says.forward_data_to_receiver  # type: ignore[method-assign]
+        if connection.interceptor is None:
+            # Bind the method directly to avoid an extra call for every chunk of data.
+            self.data_received = says.forward_data_to_receiver  # type: ignore[method-assign]
+
+    def data_received(self, data: bytes) -> None:
+        interceptor = self._connection.interceptor
+        assert interceptor is not None
+        if data := interceptor.on_request(data) if self._dials else interceptor.on_response(data):
+            self._says.forward_data_to_receiver(data)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # Cast because uvloop's transports do not subclass asyncio.Transport.

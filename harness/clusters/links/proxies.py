@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, TypeVar
 
 from ...api.cluster import CutMode, LinkQuality
+from ...api.error_response import Interceptor
 from ...api.node import Address
 from ...api.request_delay import RequestDelay
 from .connection import Connection, Endpoint
@@ -54,6 +55,8 @@ class Links:
         self._ways_out: dict[str, EgressGateway] = {}
         self._connections: dict[int, Connection] = {}
         self._number = 0
+        self.create_interceptor: Callable[[str, str], Interceptor | None] = lambda source, target: None
+        """Returns what rewrites a new connection from one host to another, if anything."""
         self._loop = _create_event_loop()
         self._datagrams = DatagramRelay(self._loop, self._get_link, self.networks)
         self._thread = threading.Thread(target=self._run_event_loop, name="links", daemon=True)
@@ -157,6 +160,7 @@ class Links:
         made = self._connections[number] = Connection(
             number, out, back, address, self._connections.pop, within=self.networks.get(target)
         )
+        made.interceptor = self.create_interceptor(source, target)
         return made
 
     async def open_proxy_shared_by_all_sources(

@@ -12,12 +12,13 @@ import msgspec
 
 from ...api.cluster import CutMode, Evidence
 from ...api.data_files import CORRUPTION_KINDS, DataFiles
+from ...api.error_response import ERROR_RESPONSE, ErrorInjector, ErrorOrder, Interceptor
 from ...api.errors import UserError
 from ...api.node_process import Port
 from ...api.request_delay import REQUEST_DELAY
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
-from ...api.topology import Topology
+from ...api.topology import PROGRAM, Topology
 from ...nodes import stray_processes
 from ...nodes.operating_system import is_linux
 from ...nodes.undo_watchdog import UndoWatchdog
@@ -39,6 +40,7 @@ CAPABILITIES = frozenset(
         *("power", "wipe", "disk-full", "slow-disk", "clock", "crash-at"),
         *CORRUPTION_KINDS,
         REQUEST_DELAY,
+        ERROR_RESPONSE,
         *("join", "leave", "replace"),
     }
 )
@@ -95,6 +97,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         self._own: dict[str, LocalNode] = {}
         """The nodes that the harness starts itself, as opposed to external servers."""
         self._undoing = UndoWatchdog()
+        self._error_orders: dict[tuple[str, str], ErrorOrder | None] = {}
 
     async def _create_nodes_and_links(self) -> None:
         self._undoing.set_undo_module(self.run_id, stray_processes.__name__, RUN_ID_VARIABLE, self.run_id)
@@ -174,6 +177,19 @@ class LocalCluster(RealCluster[NodeHandle]):
             case (ExternalNode(), _) | (_, ExternalNode()):
                 return Evidence(True, felt=False)
         return await super().heal(source, target)
+
+    def intercept_clients(self, injector: ErrorInjector) -> None:
+        servers = {node.name for node in self.topology.nodes if node.role != PROGRAM}
+
+        def create_interceptor(source: str, target: str) -> Interceptor | None:
+            if source in servers or target not in servers:
+                return None
+            return injector.create_interceptor(partial(self._error_orders.get, (source, target)))
+
+        self._network.proxies.create_interceptor = create_interceptor
+
+    def set_error_order(self, source: str, target: str, order: ErrorOrder | None) -> None:
+        self._error_orders[source, target] = order
 
     def get_node_pid(self, node: str) -> int:
         """Return the id of the node's most recent process."""

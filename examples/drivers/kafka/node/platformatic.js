@@ -1,0 +1,114 @@
+// The driver for @platformatic/kafka. The library has no manual assignment, so such a consumer gets a group of its own.
+import { randomUUID } from 'node:crypto'
+import { Consumer, FetchIsolationLevels, Producer, stringSerializers } from '@platformatic/kafka'
+import { declare, describe, Inbox, serve } from './protocol.js'
+
+const producers = {}
+const consumers = {}
+const number = text => text === undefined ? undefined : Number(text)
+const defined = options => Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined && value !== null))
+const common = config => ({
+  clientId: config['client.id'],
+  bootstrapBrokers: config['bootstrap.servers'].split(','),
+  metadataMaxAge: number(config['metadata.max.age.ms'])
+})
+
+function createConsumer (state, groupId) {
+  const { config } = state
+  state.client = new Consumer(defined({
+    ...common(config),
+    groupId,
+    autocommit: false,
+    sessionTimeout: number(config['session.timeout.ms']),
+    heartbeatInterval: number(config['heartbeat.interval.ms']),
+    rebalanceTimeout: number(config['max.poll.interval.ms']),
+    maxWaitTime: number(config['fetch.max.wait.ms']),
+    isolationLevel: FetchIsolationLevels[config['isolation.level']?.toUpperCase()]
+  }))
+  state.client.on('error', error => state.inbox.fail(error))
+}
+
+function consume ({ client, inbox }, options, wanted) {
+  client.consume(options).then(async stream => {
+    for await (const message of stream) {
+      if (wanted(message)) inbox.add(message.topic, message.partition, message)
+    }
+  }).catch(error => inbox.fail(error))
+}
+
+serve({
+  hello: () => declare('@platformatic/kafka', ['log', 'log-transactions', 'groups']),
+  open () {},
+
+  async open_producer ({ producer, config }) {
+    const client = new Producer(defined({
+      ...common(config),
+      serializers: stringSerializers,
+      requestTimeout: number(config['request.timeout.ms']),
+      acks: config.acks === 'all' ? -1 : number(config.acks),
+      idempotent: config['enable.idempotence'] === 'true' || undefined,
+      transactionalId: config['transactional.id']
+    }))
+    const state = producers[producer] = { client }
+    // The library fences earlier instances only when it begins a transaction.
+    if (config['transactional.id']) state.first = await client.beginTransaction()
+  },
+
+  produce ({ producer, records }) {
+    const { client, transaction } = producers[producer]
+    return Promise.all(records.map(({ topic, partition, key, value, headers }) => {
+      const message = defined({ topic, partition, key, value, headers: new Map(headers) })
+      return (transaction ?? client).send({ messages: [message] }).then(
+        ({ offsets: [sent] = [] }) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.offset) }), describe
+      )
+    }))
+  },
+
+  close_producer: async ({ producer }) => { await producers[producer].client.close() },
+
+  async begin_transaction ({ producer }) {
+    const state = producers[producer]
+    state.transaction = state.first ?? await state.client.beginTransaction()
+    state.first = null
+  },
+
+  commit_transaction: async ({ producer }) => { await producers[producer].transaction.commit() },
+  abort_transaction: async ({ producer }) => { await producers[producer].transaction.abort() },
+
+  open_consumer ({ consumer, config }) {
+    consumers[consumer] = { config, inbox: new Inbox(consumer) }
+  },
+
+  assign ({ consumer, offsets }) {
+    const state = consumers[consumer]
+    createConsumer(state, randomUUID())
+    state.isPrivate = true
+    // After a rejoin, the library would start again from the given offsets.
+    let joins = 0
+    state.client.on('consumer:group:join', () => joins++ && state.inbox.fail(new Error('rejoined')))
+    consume(
+      state,
+      { topics: [...new Set(offsets.map(o => o.topic))], mode: 'manual', offsets: offsets.map(o => ({ ...o, offset: BigInt(o.offset) })) },
+      ({ topic, partition }) => offsets.some(o => o.topic === topic && o.partition === partition)
+    )
+  },
+
+  subscribe ({ consumer, topics }) {
+    const state = consumers[consumer]
+    createConsumer(state, state.config['group.id'])
+    state.client.on('consumer:group:join', ({ assignments }) => state.inbox.reassign(
+      (assignments ?? []).flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))
+    ))
+    consume(state, { topics, mode: 'committed', fallbackMode: state.config['auto.offset.reset'] }, () => true)
+  },
+
+  poll: request => consumers[request.consumer].inbox.take(request.timeout_ms, request.max_records),
+
+  async commit_offsets ({ consumer, offsets }) {
+    const { client, isPrivate } = consumers[consumer]
+    if (isPrivate) throw new Error('@platformatic/kafka cannot commit for a manual assignment')
+    await client.commit({ offsets: offsets.map(o => ({ ...o, offset: BigInt(o.offset), leaderEpoch: -1 })) })
+  },
+
+  close_consumer: async ({ consumer }) => { await consumers[consumer].client.close(true) }
+})

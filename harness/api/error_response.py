@@ -1,0 +1,54 @@
+"""Error responses that a link's proxy gives in the name of an unmodified server."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Protocol
+
+ERROR_RESPONSE = "error-response"
+"""The name of the fault kind and of the backend capability."""
+ANY = "any"
+
+
+@dataclass
+class ErrorOrder:
+    """An order to answer a `share` of the matching requests with an error. `when` says whether the error comes
+    `before` or `after` the request has taken effect. `injected` counts the errors by description.
+    """
+
+    request: str
+    error: str
+    when: str
+    share: float
+    random: random.Random
+    injected: Counter[str] = field(default_factory=Counter)
+
+
+class Interceptor(Protocol):
+    """Rewrites the two directions of one connection. Each method returns the bytes to pass on, possibly none."""
+
+    def on_request(self, data: bytes) -> bytes: ...
+    def on_response(self, data: bytes) -> bytes: ...
+
+
+class ErrorInjector(Protocol):
+    """What a system knows about the errors of its protocol."""
+
+    def validate(self, request: str, error: str, when: str) -> None:
+        """Raise `UserError` unless the server can give such a response."""
+        ...
+
+    def create_interceptor(self, get_order: Callable[[], ErrorOrder | None]) -> Interceptor: ...
+
+
+class InjectsErrors(Protocol):
+    """A cluster with the capability `ERROR_RESPONSE`."""
+
+    def intercept_clients(self, injector: ErrorInjector) -> None:
+        """Follow all connections of clients. Call this before the cluster starts, so that none is joined midway."""
+        ...
+
+    def set_error_order(self, source: str, target: str, order: ErrorOrder | None) -> None: ...

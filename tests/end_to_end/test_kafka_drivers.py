@@ -1,0 +1,25 @@
+"""The suite of `chaos client` fails a broken driver for each guarantee, and passes the driver without the bug."""
+
+import json
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from chaos_harness.harness.self_test.kafka_suite import GUARANTEES
+
+pytestmark = [pytest.mark.real, pytest.mark.campaign]
+
+
+@pytest.mark.parametrize("broken", [True, False])
+@pytest.mark.parametrize("guarantee", GUARANTEES)
+def test_guarantee(tmp_path, guarantee, broken):
+    pytest.importorskip("confluent_kafka")
+    file = Path(__file__).with_name("broken_kafka_driver.py")
+    driver = shlex.join([sys.executable, str(file), guarantee if broken else "none"])
+    command = [sys.executable, "-m", "chaos_harness", "client", driver, "--only", guarantee, "--json"]
+    ran = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    [row] = json.loads(ran.stdout)["rows"]
+    assert (row["status"], ran.returncode) == (("fail", 1) if broken else ("pass", 0)), row
