@@ -19,7 +19,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, ScenarioStep, Schedule
 from ..harness.api.topology import PROGRAM, Topology
 from ..harness.app.endpoints import RECORDER, RELAY, get_output_topics, is_database_output
-from ..harness.app.scenarios import ROUNDS, list_scenarios
+from ..harness.app.scenarios import LONG_OUTAGE, OUTAGE_LENGTH, ROUNDS, list_scenarios
 from .aim import Aim
 
 MOST_REVEALING = ("crash-after-commit", "crash-after-output", "sink-503")
@@ -40,6 +40,7 @@ application busy.
 """
 AUTO_COMMIT_MS = 5_500
 """A time within which a client with the usual interval of five seconds commits automatically."""
+BETWEEN_BURSTS_MS = 500
 SINK_FAILURE_MS = 2_200
 MIN_RECOVERY_MS = 1_000
 """A lower bound for the time between two scenarios. It determines only the nominal `at_ms` of the faults."""
@@ -98,12 +99,14 @@ def _add_repetitions(names: list[str]) -> list[str]:
 def _order_for_limited_time(names: list[str], seed: int) -> list[str]:
     """Return the most revealing scenarios, followed by the others in an order that rotates with the seed.
 
-    Consecutive seeds start several scenarios apart, and every scenario comes first for some seed.
+    Consecutive seeds start several scenarios apart, and every scenario comes first for some seed. The long
+    outage is always last, because it would displace most of the others.
     """
-    rest = [name for name in names if name not in MOST_REVEALING]
+    rest = [name for name in names if name not in (*MOST_REVEALING, LONG_OUTAGE)]
     stride = next(stride for stride in (3, 2, 1) if math.gcd(stride, len(rest)) == 1)
     first = seed * stride % len(rest)
-    return [*(name for name in MOST_REVEALING if name in names), *rest[first:], *rest[:first], *REPEATED]
+    order = [*MOST_REVEALING, *rest[first:], *rest[:first], *REPEATED, LONG_OUTAGE]
+    return [name for name in order if name in names]
 
 
 def _place_in_checklist(fault: Fault, start_ms: int, place: Mapping[str, Any]) -> Fault:
@@ -156,7 +159,13 @@ def _draw_faults(name: str, aim: Aim) -> list[Fault]:
                 _crash_all_instances(at_ms=700),
             ]
         case "crash-with-pending-outputs":
-            return [_draw_output_outage(aim), _crash_all_instances(at_ms=AUTO_COMMIT_MS)]
+            return [
+                _draw_output_outage(aim, 0, until="next-fault"),
+                _crash_all_instances(at_ms=AUTO_COMMIT_MS),
+            ]
+        case "long-outage":
+            # A send that is in flight may take effect although it fails, so the cut falls between two bursts.
+            return [_draw_output_outage(aim, aim.config[OUTAGE_LENGTH], delay_ms=BETWEEN_BURSTS_MS)]
         case "crash-after-fetch":
             return [_crash_all_instances(after="fetch", delay_ms=rng.randint(5, 40))]
         case "crash-at-any-time":
@@ -201,14 +210,14 @@ def _choose_output_leader(aim: Aim) -> str:
     return f"leader({aim.rng.choice(written or partitions)})"
 
 
-def _draw_output_outage(aim: Aim) -> Fault:
+def _draw_output_outage(aim: Aim, duration_ms: int, **pacing: Any) -> Fault:
     """Draw a fault that cuts the instances off from their sink, or from one broker that they write to."""
     for sink in (RECORDER, RELAY):
         if aim.topology.with_role(sink):
-            return _cut_instances_off(sink, "reject", 0, after="output", until="next-fault")
+            return _cut_instances_off(sink, "reject", duration_ms, after="output", **pacing)
     after = "produce" if aim.config.get("client.reports") else "output"
     cut = {"to": ALL_INSTANCES, "how": "reject"}
-    return _make_fault("partition", _choose_output_leader(aim), 0, cut, after=after, until="next-fault")
+    return _make_fault("partition", _choose_output_leader(aim), duration_ms, cut, after=after, **pacing)
 
 
 def _draw_leader_loss(aim: Aim) -> list[Fault]:

@@ -17,6 +17,7 @@ CHECKLIST = "checklist"
 """The name of the nemesis."""
 ROUNDS = "app.rounds"
 SESSION_TIMEOUT = "app.session.timeout.ms"
+LONG_OUTAGE, OUTAGE_LENGTH = "long-outage", "app.outage.ms"
 DEFAULT_TIME_LIMIT_MS = 1_800_000
 """The time limit if the user sets none. The run ends earlier, as soon as the checklist is complete."""
 WARM_UP = "warm-up"
@@ -45,6 +46,7 @@ SCENARIOS: Mapping[str, str] = {
     "sink-timeout-before": "calls to the HTTP sink time out without taking effect",
     "sink-timeout-after": "calls to the HTTP sink time out after taking effect",
     "sink-outage": "the connections to the output's server are reset and refused",
+    LONG_OUTAGE: "outputs cannot be delivered for longer than many clients retry, so that sends fail",
 }
 """The description of each scenario, in the order of a complete run."""
 
@@ -72,7 +74,7 @@ def list_scenarios(topology: Topology, config: Mapping[str, Any]) -> dict[str, s
     else:
         omitted |= {name for name in SCENARIOS if name.startswith("sink-")} - {"sink-outage"}
         if output is OutputKind.TOPICS:
-            reasons["sink-outage"] = "the output is a topic, which the broker scenarios cover"
+            reasons["sink-outage"] = "the output is a topic"
         elif not topology.with_role(RELAY):
             for name in ("sink-outage", "crash-with-pending-outputs"):
                 reasons[name] = "the application does not reach its output through a connection of chaos"
@@ -87,4 +89,7 @@ def list_scenarios(topology: Topology, config: Mapping[str, Any]) -> dict[str, s
             reasons[name] = "chaos does not manage the brokers of an existing cluster"
     elif min(len(topology.with_role("broker")), int(config.get("replication.factor", 3))) < 2:
         reasons["leader-loss"] = "the partitions have only one replica"
+    reasons[LONG_OUTAGE] = reasons["crash-with-pending-outputs"]
+    if not config.get(OUTAGE_LENGTH):
+        omitted.add(LONG_OUTAGE)
     return {name: reason for name, reason in reasons.items() if name not in omitted}

@@ -21,6 +21,12 @@ SETTINGS: tuple[Setting, ...] = (
         maximum=1_000,
     ),
     program(
+        "app.outage.ms",
+        45_000,
+        "The length of the checklist's long outage, which should exceed the time for which the application's client retries a send. 0 removes the scenario",
+        minimum=0,
+    ),
+    program(
         "app.session.timeout.ms",
         0,
         "The application's consumer session timeout, which the checklist's pause must outlast. 0 uses the value that the broker sees",

@@ -97,6 +97,15 @@ def test_auto_commit_loses_outputs_that_are_pending_only_briefly(tmp_path: Path)
 
 
 @pytest.mark.long
+def test_the_long_outage_exposes_an_ignored_send_error(tmp_path: Path) -> None:
+    source = (EXAMPLES / "at_least_once.py").read_text().replace(", enable_idempotence=True", "")
+    source = source.replace("gather(*deliveries)", "gather(*deliveries, return_exceptions=True)")
+    (tmp_path / "ignores_errors.py").write_text(source)
+    checklist = get_checklist(simulate("ignores_errors:main", rate=4, **AT_LEAST_ONCE))
+    assert [name for name, each in checklist.items() if "lost-output" in each.anomalies] == ["long-outage"]
+
+
+@pytest.mark.long
 def test_a_short_run_is_extended_for_the_pause() -> None:
     pause = get_checklist(simulate("unfenced:main", **SMALL, time_limit="12s"))["pause-past-session"]
     assert "doubled-output" in pause.anomalies

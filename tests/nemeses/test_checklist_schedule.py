@@ -32,6 +32,7 @@ FOR_TOPICS = [
     "leader-loss",
     "lost-acknowledgement",
     "rolling-restart",
+    "long-outage",
 ]
 ONE_BROKER = {"nodes": 1, "settings": {"replication.factor": 1, "min.insync.replicas": 1}}
 
@@ -68,7 +69,7 @@ def test_an_http_sink_fails_in_every_way() -> None:
         ({}, {"sink-outage"}),
         ({"output": "http:"}, set()),
         ({"output": "redis://127.0.0.1:1/0"}, set()),
-        (ONE_BROKER, {"crash-with-pending-outputs", "leader-loss", "sink-outage"}),
+        (ONE_BROKER, {"crash-with-pending-outputs", "leader-loss", "sink-outage", "long-outage"}),
         (
             {"bootstrap": "127.0.0.1:1"},
             {
@@ -78,6 +79,7 @@ def test_an_http_sink_fails_in_every_way() -> None:
                 "lost-acknowledgement",
                 "rolling-restart",
                 "sink-outage",
+                "long-outage",
             },
         ),
     ],
@@ -92,12 +94,15 @@ def test_each_scenario_is_scheduled_or_has_a_reason(options: dict[str, Any], ski
 def test_with_a_time_limit_the_crashes_come_first_and_the_rest_rotates() -> None:
     orders = [list_names(plan(time_limit="20s", seed=seed).schedule) for seed in range(9)]
     assert {tuple(order[:2]) for order in orders} == {("crash-after-commit", "crash-after-output")}
-    assert {order[2] for order in orders} == set(FOR_TOPICS[2:]) - {"crash-after-commit"}
+    assert {order[2] for order in orders} == set(FOR_TOPICS[2:]) - {"crash-after-commit", "long-outage"}
     assert all(set(order) == set(FOR_TOPICS) for order in orders)
 
 
 def test_a_long_time_limit_or_more_rounds_repeat_the_checklist() -> None:
-    assert list_names(plan(time_limit="10m").schedule).count("leader-loss") >= 10
+    assert (
+        list_names(plan(time_limit="10m", settings={"app.outage.ms": 0}).schedule).count("leader-loss") >= 10
+    )
+    assert list_names(plan(time_limit="10m").schedule).count("long-outage") >= 5
     assert list_names(plan(settings={"app.rounds": 2}).schedule) == FOR_TOPICS * 2
 
 

@@ -98,10 +98,10 @@ class ScenarioRunner:
     def executions(self) -> list[Execution]:
         return [self._warm_up, *self._executions]
 
-    def describe_wait(self) -> tuple[str, int]:
-        """Return what the runner is waiting for, and the time at which it gives up."""
+    def describe_wait(self) -> tuple[str, int | None]:
+        """Return what the runner is waiting for, and the time at which it gives up, if known."""
         if not self._waits:
-            return "the scenario to finish", self.end_ns
+            return "a fault to be injected or undone", None
         what, until_ns = self._waits[-1]()
         exits = f" ({_describe_exits(self._monitor.exits)} so far)" if self._monitor.exits else ""
         return what + exits, min(until_ns, self.end_ns)
