@@ -62,7 +62,7 @@ def test_a_correct_service_with_a_long_session_timeout_passes_every_scenario(tmp
     checklist = get_checklist(result)
     assert [name for name, scenario in checklist.items() if scenario.status != "passed"] == ["sink-outage"]
     assert checklist["crash-after-commit"].runs == 1
-    assert checklist["pause-past-session"].note == "session timeout 45 s"
+    assert checklist["pause-past-session"].note == "session timeout 45 s; the application exited once"
     assert checklist["pause-past-session"].seconds > 45
     assert checklist["crash-of-one-instance"].seconds > 40
     assert checklist["crash-after-output"].seconds < 10, "the sessions of killed instances are ended early"

@@ -21,6 +21,8 @@ from ...harness.app.setup_topics import PrefilledRecord, SetupTopic, list_setup_
 from ..kafka.operations.topics import create_topics
 
 RECORDS_IN_FLIGHT = 500
+TYPO_SIMILARITY = 0.8
+"""High enough that `orders-retry` does not count as a misspelling of `orders`."""
 
 
 def validate_run_setup(config: Mapping[str, Any]) -> None:
@@ -66,10 +68,14 @@ def describe_fix_for_missing_topics(test: Test) -> str:
     used = ClientActivity(test.cluster.events).used_topics
     options = dict.fromkeys(get_input_topics(test.config), "--input")
     options |= dict.fromkeys(get_output_topics(test.config), "--output")
+    unused = [topic for topic in options if topic not in used]
     for name in missing.split(","):
-        for given in difflib.get_close_matches(name, [topic for topic in options if topic not in used], n=1):
-            return f"; the application uses '{name}' where {options[given]} has '{given}': correct one of the two"
-    return f"; correct --input or --output, or add --topics {missing} if the application needs further topics"
+        for given in difflib.get_close_matches(name, unused, n=1, cutoff=TYPO_SIMILARITY):
+            return (
+                f"; the application uses '{name}' where {options[given]} has '{given}': correct one of the two, "
+                f"or add --topics {missing} if it needs both"
+            )
+    return f"; add --topics {missing}, or correct --input or --output"
 
 
 def describe_setup_problems(test: Test) -> str:

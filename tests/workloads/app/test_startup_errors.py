@@ -66,12 +66,16 @@ def test_other_refusals_are_only_mentioned() -> None:
 
 @pytest.mark.parametrize(
     ("topic", "advice"),
-    [("order", "'order' where --input has 'orders'"), ("invoice", "where --output"), ("dlq", "--topics dlq")],
+    [
+        ("order", "'order' where --input has 'orders'"),
+        ("invoice", "where --output"),
+        ("orders-dlq", "; add --topics orders-dlq"),
+    ],
 )
 def test_a_misspelt_topic_is_recognized(topic: str, advice: str) -> None:
     message = explain([NodeEvent(0, "b1", "client-missed", {"client": "x", "topic": topic})])
     assert advice in message
-    assert ("--topics" in message) == (topic == "dlq")
+    assert ("the application uses" in message) == (topic != "orders-dlq")
     assert "KAFKA_BOOTSTRAP_SERVERS" not in message
 
 
