@@ -54,7 +54,8 @@ test: $(VENV)/installed
 check: $(VENV)/installed
 	$(MAKE) --no-print-directory --jobs=2 --keep-going test types lint
 
-# Only one cluster of Java or Erlang servers runs at a time. Two would starve each other into timeouts.
+# One test at a time. Two clusters of Java or Erlang servers would starve each other into timeouts, and the
+# tests of Docker and of `chaos doctor --clean` would see or remove each other's resources.
 test-heavy: $(VENV)/installed
 	$(PYTEST) -m "real and heavy and not campaign"
 

@@ -162,6 +162,7 @@ def test_a_full_disk_is_one_error_and_leaves_nothing(disk: ImageDisk) -> None:
 
 
 @pytest.mark.real
+@pytest.mark.heavy
 @pytest.mark.usefixtures("mountable")
 def test_the_image_of_a_dead_run_is_a_leftover(tmp_path: Path) -> None:
     DiskImage(tmp_path, DEAD_RUN).create(16)

@@ -23,7 +23,8 @@ def of_a_dead_harness() -> str:
     ).stdout.strip()
 
 
-@pytest.mark.long
+@pytest.mark.real
+@pytest.mark.heavy
 def test_processes_of_dead_runs_end_others_live() -> None:
     left = subprocess.Popen(SLEEP, env={**os.environ, RUN_ID_VARIABLE: of_a_dead_harness()})
     used = subprocess.Popen(SLEEP, env={**os.environ, RUN_ID_VARIABLE: new_run_id()})

@@ -15,6 +15,7 @@ from tests.harness.clusters.ssh_hosts import Hosts, ssh_hosts, what_is_missing
 
 pytestmark = [
     pytest.mark.real,
+    pytest.mark.heavy,
     pytest.mark.timeout(300),
     pytest.mark.skipif(bool(what_is_missing()), reason=f"no hosts can be made here: {what_is_missing()}"),
 ]

@@ -43,6 +43,7 @@ def test_no_host_path_is_mounted_writable(tmp_path: Path) -> None:
 
 
 @pytest.mark.real
+@pytest.mark.heavy
 def test_containers_write_to_copies_that_are_removed_with_the_run(engine: Any, tmp_path: Path) -> None:
     own, shared, settings = tmp_path / "own", tmp_path / "shared", tmp_path / "settings"
     for file in (own / "seed", own / "covered", shared / "seed", settings):

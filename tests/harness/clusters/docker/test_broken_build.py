@@ -13,7 +13,7 @@ import pytest
 
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 
-pytestmark = [pytest.mark.real, pytest.mark.usefixtures("toy")]
+pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.usefixtures("toy")]
 
 TAG = "chaos-test-no-mirror:latest"
 NO_MIRROR = f"""

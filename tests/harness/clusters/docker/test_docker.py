@@ -29,7 +29,7 @@ from chaos_harness.harness.clusters.run_id import is_run_active
 from chaos_harness.harness.run.execute import Outcome, execute_spec
 from chaos_harness.harness.run.plan import resolve_plan
 
-pytestmark = [pytest.mark.real, pytest.mark.usefixtures("toy", "engine")]
+pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.usefixtures("toy", "engine")]
 
 ASKED: dict[str, Any] = {
     "system": "toy-bag",

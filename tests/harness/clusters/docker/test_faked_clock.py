@@ -12,7 +12,7 @@ import pytest
 
 from chaos_harness.harness.api.history.history import read_history
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.heavy]
 
 AHEAD_MS = 3_600_000
 

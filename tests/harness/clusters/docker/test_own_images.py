@@ -13,7 +13,7 @@ from chaos_harness.harness.clusters.disk_images.image import check_disk_image_su
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from tests.systems.foreign_runs import chaos
 
-pytestmark = [pytest.mark.real, pytest.mark.usefixtures("image")]
+pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.usefixtures("image")]
 HERE = Path(__file__).parent
 CALLS = """
 import http.client
