@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
 import msgspec
 
+from .credentials import Credentials
 from .data_files import DataFiles
 from .errors import UserError
 from .node import Address, NodeEvent
@@ -271,6 +272,11 @@ class Cluster(Protocol):
     async def last_lines(self, node: str) -> str:
         """Return the last lines of the node's log for display, or an empty string if there is no log."""
         return ""
+
+    @property
+    def credentials(self) -> Credentials:
+        """The login for the nodes. Its password is empty if they accept any client."""
+        return Credentials()
 
     def started_with(self, node: str) -> NodeFile:
         """Return the configuration that the node process was started with. Only for backends that run

@@ -25,6 +25,14 @@ DISK_IMAGE_PATH = Setting(
     "that holds the server's data, such as /var/lib/mysql. It is kept on the node's ext4 image",
     scope="harness",
 )
+DISK_IMAGE_MOUNT = Setting(
+    name="disk.image.mount",
+    default="strict",
+    doc="How the ext4 images are mounted. strict (commit=600,noauto_da_alloc) keeps little that was not fsynced. "
+    "defaults commits the journal every 5 seconds and protects a file that is replaced by a rename",
+    scope="harness",
+    choices=("strict", "defaults"),
+)
 CORRUPTION_FILES = Setting(
     name="corruption.files",
     default="",
@@ -32,4 +40,4 @@ CORRUPTION_FILES = Setting(
     "such as *.wal,*.snap. Empty means any file that the node wrote during the test",
     scope="harness",
 )
-SETTINGS = (DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_PATH, CORRUPTION_FILES)
+SETTINGS = (DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_PATH, DISK_IMAGE_MOUNT, CORRUPTION_FILES)

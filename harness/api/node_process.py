@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from .credentials import Credentials
 from .events import Event
 from .settings import Setting
 from .topology import Topology
@@ -48,6 +49,11 @@ class NodeFile(msgspec.Struct, frozen=True, kw_only=True):
     """
     members: tuple[str, ...] = ()
     """The members of the cluster when this process started, including this node."""
+
+    @property
+    def credentials(self) -> Credentials:
+        """The login that the server must require, and the secret that it shares with its peers."""
+        return Credentials.from_config(self.config)
 
 
 class ExternalNode(Protocol):

@@ -140,6 +140,10 @@ class System(ABC):
     accepts_driver: bool = True
     """False if `--driver` cannot replace the system's clients."""
 
+    def needs_own_networks(self, topology: Topology) -> bool:
+        """Return `own_networks`. Override this if the need depends on the nodes."""
+        return self.own_networks
+
     @property
     def message_kinds(self) -> frozenset[str]:
         """The tags of the inter-node messages that a fault can delay selectively."""

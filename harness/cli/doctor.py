@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator
+from pathlib import Path
 
 import click
 import msgspec
@@ -14,7 +15,8 @@ from .. import native
 from ..api import registry
 from ..api.errors import UserError, make_unknown_name_error
 from ..campaign.exit_codes import BAD_INPUT, VALID
-from ..clusters.leftovers import Leftover, find_local_resources_of_all_runs
+from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
+from ..run.store import DEFAULT_ROOT
 from . import options
 from .help_sections import SectionedCommand
 from .unused_options import warn_about_ineffective_flags
@@ -60,7 +62,8 @@ def command(
 
     A run that was killed may leave containers, networks, volumes, processes, firewall rules, network
     namespaces and mounted disk images behind, all labelled with the run's name. --clean removes the leftovers of runs that are no
-    longer active, and all unused node images except the newest.
+    longer active, and all unused node images except the newest. It keeps those of a run that it cannot see, such as one on
+    another machine or in a neighbouring container.
     """
     if driver and system is None:
         system = "broker"
@@ -196,7 +199,7 @@ def _remove_leftover_resources(as_json: bool) -> int:
     if not removed and not failed:
         click.echo("nothing was left behind")
     for run, count in kept.items():
-        click.echo(f"kept     {count} resources of run {run}, which is still active")
+        click.echo(f"kept     {count} resources of run {run}, which is active or cannot be seen from here")
     return BAD_INPUT if failed else VALID
 
 
@@ -207,6 +210,7 @@ def _find_leftover_resources() -> Iterator[Leftover]:
     for _, backend in registry.load_available("backends"):
         yield from backend.find_leftovers()
     yield from find_local_resources_of_all_runs()
+    yield from find_detached_images(Path(DEFAULT_ROOT))
 
 
 def _build_docker_base_image(as_json: bool) -> int:

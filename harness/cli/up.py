@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import secrets
 import shutil
 import signal
@@ -16,6 +17,7 @@ import msgspec
 
 from ..api import registry
 from ..api.cluster import Cluster
+from ..api.credentials import AUTH, PASSWORD_VARIABLE, REQUIRED
 from ..api.errors import UserError
 from ..api.node import NodeEvent
 from ..api.profiles import merge_profile_with_user_settings
@@ -59,6 +61,16 @@ def command(
     config = dict(resolve_settings([*loaded.settings, *SETTINGS, *LocalBackend.settings], given))
     topology = Topology(nodes=loaded.nodes(nodes, config), clients=(CLIENT,))
     loaded.validate(topology, config)
+    if config.get(AUTH.name) == REQUIRED and not os.environ.get(PASSWORD_VARIABLE):
+        raise UserError(
+            f"{AUTH.name}={REQUIRED}: set {PASSWORD_VARIABLE} to the password that your clients will use"
+        )
+    if config.get(AUTH.name, REQUIRED) != REQUIRED:
+        click.echo(
+            f"chaos: every user of this machine can connect: to prevent that, set {PASSWORD_VARIABLE} "
+            f"and pass --set {AUTH.name}={REQUIRED}",
+            err=True,
+        )
     where = _create_data_directory(system, folder)
     # Use a new seed each time, so that nodes that restart on old data do not generate the same random ids
     # again.

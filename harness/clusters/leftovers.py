@@ -15,11 +15,12 @@ import signal
 import subprocess
 from collections.abc import Callable, Iterable
 from functools import partial
+from pathlib import Path
 
 import msgspec
 import psutil
 
-from .disk_images.loop_devices import list_attached_images, remove_image
+from .disk_images.loop_devices import IMAGE_NAME, list_attached_images, remove_image
 from .run_id import RUN_ID_VARIABLE, is_run_active
 
 NAMESPACE = re.compile(r"chaos\.([0-9a-z]+\.\d+\.\d+\.[0-9a-f]+)(?:\.|$)")
@@ -85,6 +86,15 @@ def _make_process_killer(pid: int) -> Callable[[], None]:
 def _find_leftover_disk_images() -> Iterable[Leftover]:
     for device, path, run in list_attached_images():
         yield Leftover(f"disk image {path} on /dev/{device}", run, partial(remove_image, path))
+
+
+def find_detached_images(root: Path) -> Iterable[Leftover]:
+    """Yield the disk images in the run directories under `root` that have no loop device, as after a reboot."""
+    attached = {image.run for image in list_attached_images()}
+    for path in sorted(root.resolve().glob("*/nodes/*/chaos.*.ext4")):
+        named = IMAGE_NAME.fullmatch(path.name)
+        if named is not None and named[1] not in attached and path == path.resolve():
+            yield Leftover(f"disk image {path}", named[1], partial(remove_image, path))
 
 
 def _find_leftover_namespaces() -> Iterable[Leftover]:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar, cast
 
 from ..api.cluster import ClientFactory, Cluster, CutMode, Evidence, LinkQuality, Scenario
+from ..api.credentials import Credentials, generate_secrets
 from ..api.data_files import DataFiles
 from ..api.deadlines import cancel_and_await_tasks
 from ..api.disk_settings import DISK_IMAGE
@@ -40,6 +41,7 @@ from .node_events import NodeEventMonitor
 from .open_files import raise_open_file_limit
 from .remote_data_files import RemoteDataFiles
 from .run_id import new_run_id
+from .stored_secrets import erase_credentials
 
 T = TypeVar("T")
 Node = TypeVar("Node", bound=NodeHandle)
@@ -108,7 +110,8 @@ class RealCluster(Generic[Node]):
         """The id that tags all resources of this run."""
         self._system = system
         self._foreign = system.programs is not None
-        self._config = config
+        self._config = config | generate_secrets(system, config) if self._foreign else config
+        self.credentials = Credentials.from_config(self._config)
         self._bugs = bugs
         self._seed = seed
         self._folder = folder
@@ -185,6 +188,10 @@ class RealCluster(Generic[Node]):
             count, Assignment(spec.system, spec.workload, self.topology, self._config, *run)
         )
         return partial(self._client_processes.create_client, observe=workload.observe_remote_completion)
+
+    def erase_credentials(self) -> None:
+        """Remove the credentials from the run directory. Call this last, when all files are there."""
+        erase_credentials(self._folder, self.credentials)
 
     def stop_client_processes(self) -> None:
         self._client_processes.stop()

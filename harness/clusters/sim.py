@@ -11,6 +11,7 @@ import msgspec
 
 from ..api.abstract_state import DelayedMessage, NodeState
 from ..api.cluster import Backend, Cluster, CutMode, Evidence, LinkQuality, Scenario
+from ..api.credentials import Credentials
 from ..api.data_files import CORRUPTION_KINDS, DataFiles
 from ..api.errors import UserError, find_user_line_in_stack
 from ..api.events import ClientHost, get_event_kind
@@ -103,6 +104,7 @@ class SimCluster:
     configure = Cluster.configure
     flush_disks = Cluster.flush_disks
     started_with = Cluster.started_with
+    credentials = Credentials()
     bypass_client_proxies = Cluster.bypass_client_proxies
     start_client_processes = Cluster.start_client_processes
     limit_cpu = Cluster.limit_cpu

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -24,6 +25,16 @@ def write_properties_file(place: Path, properties: Mapping[str, object], separat
     place.write_text(
         "".join(f"{key}{separator}{_format_property_value(value)}\n" for key, value in properties.items())
     )
+    return place
+
+
+def write_secret_file(place: Path, text: str) -> Path:
+    """Write a file that only its owner can read. Put it directly into the data directory, where the harness
+    erases the run's credentials after the run.
+    """
+    place.unlink(missing_ok=True)
+    with os.fdopen(os.open(place, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+        file.write(text)
     return place
 
 

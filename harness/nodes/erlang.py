@@ -5,13 +5,16 @@ machine. Here each node has its own, because each reaches its peers at different
 from __future__ import annotations
 
 import os
+import secrets
 import struct
 from collections.abc import Mapping
+from pathlib import Path
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 from threading import Thread
 from typing import NamedTuple
 
 from ..api.node_process import NodeFile
+from .configuration import write_secret_file
 
 REGISTER, ASK = 120, 122
 REGISTERED, TOLD = 118, 119
@@ -30,7 +33,7 @@ class Erlang(NamedTuple):
 
 def set_up_erlang_distribution(file: NodeFile, *, others: str, mapper: str) -> Erlang:
     """Start this node's port mapper and return its Erlang start-up options. The mapper runs until this
-    process exits.
+    process exits. `HOME` becomes the data directory, which holds the run's cookie.
 
     `others` and `mapper` name the entries of `NodeInfo.ports` for inter-node traffic and for the port mapper.
     """
@@ -38,11 +41,16 @@ def set_up_erlang_distribution(file: NodeFile, *, others: str, mapper: str) -> E
     # A node always registers with its mapper over loopback, so listen there as well.
     for listen in dict.fromkeys((asked, (LOOPBACK, asked[1]))):
         start_port_mapper(listen, {name: port for name, (_, port) in nodes.peers.items()})
+    # The cookie permits running any code on the node, so it must not appear in a command line.
+    os.environ["HOME"] = file.data
+    write_secret_file(
+        Path(file.data) / ".erlang.cookie", file.credentials.peer_secret or secrets.token_hex(16)
+    )
     os.environ["ERL_EPMD_PORT"] = str(asked[1])
     interface = nodes.listen[0].replace(".", ",")
     return Erlang(
         {name: f"{name}@{host}" for name, (host, _) in nodes.peers.items()},
-        f"-kernel inet_dist_use_interface {{{interface}}} -start_epmd false -setcookie chaos +S 1:1 +sbwt none",
+        f"-kernel inet_dist_use_interface {{{interface}}} -start_epmd false +S 1:1 +sbwt none",
     )
 
 

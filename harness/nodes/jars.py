@@ -17,9 +17,11 @@ import msgspec
 from ..api.errors import UserError
 from ..api.settings import Setting
 from ..files.cache import get_cache_directory
+from .distributions.cache import INSTALL_TIMEOUT_S
 from .distributions.progress import show_fetch_progress
 
-FETCH_TIMEOUT_S = 300
+FETCH_TIMEOUT_S = INSTALL_TIMEOUT_S
+"""The default of `start.timeout.ms`, which covers downloads."""
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>local</groupId><artifactId>class-path</artifactId><version>1</version><packaging>pom</packaging>
 <dependencies>{}</dependencies></project>
@@ -73,7 +75,9 @@ class Jars(msgspec.Struct, frozen=True):
         wanted = str(config[self.setting.name])
         if "/" not in wanted:
             return _download_jars_from_maven(
-                f"{self.program}-{wanted}", [each.format(wanted) for each in self.artifacts]
+                f"{self.program}-{wanted}",
+                [each.format(wanted) for each in self.artifacts],
+                _get_timeout_s(config),
             )
         jar = next(Path(wanted).rglob(self._main_jar_pattern), None)
         if jar is None:
@@ -103,7 +107,11 @@ def build_java_command(*class_path: Path | str, memory_mb: int = 256) -> tuple[s
     )
 
 
-def _download_jars_from_maven(name: str, artifacts: list[str]) -> Path:
+def _get_timeout_s(config: Mapping[str, Any]) -> float:
+    return float(config.get("start.timeout.ms", FETCH_TIMEOUT_S * 1000)) / 1000
+
+
+def _download_jars_from_maven(name: str, artifacts: list[str], timeout_s: float = FETCH_TIMEOUT_S) -> Path:
     digest = hashlib.blake2b(" ".join(artifacts).encode(), digest_size=4).hexdigest()
     kept = get_cache_directory() / "jars" / f"{name}-{digest}"
     if kept.exists():
@@ -117,15 +125,21 @@ def _download_jars_from_maven(name: str, artifacts: list[str]) -> Path:
         wanted = "".join(ONE.format(*each.split(":")) for each in artifacts)
         (Path(folder) / "pom.xml").write_text(POM.format(wanted))
         made = Path(folder) / "jars"
-        command = ["mvn", "-q", "-B", "dependency:copy-dependencies", f"-DoutputDirectory={made}", NO_LOGBACK]
+        command = [
+            "mvn",
+            "-q",
+            "-B",
+            "--strict-checksums",
+            "dependency:copy-dependencies",
+            f"-DoutputDirectory={made}",
+            NO_LOGBACK,
+        ]
         try:
             with show_fetch_progress(f"{name} from Maven Central"):
-                done = subprocess.run(
-                    command, cwd=folder, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S
-                )
+                done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=timeout_s)
         except subprocess.TimeoutExpired:
             raise UserError(
-                f"downloading {name} from Maven Central timed out after {FETCH_TIMEOUT_S} s: try again"
+                f"downloading {name} from Maven Central timed out after {timeout_s:g} s: try again, or increase --set start.timeout.ms"
             ) from None
         if done.returncode != 0:
             errors = [line.partition("[ERROR]")[2].strip() for line in done.stdout.splitlines()]

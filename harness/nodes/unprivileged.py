@@ -14,6 +14,8 @@ from pathlib import Path
 
 import msgspec
 
+from .configuration import write_secret_file
+
 
 class UnprivilegedUser(msgspec.Struct, frozen=True):
     """The account under which `server` runs when chaos runs as root: the first of `names` that exists.
@@ -53,6 +55,13 @@ class UnprivilegedUser(msgspec.Struct, frozen=True):
             sys.exit(
                 f"user {user.pw_name} cannot enter the directory {place}: use --out to choose a directory that all users can access"
             )
+
+    def write_secret_file(self, place: Path, text: str) -> Path:
+        """Write a file that only this user can read."""
+        write_secret_file(place, text)
+        if (user := self._find_account()) is not None:
+            shutil.chown(place, user.pw_uid, user.pw_gid)
+        return place
 
     def _find_account(self) -> pwd.struct_passwd | None:
         if os.geteuid() != 0:

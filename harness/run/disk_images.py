@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ..api.disk_settings import DISK_IMAGE, DISK_IMAGE_PATH
+from ..api.disk_settings import DISK_IMAGE, DISK_IMAGE_MOUNT, DISK_IMAGE_PATH
 from ..api.errors import UserError
+from ..api.formatting import join_names_as_english_list
+from ..api.history.history import History
+from ..api.history.ops import NEMESIS
+from ..api.results import Anomaly
 from ..api.schedule import Schedule
 from ..api.system import System
 
@@ -41,3 +45,22 @@ def enable_disk_images_if_needed(
             "run them in separate tests"
         )
     return config
+
+
+def describe_strict_power_loss(
+    config: Mapping[str, Any], history: History, anomalies: Sequence[Anomaly]
+) -> Iterator[str]:
+    """Yield a note if anomalies followed a power loss that ext4's default mount options might have survived."""
+    if not anomalies or not config.get(DISK_IMAGE.name) or config.get(DISK_IMAGE_MOUNT.name) == "defaults":
+        return
+    faults = (op.value for op in history if op.process == NEMESIS and op.f == "power")
+    files = [file for fault in faults for file in fault.get("files", ())]
+    if not files:
+        return
+    strict = list(dict.fromkeys(f"{file['node']}:{file['file']}" for file in files if file.get("strict")))
+    cause = (
+        f"only the strict power-loss model damages {join_names_as_english_list(strict)} in this way"
+        if strict
+        else "the power-loss model is stricter than ext4's default mount options"
+    )
+    yield f"{cause}: confirm the result with --set {DISK_IMAGE_MOUNT.name}=defaults"

@@ -21,6 +21,7 @@ from types import FrameType
 import msgspec
 
 from ..api.checker import CheckContext
+from ..api.credentials import require_login
 from ..api.errors import UserError
 from ..api.fault_kind import get_fault_kind
 from ..api.history.history import History, HistoryWriter
@@ -38,6 +39,7 @@ from ..files.server_logs import find_server_failures
 from ..nodes.external import STARTED
 from . import repro, store
 from .checklist.results import assign_anomalies_to_scenarios, summarize_executions
+from .disk_images import describe_strict_power_loss
 from .episodes import episode_at
 from .event_pairs import find_event_pairs
 from .fault_windows import effective_spans
@@ -235,10 +237,13 @@ def check_and_explain(
     result.situations = system.count_situations(recording.events)
     result.promise = system.describe_guarantee(spec.config)
     result.guarantees_anything = system.guarantees_anything(spec.config)
-    result.remarks = tuple(system.get_verdict_notes(spec, history, result.anomalies))
     if recording.excess is not None:
         result.excess = recording.excess
         result.results = blame_schedule(result.results, recording.excess, history)
+    result.remarks = (
+        *system.get_verdict_notes(spec, history, result.anomalies),
+        *describe_strict_power_loss(spec.config, history, result.anomalies),
+    )
     if spec.driver and result.anomalies:
         doctor = shlex.join(["chaos", "doctor", "--system", spec.system, "--driver", spec.driver])
         result.remarks += (
@@ -289,7 +294,7 @@ def _run_plan_on_backend(
                 runner.run_all_phases_and_stop_cluster,
                 system=plan.system,
                 topology=plan.topology,
-                config=plan.spec.config,
+                config=require_login(plan.spec.config, plan.system, plan.workload),
                 bugs=frozenset(plan.spec.bugs),
                 seed=plan.spec.seed,
                 folder=folder,

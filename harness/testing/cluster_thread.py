@@ -15,6 +15,7 @@ import msgspec
 from ..adapters.single_file.client import get_node_address_for_client_host
 from ..adapters.single_file.node_info import Node
 from ..api.cluster import Cluster
+from ..api.credentials import Credentials
 from ..api.errors import UserError
 from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS
@@ -84,6 +85,10 @@ class ClusterThread:
         return "; ".join(self._ended)
 
     # ── called in the cluster's thread ───────────────────────────────────────────────────────────────
+
+    @property
+    def credentials(self) -> Credentials:
+        return self._cluster.credentials
 
     def _run_cluster_on_backend(self) -> None:
         plan = self.plan

@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 
 from ..adapters.single_file.node_info import Node
 from ..api import registry
+from ..api.credentials import Credentials
 from ..api.errors import UserError
 from ..api.history.history import History
 from ..campaign.definition import parse_test_options
@@ -53,6 +54,11 @@ class Running(Generic[Hit]):
     def addresses(self) -> list[str]:
         """The `HOST:PORT` address of every node."""
         return [node.address for node in self.nodes.values()]
+
+    @property
+    def credentials(self) -> Credentials:
+        """The user and the password for the nodes, if the setting `server.auth` is `required`."""
+        return self._stage.credentials
 
     def partition(self, *nodes: str, clients: bool = False, **params: Any) -> Hit:
         """Isolate each of `nodes` from all other nodes and, if `clients` is true, from the test's clients

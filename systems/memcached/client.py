@@ -4,12 +4,31 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ...harness.api.cluster import Cluster
+from ...harness.api.credentials import Credentials
+from ..clients.session import Session
 from ..clients.sharding.cached import CachedRegister, Entry
 from ..clients.sharding.sessions import ShardedSessions
+
+
+class MemcachedSession(Session):
+    def __init__(self, at: Sequence[tuple[str, int]], *, timeout_ms: int, login: Credentials) -> None:
+        super().__init__(at, timeout_ms=timeout_ms)
+        self._login = login
+
+    async def perform_handshake(self) -> None:
+        """Log in, which the text protocol does with a `set` of any key."""
+        if self._login.password:
+            value = f"{self._login.user} {self._login.password}"
+            request = f"set login 0 0 {len(value)}\r\n{value}\r\n".encode()
+            response = await self.send_request_and_read_response(request, asyncio.StreamReader.readuntil)
+            if response != b"STORED\r\n":
+                await self.close()
+                raise ConnectionError(f"the login failed: {response.decode().strip()}")
 
 
 class MemcachedRegister(CachedRegister):
@@ -22,6 +41,7 @@ class MemcachedRegister(CachedRegister):
             timeout_ms=config["memcached.timeout.ms"],
             retry_ms=retry_ms,
             others=down == "others",
+            create_session=partial(MemcachedSession, login=cluster.credentials),
         )
 
     async def cached(self, key: str) -> tuple[Entry | None, str]:

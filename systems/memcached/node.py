@@ -6,7 +6,10 @@ from collections.abc import Sequence
 
 from ...harness.nodes.external import detect_version, run_external_node
 from ...harness.nodes.external_base import ServerNode
+from ...harness.nodes.unprivileged import UnprivilegedUser
 from .distribution import MEMCACHED
+
+SERVER_USER = UnprivilegedUser("Memcached", ("nobody",))
 
 
 class MemcachedNode(ServerNode):
@@ -14,7 +17,12 @@ class MemcachedNode(ServerNode):
         host, port = self.file.listen
         executable = MEMCACHED.find_executable(self.config)
         self.version = detect_version(executable, "--version")
-        return (executable, "-l", host, "-p", str(port), "-U", "0", "-u", "nobody", "-m", "64", "-t", "1")
+        command = [executable, "-l", host, "-p", str(port), "-U", "0", "-u", "nobody", "-m", "64", "-t", "1"]
+        if (login := self.file.credentials).password:
+            users = SERVER_USER.write_secret_file(self.data / "users", f"{login.user}:{login.password}\n")
+            # Relative to the data directory, because the server's user may be unable to enter its parents.
+            command += ["--auth-file", users.name]
+        return command
 
 
 if __name__ == "__main__":

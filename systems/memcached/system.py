@@ -8,6 +8,7 @@ from typing import Any
 from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
+from ...harness.api.credentials import AUTH
 from ...harness.api.settings import Scope
 from ...harness.api.topology import NodeInfo
 from .distribution import MEMCACHED
@@ -46,7 +47,7 @@ class MemcachedSystem(HomogeneousSystem):
     programs: Mapping[str, str] = {"memcached": "memcached"}
     unprivileged = True
     distribution = MEMCACHED
-    settings = (MEMCACHED.setting, *SETTINGS)
+    settings = (MEMCACHED.setting, *SETTINGS, AUTH)
     node = NodeInfo("m", "cache", 0, 11211)
     safe: Mapping[str, tuple[Any, str]] = {"memcached.down": ("wait", Cause.STALE_COPY)}
 

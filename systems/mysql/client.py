@@ -30,14 +30,16 @@ class MySqlClient(SqlClient):
     """The SQL client for MySQL and MariaDB. It sends all transactions to `node`."""
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], node: str) -> None:
-        self.node = node
+        self.node, self._password = node, cluster.credentials.password
         self._others = [cluster.address(name, client=host) for name in cluster.members if name != node]
-        super().__init__(MYSQL, partial(connect, cluster.address(node, client=host), config["isolation"]))
+        super().__init__(
+            MYSQL, partial(connect, cluster.address(node, client=host), config["isolation"], self._password)
+        )
 
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         """Prepare the table, and wait until the other nodes of a Galera cluster have applied that."""
         await super().prepare(initial)
         for address in self._others:
-            with closing(await connect(address)) as connection:
+            with closing(await connect(address, password=self._password)) as connection:
                 await connection.execute("SET SESSION wsrep_sync_wait = 1")
                 await connection.fetch(f"SELECT COUNT(*) FROM {ITEMS}")

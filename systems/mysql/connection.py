@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import Sequence
 from contextlib import closing
 from typing import Any
 
 import aiomysql
+from pymysql.constants import ER
 
 from ..clients.sql.database import convert_placeholders
 from . import DATABASE, USER
@@ -34,7 +36,21 @@ class MySqlConnection:
         return list(await cursor.fetchall())
 
     async def commit(self) -> None:
-        await self._connection.commit()
+        try:
+            await self._connection.commit()
+        except aiomysql.MySQLError as error:
+            # Galera may also report a deadlock if it lost its group after it had sent the transaction, which
+            # the other nodes can then still commit.
+            if error.args and error.args[0] == ER.LOCK_DEADLOCK and not await self._has_quorum():
+                raise ConnectionError(f"the node lost its quorum during COMMIT: {error}") from None
+            raise
+
+    async def _has_quorum(self) -> bool:
+        try:
+            rows = await self.fetch("SHOW GLOBAL STATUS LIKE 'wsrep_cluster_status'")
+        except ERRORS:
+            return False
+        return all(row[1] == "Primary" for row in rows)
 
     async def rollback(self) -> None:
         await self._connection.rollback()
@@ -55,13 +71,16 @@ class _QuietCursor(aiomysql.Cursor):  # type: ignore[misc]
         return None
 
 
-async def connect(address: tuple[str, int], isolation: str = "repeatable-read") -> MySqlConnection:
+async def connect(
+    address: tuple[str, int], isolation: str = "repeatable-read", password: str = ""
+) -> MySqlConnection:
     """Open a connection whose transactions run at the given isolation level. Autocommit is off, so a
     statement cannot take effect after the server has rolled its transaction back.
     """
     level = isolation.replace("-", " ").upper()
     return await _open_connection(
         address,
+        password=password,
         db=DATABASE,
         autocommit=False,
         init_command=f"SET SESSION TRANSACTION ISOLATION LEVEL {level}",
@@ -70,15 +89,24 @@ async def connect(address: tuple[str, int], isolation: str = "repeatable-read") 
 
 async def _open_connection(address: tuple[str, int], **options: Any) -> MySqlConnection:
     async with asyncio.timeout(CONNECT_S):
-        connection = await aiomysql.connect(host=address[0], port=address[1], user=USER, **options)
+        try:
+            connection = await aiomysql.connect(host=address[0], port=address[1], user=USER, **options)
+        except RuntimeError:
+            # MySQL needs the first login after its start to be encrypted. Without the package cryptography,
+            # aiomysql can do that only with TLS. The server's certificate is self-signed.
+            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+            connection = await aiomysql.connect(
+                host=address[0], port=address[1], user=USER, ssl=tls, **options
+            )
     return MySqlConnection(connection)
 
 
-async def read_galera_status(address: tuple[str, int]) -> dict[str, str] | None:
+async def read_galera_status(address: tuple[str, int], password: str = "") -> dict[str, str] | None:
     """Return the server's `wsrep_` status variables, or None if the server does not respond."""
     try:
         # No session setup: a node without a quorum rejects the COMMIT that aiomysql sends after it.
-        with closing(await _open_connection(address, autocommit=None)) as connection:
+        with closing(await _open_connection(address, password=password, autocommit=None)) as connection:
             async with asyncio.timeout(CONNECT_S):
                 rows = await connection.fetch("SHOW GLOBAL STATUS LIKE 'wsrep%'")
     except (*ERRORS, OSError):

@@ -19,7 +19,10 @@ Statuses = Mapping[str, Mapping[str, str] | None]
 
 async def read_statuses(cluster: Cluster) -> Statuses:
     statuses = await asyncio.gather(
-        *(read_galera_status(cluster.address(node, client=HOST)) for node in cluster.members)
+        *(
+            read_galera_status(cluster.address(node, client=HOST), cluster.credentials.password)
+            for node in cluster.members
+        )
     )
     return dict(zip(cluster.members, statuses, strict=True))
 

@@ -11,9 +11,15 @@ from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import detect_version
 from ...harness.nodes.external_base import ServerNode
 from ...harness.nodes.unprivileged import UnprivilegedUser
+from . import DATABASE, USER
 from .settings import FLUSH
 
 SERVER_USER = UnprivilegedUser("the database server", ("mysql", "nobody"))
+INITIAL_STATEMENTS = f"""
+CREATE DATABASE {DATABASE};
+CREATE USER '{USER}'@'%';
+GRANT ALL ON {DATABASE}.* TO '{USER}'@'%';
+"""
 
 
 class InnoDbServer(ServerNode):
@@ -52,11 +58,17 @@ class InnoDbServer(ServerNode):
             f"--{FLUSH}={self.config[FLUSH]}",
         ]
 
-    def run_setup_command(self, words: Sequence[str]) -> str:
+    def build_initial_statements(self) -> str:
+        """Return the SQL that creates the database and its user."""
+        return (
+            f"{INITIAL_STATEMENTS}ALTER USER '{USER}'@'%' IDENTIFIED BY '{self.file.credentials.password}';\n"
+        )
+
+    def run_setup_command(self, words: Sequence[str], stdin: str = "") -> str:
         """Run a command as the server's user and return its output. If it fails, exit with that output."""
         done = subprocess.run(
             SERVER_USER.wrap_command(words),
-            stdin=subprocess.DEVNULL,
+            input=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,

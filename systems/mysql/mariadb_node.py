@@ -11,7 +11,7 @@ from ...harness.api.errors import UserError
 from ...harness.api.events import Event
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import run_external_node
-from . import BOOTSTRAP, DATABASE
+from . import BOOTSTRAP
 from .connection import read_galera_status
 from .events import RecoveredPosition, State
 from .innodb_server import SERVER_USER, InnoDbServer
@@ -38,7 +38,9 @@ class MariaDbServer(InnoDbServer):
             if is_founder or not self._is_galera:
                 self._install_system_tables()
         command = ["env", f"PATH={self._path}", self.executable, *self.build_storage_options()]
-        command += [*self.build_server_options(), "--skip-grant-tables"]
+        command += self.build_server_options()
+        if not self.file.credentials.password:
+            command.append("--skip-grant-tables")
         if self.config[SNAPSHOT_ISOLATION] != "default":
             command.append(f"--{SNAPSHOT_ISOLATION}={self.config[SNAPSHOT_ISOLATION]}")
         if self._is_galera:
@@ -57,7 +59,11 @@ class MariaDbServer(InnoDbServer):
         if self._unreported:
             events, self._unreported = self._unreported, []
             return events
-        status = await read_galera_status(self.file.listen) if self._is_galera else None
+        status = (
+            await read_galera_status(self.file.listen, self.file.credentials.password)
+            if self._is_galera
+            else None
+        )
         if not status:
             return None
         component, size = status["wsrep_cluster_status"].lower(), int(status["wsrep_cluster_size"])
@@ -71,9 +77,12 @@ class MariaDbServer(InnoDbServer):
 
     def _install_system_tables(self) -> None:
         script = self._find_program("mariadb-install-db", self.installation / "scripts")
-        options = ("--skip-test-db", "--skip-name-resolve", "--auth-root-authentication-method=normal")
+        # With any other method, root could log in over TCP without a password.
+        options = ("--skip-test-db", "--skip-name-resolve", "--auth-root-authentication-method=socket")
         self.run_setup_command([script, *self.build_storage_options(), *options])
-        self.run_setup_command(["mkdir", str(self.directory / DATABASE)])
+        # FLUSH PRIVILEGES loads the grant tables, which --bootstrap skips.
+        statements = f"FLUSH PRIVILEGES;\n{self.build_initial_statements()}"
+        self.run_setup_command([self.executable, *self.build_storage_options(), "--bootstrap"], statements)
 
     def _build_galera_options(self) -> list[str]:
         group, ist, sst = (self.file.ports[name] for name in ("group", "ist", "sst"))

@@ -9,15 +9,8 @@ from collections.abc import Sequence
 from ...harness.api.errors import UserError
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import run_external_node
-from . import DATABASE, USER
-from .innodb_server import SERVER_USER, InnoDbServer
+from .innodb_server import INITIAL_STATEMENTS, SERVER_USER, InnoDbServer  # noqa: F401
 from .settings import MYSQL
-
-INITIAL_STATEMENTS = f"""
-CREATE DATABASE {DATABASE};
-CREATE USER '{USER}'@'%';
-GRANT ALL ON {DATABASE}.* TO '{USER}'@'%';
-"""
 
 
 class MySqlServer(InnoDbServer):
@@ -34,9 +27,9 @@ class MySqlServer(InnoDbServer):
         command = [self.executable, *self.build_storage_options()]
         if not (self.directory / "mysql.ibd").exists():
             SERVER_USER.create_data_directory(self.directory)
-            statements = self.data / "initial.sql"
-            statements.write_text(INITIAL_STATEMENTS)
-            statements.chmod(0o644)
+            statements = SERVER_USER.write_secret_file(
+                self.data / "initial.sql", self.build_initial_statements()
+            )
             self.run_setup_command([*command, "--initialize-insecure", f"--init-file={statements}"])
         # The lock file names the process of a killed server, which may still exist as a zombie.
         (self.directory / "server.sock.lock").unlink(missing_ok=True)

@@ -9,6 +9,7 @@ from typing import Any
 from ...harness.adapters.external_system import POLL_S, ExternalSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
+from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.topology import CLIENT_HOST_PREFIX, NodeInfo, Topology
@@ -60,7 +61,7 @@ class MySqlSystem(_InnoDbSystem):
     name, module = "mysql", "chaos_harness.systems.mysql.mysql_node"
     description = "MySQL with InnoDB: one server (cannot be simulated)"
     distribution = MYSQL
-    settings = (MYSQL.setting, *INNODB_SETTINGS)
+    settings = (MYSQL.setting, *INNODB_SETTINGS, AUTH)
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         """Return one server. `count` is ignored."""
@@ -81,7 +82,7 @@ class MariaDbSystem(_InnoDbSystem):
     description = "MariaDB with InnoDB: a Galera cluster, or one server with --nodes 1 (cannot be simulated)"
     programs: Mapping[str, str] = {"mariadb-install-db": "mariadb-server", "rsync": "rsync"}
     distribution = MARIADB
-    settings = (MARIADB.setting, *INNODB_SETTINGS, *MARIADB_SETTINGS)
+    settings = (MARIADB.setting, *INNODB_SETTINGS, *MARIADB_SETTINGS, AUTH)
     declared_events = (State, RecoveredPosition)
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
@@ -95,6 +96,10 @@ class MariaDbSystem(_InnoDbSystem):
                 "isolation=serializable: Galera does not serialize transactions on different nodes: "
                 "pass --nodes 1, or --set isolation=repeatable-read"
             )
+
+    def needs_own_networks(self, topology: Topology) -> bool:
+        """Return True for a cluster, because a Galera node binds the address at which its peers reach it."""
+        return len(topology.nodes) > 1
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members

@@ -49,7 +49,12 @@ class Administrator:
         return f"{node}-{self._removals[node]}" if node in self._removals else node
 
     async def _request(self, node: str, subject: str, body: Any = None, *, admin: bool = False) -> Any:
-        connection = Connection(self.cluster.address(node, client=HOST), TIMEOUT_S, admin=admin)
+        connection = Connection(
+            self.cluster.address(node, client=HOST),
+            TIMEOUT_S,
+            admin=admin,
+            credentials=self.cluster.credentials,
+        )
         try:
             return await connection.request(subject, body)
         except REQUEST_ERRORS as error:

@@ -27,6 +27,7 @@ class NatsClient:
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
         self._addresses = [cluster.address(node, client=host) for node in cluster.members]
+        self._credentials = cluster.credentials
         self._timeout_s = int(config["nats.timeout.ms"]) / 1000
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._connection: Connection | None = None
@@ -34,7 +35,11 @@ class NatsClient:
 
     async def request(self, subject: str, body: Any) -> Any:
         if self._connection is None:
-            self._connection = Connection(self._addresses[self._at % len(self._addresses)], self._timeout_s)
+            self._connection = Connection(
+                self._addresses[self._at % len(self._addresses)],
+                self._timeout_s,
+                credentials=self._credentials,
+            )
         try:
             return await self._connection.request(subject, body)
         except (DefiniteFailure, OSError):

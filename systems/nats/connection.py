@@ -10,6 +10,7 @@ import nats.errors
 from nats.aio.client import Client
 
 from ...harness.api.capabilities import DefiniteFailure, Indeterminate
+from ...harness.api.credentials import Credentials
 from ...harness.api.node import Address
 from . import ADMIN
 
@@ -32,9 +33,19 @@ REQUEST_ERRORS = (DefiniteFailure, Indeterminate, OSError)
 class Connection:
     """A connection that opens on first use. With `admin`, it logs in to the system account."""
 
-    def __init__(self, address: Address, timeout_s: float, *, admin: bool = False) -> None:
+    def __init__(
+        self,
+        address: Address,
+        timeout_s: float,
+        *,
+        admin: bool = False,
+        credentials: Credentials | None = None,
+    ) -> None:
         self._address, self._timeout_s = address, timeout_s
-        self._login = ADMIN if admin else None
+        self._user: str | None = ADMIN if admin else None
+        self._password = self._user
+        if credentials is not None and credentials.password:
+            self._user, self._password = self._user or credentials.user, credentials.password
         self._client: Client | None = None
 
     async def request(self, subject: str, body: Any = None) -> Any:
@@ -64,8 +75,8 @@ class Connection:
         try:
             await client.connect(
                 f"nats://{self._address.host}:{self._address.port}",
-                user=self._login,
-                password=self._login,
+                user=self._user,
+                password=self._password,
                 connect_timeout=self._timeout_s,  # type: ignore[arg-type]
                 allow_reconnect=False,
                 max_reconnect_attempts=1,

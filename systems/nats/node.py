@@ -11,12 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from ...harness.api.node_process import NodeFile
+from ...harness.nodes.configuration import write_secret_file
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version, run_external_node
 from . import ADMIN, DISTRIBUTION, MONITOR, ROUTE, SERVER_NAME
 from .events import State
 
 CLIENT_ACCOUNT = "$G"
-"""The account of clients that do not log in, which owns the stream."""
+"""The account of the workload's clients, which owns the stream."""
 
 
 class NatsServer:
@@ -28,7 +29,9 @@ class NatsServer:
 
     def prepare(self) -> Sequence[str]:
         path = Path(self._file.data) / "nats.conf"
-        path.write_text(json.dumps(build_configuration(self._file), indent=2, ensure_ascii=False) + "\n")
+        write_secret_file(
+            path, json.dumps(build_configuration(self._file), indent=2, ensure_ascii=False) + "\n"
+        )
         return (self._executable, "--config", str(path))
 
     async def look(self) -> State | None:
@@ -54,7 +57,11 @@ def build_configuration(file: NodeFile) -> dict[str, Any]:
     route = file.ports[ROUTE]
     # A new cluster takes its size from the number of routes, so its servers must not list the spares.
     peers = file.topology.founders if file.founder else file.topology.nodes
+    login = file.credentials
+    peer = f"{login.user}:{login.peer_secret}@" if login.peer_secret else ""
+    clients = {"authorization": {"users": [{"user": login.user, "password": login.password}]}}
     return {
+        **(clients if login.password else {}),
         "server_name": file.config.get(SERVER_NAME, file.name),
         "listen": _format_address(file.listen),
         "http": _format_address(file.ports[MONITOR].listen),
@@ -67,9 +74,10 @@ def build_configuration(file: NodeFile) -> dict[str, Any]:
             "listen": _format_address(route.listen),
             # Servers pass this address on to each other. Any other would bypass network faults.
             "advertise": _format_address(route.peers[file.name]),
-            "routes": [f"nats://{_format_address(route.peers[node.name])}" for node in peers],
+            "routes": [f"nats://{peer}{_format_address(route.peers[node.name])}" for node in peers],
+            **({"authorization": {"user": login.user, "password": login.peer_secret}} if peer else {}),
         },
-        "accounts": {"$SYS": {"users": [{"user": ADMIN, "password": ADMIN}]}},
+        "accounts": {"$SYS": {"users": [{"user": ADMIN, "password": login.password or ADMIN}]}},
     }
 
 

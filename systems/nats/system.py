@@ -12,6 +12,7 @@ from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.adapters.single_leader import SingleLeaderSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope, Setting
@@ -62,7 +63,7 @@ class NatsSystem(HomogeneousSystem, SingleLeaderSystem):
     capabilities = frozenset({"sets", "ordered-logs"})
     programs: Mapping[str, str] = {"nats-server": "nats-server"}
     distribution = DISTRIBUTION
-    settings = SETTINGS
+    settings = (*SETTINGS, AUTH)
     declared_events = (State,)
     changes = frozenset({"join", "leave", "replace", "hand-over"})
     admin_actions: Mapping[str, str] = {

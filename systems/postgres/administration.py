@@ -70,4 +70,4 @@ async def promote_standby(cluster: Cluster, node: str) -> Evidence:
 
 
 async def _connect_to_node(cluster: Cluster, node: str) -> Any:
-    return await connect([cluster.address(node, client=HOST)])
+    return await connect([cluster.address(node, client=HOST)], password=cluster.credentials.password)

@@ -40,6 +40,7 @@ class PostgresTransactions(SqlClient):
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], node: str = "") -> None:
         names = [node] if node else [server.name for server in cluster.topology.nodes]
         self._addresses = [cluster.address(name, client=host) for name in names]
+        self._password = cluster.credentials.password
         self._begin = f"BEGIN ISOLATION LEVEL {str(config['isolation']).replace('-', ' ').upper()}"
         self._reads_standby = config["reads"] == "standby" and not node
         super().__init__(
@@ -54,14 +55,14 @@ class PostgresTransactions(SqlClient):
             await self._wait_for_standby()
 
     async def _wait_for_standby(self) -> None:
-        primary = await connect(self._addresses, "primary")
+        primary = await connect(self._addresses, "primary", self._password)
         try:
             # With synchronous_commit=off, the WAL position may not include the last commit yet.
             await primary.execute("CHECKPOINT")
             written = await primary.fetchval("SELECT pg_current_wal_lsn()::text")
         finally:
             primary.terminate()
-        standby = await connect(self._addresses, "standby")
+        standby = await connect(self._addresses, "standby", self._password)
         try:
             while not await standby.fetchval(CAUGHT_UP, written):  # noqa: ASYNC110
                 await asyncio.sleep(POLL_S)
@@ -69,7 +70,7 @@ class PostgresTransactions(SqlClient):
             standby.terminate()
 
     async def _connect(self, role: ServerRole) -> _Connection:
-        return _Connection(await connect(self._addresses, role), self._begin)
+        return _Connection(await connect(self._addresses, role, self._password), self._begin)
 
 
 class _Connection:

@@ -13,7 +13,7 @@ PROMOTE = "SELECT pg_promote(true, 10)"
 ServerRole = Literal["any", "primary", "standby"]
 
 
-async def connect(places: Sequence[tuple[str, int]], wanted: ServerRole = "any") -> Any:
+async def connect(places: Sequence[tuple[str, int]], wanted: ServerRole = "any", password: str = "") -> Any:
     """Connect to the first PostgreSQL server in the list that has the wanted role (primary or standby).
 
     If none does, raise the last server's error: an `OSError` (including `TimeoutError`) or an asyncpg error.
@@ -25,6 +25,7 @@ async def connect(places: Sequence[tuple[str, int]], wanted: ServerRole = "any")
                 host=host,
                 port=port,
                 user=USER,
+                password=password or None,
                 database=DATABASE,
                 ssl=False,
                 timeout=CONNECT_S,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
 import subprocess
 import sys
@@ -53,9 +54,13 @@ class PostgresServer:
             detect_version(find_postgres_executable("postgres", file.config), "--version"),
         )
         self._data = Path(file.data) / "postgres"
+        self._password = file.credentials.password
         self._others = [name for name in file.peers if name != file.name]
 
     def prepare(self) -> Sequence[str]:
+        if self._password:
+            # For pg_basebackup and for the standby's replication connection.
+            os.environ["PGPASSWORD"] = self._password
         self._remove_stale_lock_file()
         follows = self._prepare_data_directory()
         config = self._file.config
@@ -135,7 +140,7 @@ class PostgresServer:
     async def _ensure_is_primary(self, name: str) -> bool:
         """Return True if the server responds as a primary. If its promotion was interrupted, complete it."""
         try:
-            connection = await connect([self._file.peers[name]])
+            connection = await connect([self._file.peers[name]], password=self._password)
         except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
             return False
         try:
@@ -149,22 +154,17 @@ class PostgresServer:
 
     def _run_initdb(self) -> None:
         unprivileged.create_data_directory(self._data)
+        # SCRAM would spend milliseconds on every connection, to protect a password that cannot be guessed.
+        method = "md5" if self._password else "trust"
+        options = ["-D", str(self._data), "-U", USER, "-A", method, "-E", "UTF8", "--no-locale", "-N"]
+        if self._password:
+            secret = unprivileged.write_secret_file(self._data.with_name("password"), self._password)
+            options.append(f"--pwfile={secret}")
         unprivileged.run_as_unprivileged_user(
-            (
-                find_postgres_executable("initdb", self._file.config),
-                "-D",
-                str(self._data),
-                "-U",
-                USER,
-                "-A",
-                "trust",
-                "-E",
-                "UTF8",
-            )
-            + ("--no-locale", "-N")
+            [find_postgres_executable("initdb", self._file.config), *options]
         )
         with (self._data / "pg_hba.conf").open("a") as rules:
-            rules.write(TRUST_ALL_RULES)
+            rules.write(TRUST_ALL_RULES.replace("trust", method))
 
     def _copy_from_primary(self, primary: str) -> None:
         unprivileged.create_data_directory(self._data)
@@ -195,7 +195,7 @@ class PostgresServer:
     async def look(self) -> State | None:
         try:
             # Reconnect each time, because an open connection would delay the server's shutdown.
-            connection = await connect([self._file.listen])
+            connection = await connect([self._file.listen], password=self._password)
         except (asyncpg.PostgresError, asyncpg.InterfaceError):
             return None
         try:

@@ -8,6 +8,7 @@ from typing import Any
 from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.node import NodeEvent
 from ...harness.api.permitted_anomalies import Cost, Strain
@@ -35,7 +36,7 @@ class PostgresSystem(ExternalSystem):
     changes = frozenset({"promote"})
     unprivileged = True
     distribution = POSTGRES
-    settings = (POSTGRES.setting, *SETTINGS, FAKETIME)
+    settings = (POSTGRES.setting, *SETTINGS, FAKETIME, AUTH)
     declared_events = (State,)
     situations: Mapping[str, str] = {"failed-over": "a standby became the primary"}
 
@@ -73,7 +74,12 @@ class PostgresSystem(ExternalSystem):
         address = cluster.address(node, client="ready")
         try:
             connection = await asyncpg.connect(
-                host=address.host, port=address.port, user=USER, database=DATABASE, ssl=False
+                host=address.host,
+                port=address.port,
+                user=USER,
+                password=cluster.credentials.password or None,
+                database=DATABASE,
+                ssl=False,
             )
             said = await connection.fetchval("SELECT extract(epoch FROM clock_timestamp())")
             await connection.close()

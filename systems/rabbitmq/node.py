@@ -13,10 +13,16 @@ from typing import Any
 
 from ...harness.adapters.peer_membership import VisiblePeers
 from ...harness.api.events import Event, Leads
-from ...harness.nodes.configuration import format_address, get_setting_values, write_properties_file
+from ...harness.nodes.configuration import (
+    format_address,
+    get_setting_values,
+    write_properties_file,
+    write_secret_file,
+)
 from ...harness.nodes.erlang import set_up_erlang_distribution
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import ServerNode
+from ..clients.amqp.system import get_login
 from .installation import (
     RABBITMQ,
     check_version_supports_settings,
@@ -27,8 +33,7 @@ from .system import SERVER_SETTINGS
 
 DEFINITIONS: dict[str, Any] = {
     "vhosts": [{"name": "/"}],
-    "users": [{"name": "guest", "password": "guest", "tags": "administrator"}],
-    "permissions": [{"user": "guest", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
+    "permissions": [{"vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
 }
 MIRRORED = {
     "vhost": "/",
@@ -59,11 +64,16 @@ class RabbitNode(ServerNode):
         for node in file.topology.nodes:
             lines[f"cluster_formation.classic_config.nodes.{node.id}"] = erlang.names[node.name]
         policies = [MIRRORED] if file.config["rabbitmq.queue"] == "mirrored" else []
-        (data / "definitions.json").write_text(json.dumps(DEFINITIONS | {"policies": policies}))
+        user, password = get_login(file.credentials)
+        definitions = DEFINITIONS | {
+            "users": [{"name": user, "password": password, "tags": "administrator"}],
+            "permissions": [{**each, "user": user} for each in DEFINITIONS["permissions"]],
+            "policies": policies,
+        }
+        write_secret_file(data / "definitions.json", json.dumps(definitions))
         (data / "enabled_plugins").write_text("[rabbitmq_management].")
         place = write_properties_file(data / "rabbitmq.conf", lines, " = ")
         os.environ |= {
-            "HOME": file.data,
             "PATH": RABBITMQ.build_search_path(file.config),
             # Start the node without an intermediate shell, which would leave it running when killed.
             "RUNNING_UNDER_SYSTEMD": "true",
@@ -81,8 +91,9 @@ class RabbitNode(ServerNode):
 
     async def look(self) -> list[Event]:
         http = f"http://{format_address(self.file.ports['http'].listen)}/api"
+        login = ":".join(get_login(self.file.credentials))
         nodes, queues = await asyncio.gather(
-            *(self.fetch_json(f"{http}/{what}", user="guest:guest") for what in ("nodes", "queues"))
+            *(self.fetch_json(f"{http}/{what}", user=login) for what in ("nodes", "queues"))
         )
         running = sorted(_strip_erlang_host(node["name"]) for node in nodes if node["running"])
         news: list[Event] = [VisiblePeers(running)] if self.update_if_changed("", running) else []

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...harness.adapters.peer_membership import PeerMembershipSystem, VisiblePeers
+from ...harness.api.credentials import AUTH
 from ...harness.api.events import Leads
 from ...harness.api.settings import Scope
 from ...harness.api.topology import NodeInfo
@@ -43,7 +44,7 @@ class RabbitSystem(AmqpSystem, PeerMembershipSystem):
     description = "RabbitMQ with quorum, classic or mirrored queues (cannot be simulated)"
     programs: Mapping[str, str] = {"rabbitmq-server": "rabbitmq-server"}
     distribution = RABBITMQ
-    settings = (RABBITMQ.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS)
+    settings = (RABBITMQ.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, AUTH)
     declared_events = (Leads, VisiblePeers)
     node = NodeInfo("r", "server", 0, 5672, ports={"others": 25672, "mapper": 4369, "http": 15672})
 

@@ -32,6 +32,7 @@ class RedisClient:
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
         self._cluster, self._host = cluster, host
+        self._password = cluster.credentials.password
         self._timeout_s = int(config["redis.timeout.ms"]) / 1000
         self._wait = int(config["redis.wait"])
         self._anywhere = config["redis.reads"] == "any"
@@ -91,7 +92,12 @@ class RedisClient:
             address = self._cluster.address(sentinel, client=self._host)
             try:
                 host, port = await run_command_on_new_connection(
-                    address, self._timeout_s, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SERVICE
+                    address,
+                    self._timeout_s,
+                    "SENTINEL",
+                    "GET-MASTER-ADDR-BY-NAME",
+                    SERVICE,
+                    password=self._password,
                 )
             except (DefiniteFailure, OSError) as error:
                 why = str(error)
@@ -104,7 +110,9 @@ class RedisClient:
         raise DefiniteFailure(f"who is the primary? {why}")
 
     def _create_connection(self, node: str) -> RedisConnection:
-        return RedisConnection(self._cluster.address(node, client=self._host), self._timeout_s)
+        return RedisConnection(
+            self._cluster.address(node, client=self._host), self._timeout_s, self._password
+        )
 
     async def close(self) -> None:
         for connection in (self._primary, self._reader):

@@ -23,8 +23,9 @@ DEFINITE_ERROR_PREFIXES = (*(f"{code} " for code in DEFINITE_ERRORS), "NOREPLICA
 class RedisConnection:
     """A connection that runs one command at a time and connects on first use."""
 
-    def __init__(self, address: Address, timeout_s: float) -> None:
+    def __init__(self, address: Address, timeout_s: float, password: str = "") -> None:
         self._address, self._timeout_s = address, timeout_s
+        self._greeting = ("AUTH", password) if password else ("PING",)
         self._protocol: _RedisProtocol | None = None
 
     async def call(self, *words: str | bytes | int) -> Any:
@@ -55,7 +56,9 @@ class RedisConnection:
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip, every
                 # write during an outage would have an unknown outcome.
-                await protocol.send(hiredis.pack_command(("PING",)))
+                reply = await protocol.send(hiredis.pack_command(self._greeting))
+                if isinstance(reply, hiredis.ReplyError) and self._greeting[0] == "AUTH":
+                    raise ConnectionError(str(reply))
             except BaseException:
                 protocol.close()
                 raise
@@ -135,9 +138,11 @@ class _RedisProtocol(asyncio.Protocol):
         self._transport.abort()
 
 
-async def run_command_on_new_connection(address: Address, timeout_s: float, *words: str | int) -> Any:
+async def run_command_on_new_connection(
+    address: Address, timeout_s: float, *words: str | int, password: str = ""
+) -> Any:
     """Run one command on a temporary connection."""
-    connection = RedisConnection(address, timeout_s)
+    connection = RedisConnection(address, timeout_s, password)
     try:
         return await connection.call(*words)
     finally:

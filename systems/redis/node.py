@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -35,17 +36,22 @@ class _Node:
     def __init__(self, file: NodeFile) -> None:
         self._executable = REDIS.find_executable(file.config, self.program)
         self.file, self.version = file, detect_version(self._executable, "--version")
-        self._connection = RedisConnection(Address(*file.listen), POLL_TIMEOUT_S)
+        self._password = file.credentials.password
+        self._connection = RedisConnection(Address(*file.listen), POLL_TIMEOUT_S, self._password)
 
     def prepare(self) -> Sequence[str]:
         place = Path(self.file.data) / f"{self.program}.conf"
+        if self._password:
+            # Redis creates the file again whenever it rewrites it.
+            os.umask(0o077)
         if not place.exists():
             place.write_text("".join(f"{line}\n" for line in self.build_configuration()))
         return (self._executable, str(place))
 
     def build_configuration(self) -> list[str]:
         host, port = self.file.listen
-        return [f"bind {host}", f"port {port}", "protected-mode no", "daemonize no"]
+        access = f"requirepass {self._password}" if self._password else "protected-mode no"
+        return [f"bind {host}", f"port {port}", access, "daemonize no"]
 
     async def look(self) -> State | None:
         try:
@@ -76,6 +82,8 @@ class RedisServer(_Node):
             f"min-replicas-to-write {config['min-replicas-to-write']}",
             f"min-replicas-max-lag {config['min-replicas-max-lag']}",
         ]
+        if self._password:
+            lines.append(f"masterauth {self._password}")
         primary = file.topology.with_role(SERVER)[0].name
         if file.name != primary:
             lines.append("replicaof {} {}".format(*file.peers[primary]))
@@ -108,7 +116,9 @@ class Sentinel(_Node):
         primary = Address(*self.file.peers[servers[0].name])
         while True:
             with contextlib.suppress(DefiniteFailure, OSError):
-                _, _, replicas = await run_command_on_new_connection(primary, POLL_TIMEOUT_S, "ROLE")
+                _, _, replicas = await run_command_on_new_connection(
+                    primary, POLL_TIMEOUT_S, "ROLE", password=self._password
+                )
                 if len(replicas) == len(servers) - 1:
                     return
             await asyncio.sleep(LOOK_S)
@@ -121,6 +131,7 @@ class Sentinel(_Node):
         return [
             *super().build_configuration(),
             f"sentinel monitor {SERVICE} {primary_host} {primary_port} {majority}",
+            *([f"sentinel auth-pass {SERVICE} {self._password}"] if self._password else []),
             f"sentinel down-after-milliseconds {SERVICE} {config['down-after-milliseconds']}",
             f"sentinel failover-timeout {SERVICE} {config['failover-timeout']}",
             f"sentinel announce-ip {host}",

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ...harness.adapters.external_system import POLL_S, ExternalSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.node import NodeEvent
 from ...harness.api.permitted_anomalies import Cost, Strain
@@ -85,7 +87,7 @@ class RedisSystem(ExternalSystem):
     capabilities = frozenset({"key-value", "compare-and-set", "counters", "sets"})
     programs: Mapping[str, str] = {"redis-server": "redis-server", "redis-sentinel": "redis-sentinel"}
     distribution = REDIS
-    settings = (REDIS.setting, *SETTINGS, FAKETIME)
+    settings = (REDIS.setting, *SETTINGS, FAKETIME, AUTH)
     declared_events = (State,)
     changes = frozenset({"hand-over"})
     situations: Mapping[str, str] = {
@@ -121,10 +123,8 @@ class RedisSystem(ExternalSystem):
         replicate from that primary.
         """
         from .client import find_node_by_address
-        from .connection import run_command_on_new_connection
 
-        async def query_node(node: str, *words: str) -> Any:
-            return await run_command_on_new_connection(cluster.address(node, client=HOST), ANSWER_S, *words)
+        query_node = partial(_query_node, cluster)
 
         servers = [node.name for node in cluster.topology.with_role(SERVER)]
         sentinels = [node.name for node in cluster.topology.with_role(SENTINEL)]
@@ -158,20 +158,17 @@ class RedisSystem(ExternalSystem):
         others.
         """
         from .client import find_node_by_address
-        from .connection import run_command_on_new_connection
 
-        sentinel = cluster.address(cluster.topology.with_role(SENTINEL)[0].name, client=HOST)
+        sentinel = cluster.topology.with_role(SENTINEL)[0].name
 
         async def find_primary() -> str | None:
-            host, port = await run_command_on_new_connection(
-                sentinel, ANSWER_S, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SERVICE
-            )
+            host, port = await _query_node(cluster, sentinel, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SERVICE)
             return find_node_by_address(cluster, host, int(port))
 
         try:
             if await find_primary() != node:
                 return Evidence(False, f"{node} is not the primary")
-            await run_command_on_new_connection(sentinel, ANSWER_S, "SENTINEL", "FAILOVER", SERVICE)
+            await _query_node(cluster, sentinel, "SENTINEL", "FAILOVER", SERVICE)
             while (successor := await find_primary()) == node:  # noqa: ASYNC110
                 await asyncio.sleep(POLL_S)
         except (DefiniteFailure, OSError) as error:
@@ -179,11 +176,7 @@ class RedisSystem(ExternalSystem):
         return Evidence(True, f"{successor} replaced {node} as the primary")
 
     async def read_wall_clock(self, cluster: Cluster, node: str) -> float:
-        from .connection import run_command_on_new_connection
-
-        seconds, microseconds = await run_command_on_new_connection(
-            cluster.address(node, client=HOST), ANSWER_S, "TIME"
-        )
+        seconds, microseconds = await _query_node(cluster, node, "TIME")
         return int(seconds) + int(microseconds) / 1e6
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
@@ -221,3 +214,12 @@ class RedisSystem(ExternalSystem):
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         wait = f", after {config['redis.wait']} replicas have it in memory" if config["redis.wait"] else ""
         return f"writes are acknowledged by the primary{wait}; replication is asynchronous: a failover may lose acknowledged writes"
+
+
+async def _query_node(cluster: Cluster, node: str, *words: str) -> Any:
+    from .connection import run_command_on_new_connection
+
+    address = cluster.address(node, client=HOST)
+    return await run_command_on_new_connection(
+        address, ANSWER_S, *words, password=cluster.credentials.password
+    )

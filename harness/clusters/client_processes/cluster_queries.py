@@ -14,6 +14,7 @@ from multiprocessing.reduction import recv_handle, send_handle
 from typing import Any
 
 from ...api.cluster import Cluster
+from ...api.credentials import Credentials
 from ...api.node import Address, NodeEvent
 from ...api.node_process import NodeFile
 from ...api.topology import Topology
@@ -30,6 +31,7 @@ class RemoteCluster:
         self._lock = threading.RLock()
         self._events: list[NodeEvent] = []
         self._start_ns: int = self._query("start_ns")
+        self.credentials: Credentials = self._query("credentials")
 
     def _query(self, *question: Any) -> Any:
         with self._lock:
@@ -81,6 +83,8 @@ def answer_query(child: Connection, pid: int, cluster: Cluster, network: Network
         match question:
             case ("start_ns",):
                 answer = time.monotonic_ns() - cluster.now_ns()
+            case ("credentials",):
+                answer = cluster.credentials
             case ("members",):
                 answer = cluster.members
             case ("events", known):

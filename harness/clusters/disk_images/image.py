@@ -28,7 +28,9 @@ from .loop_devices import (
 
 EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 FORMAT_OPTIONS = ("-q", "-F", "-b4096", "-m0", "-Enodiscard,lazy_itable_init=1,lazy_journal_init=1")
-MOUNT_OPTIONS = "loop,nodev,nosuid,noatime,commit=600,noauto_da_alloc,noinit_itable"
+DEFAULT_MOUNT_OPTIONS = "loop,nodev,nosuid,noatime,noinit_itable"
+"""Options that leave ext4's durability at its defaults."""
+MOUNT_OPTIONS = f"{DEFAULT_MOUNT_OPTIONS},commit=600,noauto_da_alloc"
 """`commit` and `noauto_da_alloc` stop ext4 from flushing data that the program did not ask it to flush."""
 TOOLS = {"mkfs.ext4": "e2fsprogs", "mount": "mount", "umount": "mount"}
 """Maps each required executable to its Debian package."""
@@ -53,6 +55,8 @@ class DiskImage:
     def __init__(self, directory: Path, run: str) -> None:
         self.path = directory / format_image_name(run)
         self.mount_point = directory / MOUNT_POINT
+        self.is_strict = True
+        """False to mount the image with ext4's default durability."""
 
     def create(self, size_mb: int) -> None:
         """Create, format and mount the image. Raises `UserError`, and leaves nothing behind, on failure."""
@@ -92,7 +96,8 @@ class DiskImage:
 
     def _mount(self) -> None:
         self.mount_point.mkdir()
-        run_tool("mount", "-t", "ext4", "-o", MOUNT_OPTIONS, str(self.path), str(self.mount_point))
+        options = MOUNT_OPTIONS if self.is_strict else DEFAULT_MOUNT_OPTIONS
+        run_tool("mount", "-t", "ext4", "-o", options, str(self.path), str(self.mount_point))
 
     def flush(self) -> None:
         """Make everything on the image durable."""

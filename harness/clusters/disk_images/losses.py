@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,6 +13,8 @@ BLOCK = 4096
 CHUNK = 256 * BLOCK
 _ZEROS = bytes(BLOCK)
 MAX_NAMED_FILES = 3
+DEFAULT_DURABLE_S = 40.0
+"""With its defaults, Linux writes data back within 35 seconds, and ext4 commits its journal within 5 more."""
 
 
 class Fingerprint(NamedTuple):
@@ -81,6 +83,19 @@ def _count_lost_bytes_in_block(old: tuple[int, int] | None, new: tuple[int, int]
     if old_length > new_length:
         return min(old_length, room) - new_length
     return min(new_length, room)
+
+
+def find_strict_losses(
+    ages_s: Mapping[str, float], after: Mapping[str, Fingerprint], durable: Container[str]
+) -> list[str]:
+    """Return the damaged files that ext4's default mount options would have protected: those whose last change
+    was old, and those that replaced a durable file and are now empty (`auto_da_alloc`).
+    """
+    return [
+        name
+        for name, age_s in ages_s.items()
+        if age_s > DEFAULT_DURABLE_S or (name in durable and name in after and not after[name].size)
+    ]
 
 
 def describe_losses(node: str, lost: Mapping[str, int]) -> str:

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from ...api.cluster import Evidence
-from ...api.disk_settings import DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_PATH
+from ...api.disk_settings import DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_MOUNT, DISK_IMAGE_PATH
+from ...api.formatting import join_names_as_english_list
 from ...api.system import System
 from ..agent.data_files import list_regular_files
 from ..agent.disk import COPIES, DATA, Disk
 from .image import DiskImage
 from .loop_devices import run_tool
-from .losses import count_lost_bytes, describe_losses, fingerprint_files
+from .losses import count_lost_bytes, describe_losses, find_strict_losses, fingerprint_files
 
 T = TypeVar("T")
 MAX_RECORDED_FILES = 50
@@ -43,11 +44,14 @@ class ImageDisk(Disk):
         """Keeps `close` from overlapping with work in a thread whose task has been cancelled."""
         self._closed = False
         self._flushed_ns = 0
+        self._durable: set[str] = set()
+        """The files that had content after the last flush or power loss."""
         self.awaits_first_flush = True
         """True while the disk may hold an installation, made by an init tool, that is not durable yet."""
 
     async def create(self, config: Mapping[str, Any]) -> None:
         """Create and mount the image. Raises `UserError` on failure."""
+        self.image.is_strict = config.get(DISK_IMAGE_MOUNT.name, DISK_IMAGE_MOUNT.default) == "strict"
         await self._run_in_thread(
             lambda: self.image.create(int(config.get(DISK_IMAGE_MB.name, DISK_IMAGE_MB.default)))
         )
@@ -62,8 +66,12 @@ class ImageDisk(Disk):
         """Make everything on the disk durable."""
         began_ns = time.time_ns()
         await self._run_in_thread(self.image.flush)
+        await self._run_in_thread(self._remember_durable_files)
         self._flushed_ns = began_ns - TIMESTAMP_SLACK_NS
         self.awaits_first_flush = False
+
+    def _remember_durable_files(self) -> None:
+        self._durable = {name for name, status in list_regular_files(self.data).items() if status.st_size}
 
     async def on_wipe(self) -> tuple[int, bool]:
         self.image.verify_mounted()
@@ -84,6 +92,7 @@ class ImageDisk(Disk):
         present = list_regular_files(self.data)
         changed = [name for name, status in present.items() if status.st_ctime_ns >= self._flushed_ns]
         before = fingerprint_files(self.data, changed)
+        cut_s = time.time()
         self.image.cut_power()
         if not present:
             return Evidence(
@@ -91,9 +100,19 @@ class ImageDisk(Disk):
                 f"{self._node} has no files in its data directory, and a power loss affects no other directory: "
                 f"make the server write to {{data}}, or set {DISK_IMAGE_PATH.name} for a container",
             )
-        lost = count_lost_bytes(before, fingerprint_files(self.data, changed))
-        files = [{"node": self._node, "file": name, "bytes": count} for name, count in lost.items()]
-        return Evidence(True, describe_losses(self._node, lost), files=tuple(files[:MAX_RECORDED_FILES]))
+        after = fingerprint_files(self.data, changed)
+        lost = count_lost_bytes(before, after)
+        ages_s = {name: cut_s - present[name].st_ctime for name in lost}
+        strict = find_strict_losses(ages_s, after, self._durable) if self.image.is_strict else []
+        self._remember_durable_files()
+        files = [
+            {"node": self._node, "file": name, "bytes": count} | ({"strict": True} if name in strict else {})
+            for name, count in lost.items()
+        ]
+        detail = describe_losses(self._node, lost)
+        if strict:
+            detail += f"; ext4's default mount options guard against the loss of {join_names_as_english_list(strict)}"
+        return Evidence(True, detail, files=tuple(files[:MAX_RECORDED_FILES]))
 
     async def _run_in_thread(self, work: Callable[[], T]) -> T:
         def run_unless_closed() -> T:

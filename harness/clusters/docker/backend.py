@@ -73,6 +73,7 @@ class DockerBackend(Backend):
                 build_or_pull_image_if_missing(client, own)
             image = build_node_image_if_missing(client, system, config)
             cluster = DockerCluster(client, image, system, topology, config, bugs, seed, folder.resolve())
+            stack.callback(cluster.erase_credentials)
             stack.callback(_remove_cluster_ignoring_errors, cluster)
             return run_scenario(scenario, cluster)
 

@@ -14,8 +14,9 @@ from ...api.request_delay import REQUEST_DELAY
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 from ...api.topology import NodeInfo, Topology
-from ...nodes.distributions.selection import locate_selected_installation
+from ...nodes.distributions.selection import is_installation_fetched, locate_selected_installation
 from ...nodes.node_file import secret_variables
+from ...nodes.operating_system import get_operating_system_name, is_linux
 from ...nodes.undo_watchdog import UndoWatchdog
 from ..agent.client import await_all_then_raise_first_error
 from ..network import MultiHostNetwork
@@ -74,6 +75,11 @@ class DockerCluster(RealCluster[DockerNode]):
             self._jars = system.jars.locate_directory(config)
             # Inside the containers, the JAR files appear as a local installation.
             config = config | {system.jars.setting.name: JARS}
+        if not is_linux() and is_installation_fetched(system, config):
+            raise UserError(
+                f"system '{system.distribution and system.distribution.program}' would be fetched for {get_operating_system_name()}, "
+                "which cannot run in a Linux container: set its version to the path of a Linux installation"
+            )
         self._installation = locate_selected_installation(system, config)
         if system.distribution is not None and self._installation is not None:
             if self._installation in (Path("/"), Path("/usr")):

@@ -53,7 +53,7 @@ class LocalBackend(Backend):
         seed: int,
         folder: Path | None,
     ) -> T:
-        if system.own_networks and not is_linux():
+        if system.needs_own_networks(topology) and not is_linux():
             raise UserError(
                 "each node of this system needs its own network namespace, which "
                 f"{get_operating_system_name()} does not have: pass --on docker"
@@ -64,7 +64,7 @@ class LocalBackend(Backend):
             )
         if not raise_open_file_limit():
             raise UserError(f"the limit on open files is too low for a local cluster: {RAISE_HARD_LIMIT}")
-        if system.own_networks and not uses_network_namespaces(system, config):
+        if system.needs_own_networks(topology) and not uses_network_namespaces(system, config):
             refused = not config.get(NAMESPACES.name, NAMESPACES.default)
             remedy = (
                 f"remove --set {NAMESPACES.name}=false"
@@ -82,5 +82,6 @@ class LocalBackend(Backend):
             if folder is None:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="chaos-local-")))
             cluster = LocalCluster(system, topology, config, bugs, seed, folder.resolve())
+            stack.callback(cluster.erase_credentials)
             stack.callback(cluster.kill_nodes_and_release_resources)
             return run_scenario(scenario, cluster)

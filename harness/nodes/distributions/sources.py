@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
 import tempfile
 from pathlib import Path
 
@@ -10,7 +12,9 @@ import msgspec
 from .cache import find_package_manager, run_package_manager
 
 GO_ENVIRONMENT = {"CGO_ENABLED": "0", "GOWORK": "off"}
-GO_REMEDY = "install Go (apt-get install golang-go)"
+OLDEST_GO = (1, 21)
+"""The first release that fetches the newer toolchain that a module needs."""
+GO_REMEDY = "install Go 1.21 or later (the package go on conda-forge; Debian 12's golang-go is too old)"
 
 
 class CondaPackage(msgspec.Struct, frozen=True):
@@ -40,12 +44,15 @@ class GoModule(msgspec.Struct, frozen=True):
     since: str = "0"
 
     def describe(self, version: str) -> str:
-        return f"{self.name} {version} as Go source code"
+        return f"{self.name} {version} as Go source code and compiling it"
 
     def install(self, version: str, directory: Path, executable: str) -> None:
         # `go install` refuses modules with `replace` directives, such as etcd, so build from a scratch module.
         go = find_package_manager(("go",), f"{GO_REMEDY}, or give the path of an installation")
-        remedy = f"choose a version that `go list -m -versions {self.name}` lists"
+        if (installed := _read_go_version(go)) and installed < OLDEST_GO:
+            remedy = f"Go {installed[0]}.{installed[1]} cannot build recent servers: {GO_REMEDY}"
+        else:
+            remedy = f"choose a version that `go list -m -versions {self.name}` lists"
         with tempfile.TemporaryDirectory(prefix="chaos-go-") as scratch:
             for arguments in (
                 ("mod", "init", "build"),
@@ -53,6 +60,12 @@ class GoModule(msgspec.Struct, frozen=True):
                 ("build", "-o", str(directory / "bin" / executable), self.name),
             ):
                 run_package_manager((go, *arguments), remedy, cwd=Path(scratch), env=GO_ENVIRONMENT)
+
+
+def _read_go_version(go: str) -> tuple[int, ...]:
+    output = subprocess.run((go, "version"), capture_output=True, text=True, check=False).stdout
+    found = re.search(r"go(\d+)\.(\d+)", output)
+    return tuple(map(int, found.groups())) if found else ()
 
 
 Source = CondaPackage | GoModule

@@ -14,6 +14,7 @@ from aio_pika.exceptions import AMQPError, PublishError
 
 from ....harness.api.capabilities import DefiniteFailure, Delivery
 from ....harness.api.cluster import Cluster
+from .system import get_login
 
 QUORUM_ARGUMENTS = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
 """Since RabbitMQ 4.0, a quorum queue drops a message after 20 redeliveries by default. The limit is set out of
@@ -26,6 +27,7 @@ class AmqpMessages:
         self._places = [cluster.address(node.name, client=host) for node in cluster.topology.nodes]
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._arguments = QUORUM_ARGUMENTS if config["rabbitmq.queue"] == "quorum" else None
+        self._user, self._password = get_login(cluster.credentials)
         self._confirms = bool(config["rabbitmq.confirms"])
         self._timeout_s = int(config["rabbitmq.timeout.ms"]) / 1000
         self._connection: Any = None
@@ -42,7 +44,13 @@ class AmqpMessages:
             async with asyncio.timeout(self._timeout_s):
                 if self._connection is None:
                     host, port = self._places[self._at % len(self._places)]
-                    self._connection = await aio_pika.connect(host=host, port=port, timeout=self._timeout_s)
+                    self._connection = await aio_pika.connect(
+                        host=host,
+                        port=port,
+                        login=self._user,
+                        password=self._password,
+                        timeout=self._timeout_s,
+                    )
                     # Without on_return_raises, an unroutable message is returned but still confirmed.
                     self._channel = await self._connection.channel(
                         publisher_confirms=self._confirms, on_return_raises=self._confirms

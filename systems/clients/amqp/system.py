@@ -7,6 +7,7 @@ from typing import Any
 
 from ....harness.adapters.homogeneous import HomogeneousSystem
 from ....harness.api.anomalies import Cause
+from ....harness.api.credentials import Credentials
 from ....harness.api.settings import Scope
 
 client = Scope("client")
@@ -15,6 +16,11 @@ CLIENT_SETTINGS = (
     client("rabbitmq.confirms", True, "Whether publishers wait for a confirmation"),
     client("rabbitmq.timeout.ms", 5_000, "How long a client waits for a response", minimum=1),
 )
+
+
+def get_login(credentials: Credentials) -> tuple[str, str]:
+    """Return the user and the password. An open server has the account that AMQP clients use by default."""
+    return (credentials.user, credentials.password) if credentials.password else ("guest", "guest")
 
 
 class AmqpSystem(HomogeneousSystem):

@@ -21,10 +21,18 @@ class ShardedSessions:
     """
 
     def __init__(
-        self, cluster: Cluster, host: str, *, distribution: str, timeout_ms: int, retry_ms: int, others: bool
+        self,
+        cluster: Cluster,
+        host: str,
+        *,
+        distribution: str,
+        timeout_ms: int,
+        retry_ms: int,
+        others: bool,
+        create_session: Callable[..., Session] = Session,
     ) -> None:
         self._sessions = {
-            node.name: Session([cluster.address(node.name, client=host)], timeout_ms=timeout_ms)
+            node.name: create_session([cluster.address(node.name, client=host)], timeout_ms=timeout_ms)
             for node in cluster.topology.nodes
         }
         self._distribution = DISTRIBUTIONS[distribution]

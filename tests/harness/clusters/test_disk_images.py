@@ -17,14 +17,20 @@ from typing import Any
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.clusters.disk_images.image import DiskImage, check_disk_image_support
 from chaos_harness.harness.clusters.disk_images.loop_devices import list_attached_images
-from chaos_harness.harness.clusters.disk_images.losses import count_lost_bytes, fingerprint_files
+from chaos_harness.harness.clusters.disk_images.losses import (
+    count_lost_bytes,
+    find_strict_losses,
+    fingerprint_files,
+)
 from chaos_harness.harness.clusters.disk_images.node_disk import ImageDisk
-from chaos_harness.harness.clusters.leftovers import find_local_resources_of_all_runs
+from chaos_harness.harness.clusters.leftovers import find_detached_images, find_local_resources_of_all_runs
 from chaos_harness.harness.clusters.real import RealCluster
 from chaos_harness.harness.clusters.run_id import new_run_id
 from chaos_harness.harness.nodes.durable_setup import make_changes_durable
+from chaos_harness.harness.run.disk_images import describe_strict_power_loss
 from tests.systems.foreign_runs import anomalies, chaos
 
 ADAPTER = str(Path(__file__).with_name("disk_adapter.py"))
@@ -172,6 +178,53 @@ def test_the_image_of_a_dead_run_is_a_leftover(tmp_path: Path) -> None:
     assert not (tmp_path / "disk").exists()
 
 
+def test_detached_image_is_a_leftover(tmp_path):
+    home = tmp_path / "run" / "nodes" / "n1"
+    live, dead = (DiskImage(home, run) for run in (new_run_id(), "00000000.1.1.abcdef01"))
+    home.mkdir(parents=True)
+    for path in (live.path, dead.path, home / "chaos.mine.ext4"):
+        path.touch()
+    for leftover in find_detached_images(tmp_path):
+        if not leftover.in_use:
+            leftover.remove()
+    assert set(home.iterdir()) == {live.path, home / "chaos.mine.ext4"}
+
+
+@pytest.mark.real
+@pytest.mark.usefixtures("mountable")
+@pytest.mark.parametrize(("mount", "content"), [("strict", b""), ("defaults", b"new")])
+def test_replacement_by_rename(tmp_path, mount, content):
+    disk = ImageDisk("n1", tmp_path.resolve(), new_run_id())
+    asyncio.run(disk.create({"disk.image.mb": 16, "disk.image.mount": mount}))
+    try:
+        (disk.data / "state").write_bytes(b"old")
+        asyncio.run(disk.flush())
+        (disk.data / "next").write_bytes(b"new")
+        (disk.data / "next").rename(disk.data / "state")
+        write_durably(disk.data / "other", b"commits the journal")
+        evidence = asyncio.run(disk.cut_power())
+        assert (disk.data / "state").read_bytes() == content
+    finally:
+        disk.close()
+    assert ("default mount options guard against the loss of state" in evidence.detail) == (mount == "strict")
+    fault = Op(
+        index=0,
+        time=0,
+        type="ok",
+        process="nemesis",
+        f="power",
+        value={"files": evidence.files},
+    )
+    notes = describe_strict_power_loss(
+        {"disk.image": True, "disk.image.mount": mount}, [fault], ["lost-write"]
+    )
+    assert ("only the strict power-loss model damages n1:state" in "".join(notes)) == (mount == "strict")
+
+
+def test_old_write_is_a_strict_loss():
+    assert find_strict_losses({"old": 41.0, "recent": 3.0}, {}, ()) == ["old"]
+
+
 def build_arguments(directory: Path, fault: str, *settings: str, time_limit: int = 3) -> list[str]:
     schedule = directory / "faults.json"
     faults = [{"at_ms": 1_000, "kind": fault, "selector": "n1", "duration_ms": 300}]
@@ -193,6 +246,7 @@ def test_a_server_that_does_not_fsync_loses_writes(tmp_path: Path) -> None:
     assert code == 1, output
     assert "lost-write" in anomalies(tmp_path)
     assert [file["file"] for file in read_fault_results(tmp_path)[0]["files"]] == ["log"]
+    assert "confirm the result with --set disk.image.mount=defaults" in output
     assert list(tmp_path.glob("*/nodes/n1/data/log")), "the files of a failed run are kept"
 
 

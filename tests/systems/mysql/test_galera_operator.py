@@ -5,16 +5,20 @@ from __future__ import annotations
 import asyncio
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pymysql
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.topology import Topology
+from chaos_harness.harness.clusters.local import LocalBackend
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.systems.mysql import BOOTSTRAP, galera
 from chaos_harness.systems.mysql.client import MYSQL
 from chaos_harness.systems.mysql.connection import MySqlConnection, read_galera_status
+from chaos_harness.systems.mysql.system import MariaDbSystem
 
 
 def make_status(
@@ -105,3 +109,30 @@ def test_the_status_is_read_without_statements_that_need_a_quorum(monkeypatch: p
     monkeypatch.setattr("aiomysql.connect", connect_without_quorum)
     monkeypatch.setattr(MySqlConnection, "fetch", fetch)
     assert asyncio.run(read_galera_status(("127.0.0.1", 0))) == {"wsrep_cluster_status": "non-Primary"}
+
+
+@pytest.mark.parametrize(
+    ("status", "error"), [("Primary", pymysql.OperationalError), ("non-Primary", ConnectionError)]
+)
+def test_deadlock_at_commit_is_definite_only_with_a_quorum(status, error):
+    connection = MySqlConnection(
+        SimpleNamespace(commit=AsyncMock(side_effect=pymysql.OperationalError(1213)))
+    )
+    connection.fetch = AsyncMock(return_value=[("wsrep_cluster_status", status)])
+    with pytest.raises(error):
+        asyncio.run(connection.commit())
+
+
+def test_cluster_needs_network_namespaces():
+    system = MariaDbSystem()
+    assert not system.needs_own_networks(Topology(system.nodes(1, {})))
+    with pytest.raises(UserError, match="its own network namespace"):
+        LocalBackend().run(
+            None,
+            system=system,
+            topology=Topology(system.nodes(3, {})),
+            config={"local.namespaces": False},
+            bugs=frozenset(),
+            seed=0,
+            folder=None,
+        )

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from chaos_harness import DefiniteFailure, Fault, Spec, UserError
+from chaos_harness.harness.api.credentials import Credentials
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.systems.nats import administration, client
@@ -20,7 +21,9 @@ from chaos_harness.systems.nats.connection import NO_MESSAGE, NO_STREAM, Connect
 from tests.systems.foreign_runs import run
 
 NODES = ("n1", "n2", "n3")
-CLUSTER: Any = SimpleNamespace(members=NODES, address=lambda node, client: Address(node, 0))
+CLUSTER: Any = SimpleNamespace(
+    members=NODES, credentials=Credentials(), address=lambda node, client: Address(node, 0)
+)
 MISSING, END = JetStreamError(NO_STREAM, "stream not found"), JetStreamError(NO_MESSAGE, "no message found")
 Script = Callable[..., None]
 

@@ -10,6 +10,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from chaos_harness.harness.api.credentials import Credentials
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
 from chaos_harness.harness.api.spec import Spec
@@ -50,7 +51,9 @@ def test_a_quorum_queue_never_drops_a_message_for_its_redeliveries(monkeypatch: 
     connect = AsyncMock()
     monkeypatch.setattr(client.aio_pika, "connect", connect)
     nodes = SimpleNamespace(nodes=[SimpleNamespace(name="r1")])
-    cluster: Any = SimpleNamespace(address=lambda node, client: ("127.0.0.1", 0), topology=nodes)
+    cluster: Any = SimpleNamespace(
+        address=lambda node, client: ("127.0.0.1", 0), topology=nodes, credentials=Credentials()
+    )
     asyncio.run(
         client.AmqpMessages(
             cluster, "client-1", parse_settings_and_fill_defaults(RabbitSystem.settings, {})
