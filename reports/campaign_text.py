@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 
 import click
 import msgspec
 
+from ..harness.api.formatting import format_count
 from ..harness.api.results import Verdict
 from ..harness.api.settings import format_setting_value
 from ..harness.campaign.runs import RunLine
@@ -16,7 +17,7 @@ from ..harness.campaign.tally import Summary, Tally
 from ..harness.run.execute import load_stored_run_outcome
 from ..harness.run.tested import Tested, sum_fault_counts_of_runs
 from .checklist import describe_omitted_scenarios, format_checklist_totals
-from .terminal import format_anomaly
+from .terminal import format_anomaly, format_blame
 from .tested import describe_faults_reads_and_load
 
 COLOURS = {Verdict.VALID: "green", Verdict.INVALID: "red", Verdict.UNKNOWN: "yellow"}
@@ -40,9 +41,10 @@ def format_one_line_run_result(run: RunLine) -> str:
     return f"seed {run.seed:<6} {verdict} {what}{like}{chosen}{folder}"
 
 
-def format_campaign_summary(summary: Summary) -> str:
+def format_campaign_summary(summary: Summary, relevant: Container[str] | None = None) -> str:
     """Return the summary printed after a series of runs: the number of runs per verdict, the anomalies
-    found, and the noteworthy system states ("situations") that the runs reached.
+    found, and the noteworthy system states ("situations") that the runs reached. Only the `relevant` situations
+    are listed as never reached.
     """
     tally = Tally.from_runs(summary.runs)
     verdicts = ", ".join(f"{n} {verdict}" for verdict, n in sorted(tally.verdicts.items()))
@@ -54,10 +56,19 @@ def format_campaign_summary(summary: Summary) -> str:
         lines += _format_first_failed_run(summary.runs)
         lines.append(_describe_runs_to_confirm(tally))
     lines += _format_fault_and_load_summary(summary.runs)
-    lines += _format_situations(tally.situations)
-    if summary.verdict is Verdict.UNKNOWN and not tally.unknown:
-        lines.append(f"unknown: {summary.reason}")
-    return "\n".join(lines)
+    lines += _format_situations(
+        {name: n for name, n in tally.situations.items() if n or relevant is None or name in relevant}
+    )
+    return "\n".join([*lines, f"{_format_verdict(summary, tally)}{omitted}"])
+
+
+def _format_verdict(summary: Summary, tally: Tally) -> str:
+    runs = format_count(tally.runs, "run")
+    if summary.verdict is Verdict.INVALID:
+        return f"invalid: {', '.join(tally.found) or 'a violation'} in {tally.verdicts[Verdict.INVALID]} of {runs}"
+    if summary.verdict is Verdict.VALID:
+        return f"valid: no violation in {runs}"
+    return f"unknown: {summary.reason}"
 
 
 def _format_fault_and_load_summary(runs: Sequence[RunLine]) -> list[str]:
@@ -88,6 +99,7 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
     summary, *steps = format_anomaly(msgspec.to_builtins(found or first))
     told = [f"seed {run.seed}: {summary.strip()}", *steps]
     if outcome is not None:
+        told += format_blame(msgspec.to_builtins(found)) if found else []
         remedy = found.remedy if found else None
         told += [f"  change     {remedy}"] if remedy else []
         told += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []

@@ -65,14 +65,12 @@ def _covers_all_records(found: Anomalies, cause: Anomalies) -> bool:
 
 def _describe_connection(found: Anomalies, cause: Anomalies) -> str:
     """Return a phrase that says what links the anomalies in `found` to those in `cause`: the same server
-    error, operations or setting. Return an empty string if nothing does.
+    error or the same operations. Return an empty string if nothing does. A setting that permits both is no link.
     """
     if _all_share_attribute(found, cause, lambda anomaly: [anomaly.get("proof")]):
         return "the same server error caused both"
     if _all_share_attribute(found, cause, _anomaly_key):
         return "the same operations show both"
-    if _all_share_attribute(found, cause, _causing_settings):
-        return "the same setting permits both"
     return ""
 
 
@@ -87,8 +85,3 @@ def _anomaly_key(anomaly: Mapping[str, Any]) -> list[tuple[str, int]]:
     """
     indices = [index for index in anomaly.get("ops") or () if isinstance(index, int)]
     return [(str(anomaly.get("where")), max(indices))] if indices else []
-
-
-def _causing_settings(anomaly: Mapping[str, Any]) -> list[str]:
-    choice = anomaly.get("permitted_by")
-    return [str(choice.get("setting"))] if isinstance(choice, Mapping) else []

@@ -344,7 +344,7 @@ def _load_optional_plugin(group: Group, name: str) -> Any:
 def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[NamedValue]:
     spec, result = run.spec, run.result
     facts = [
-        NamedValue("Operations", f"{ops['ok']:,} ok, {ops['fail']:,} failed, {ops['info']:,} unknown"),
+        NamedValue("Operations", f"{ops['ok']:,} ok, {ops['fail']:,} fail, {ops['info']:,} info"),
         NamedValue("Length", f"{end / 1e6:.1f} s" + (" simulated" if spec.get("backend") == "sim" else "")),
     ]
     if result.get("wall_seconds"):

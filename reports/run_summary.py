@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from ..harness.api.spec import Spec
 from ..harness.api.masking import mask_secrets_in_nested_settings
 from ..harness.run.store import RESULT, SPEC
 from .run_directory import read_json_object
@@ -26,6 +27,8 @@ class RunSummary(msgspec.Struct, frozen=True):
 
     sections: dict[str, dict[str, str]]
     problems: tuple[str, ...]
+    chosen: tuple[str, ...] = ()
+    """The profile, settings and bugs that the user chose, such as `acks=1`."""
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -39,7 +42,7 @@ class Difference(msgspec.Struct, frozen=True):
 
 class _Anomaly(msgspec.Struct):
     name: str
-    count: int = 1
+    affected: int | None = None
     allowed: bool = False
 
 
@@ -71,6 +74,9 @@ def read_run_summary(directory: Path) -> RunSummary:
         problems.append(f"{RESULT} is damaged ({error}); run `chaos check`")
         result = _RunResult()
     options = {name: value for name, value in spec.items() if name not in ("config", "settings", "version")}
+    schedule = options.get("schedule")
+    if options.get("nemesis") == "none" and isinstance(schedule, Mapping) and schedule.get("faults"):
+        options["nemesis"] = "schedule"
     faults = {"effective" if name == "bitten" else name: count for name, count in result.faults.items()}
     outcome = {"verdict": result.verdict, "reason": result.reason, "server versions": result.versions}
     sections = {
@@ -81,8 +87,19 @@ def read_run_summary(directory: Path) -> RunSummary:
         "Metrics": {each.checker: each.measures for each in result.results},
     }
     return RunSummary(
-        {title: dict(_flatten_nested_values(values)) for title, values in sections.items()}, tuple(problems)
+        {title: dict(_flatten_nested_values(values)) for title, values in sections.items()}, tuple(problems), tuple(_list_choices(spec))
     )
+
+
+def _list_choices(spec: Mapping[str, Any]) -> Iterator[str]:
+    if profile := spec.get("profile"):
+        yield f"profile {profile}"
+    for name, value in _flatten_nested_values(spec.get("settings") or {}):
+        # The plan adds the client library to the settings of every run.
+        if (name, value) != ("client", Spec().client):
+            yield f"{name}={value}"
+    bugs = spec.get("bugs")
+    yield from (f"bug {bug}" for bug in (bugs if isinstance(bugs, list) else ()))
 
 
 def find_differences_between_runs(first: RunSummary, second: RunSummary) -> list[Difference]:
@@ -99,7 +116,7 @@ def _count_anomalies(result: _RunResult) -> dict[str, int]:
     counts: dict[str, int] = {}
     for anomaly in (found for each in result.results for found in each.anomalies):
         name = f"{anomaly.name} (allowed)" if anomaly.allowed else anomaly.name
-        counts[name] = counts.get(name, 0) + anomaly.count
+        counts[name] = counts.get(name, 0) + (anomaly.affected or 1)
     return counts
 
 

@@ -114,16 +114,20 @@ def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str,
         lines.append(f"  {_replace_control_characters(failure)}")
     if worst:
         lines += format_anomaly(worst[0])
-        if get_excess(worst[0]) or any(worst[0].get(known) for known in ("permitted_by", "weighed", "proof")):
-            lines.append(
-                f"  blame      {_replace_control_characters(str(worst[0].get('blame')))}: {_replace_control_characters(describe_blame(worst[0]))}"
-            )
+        lines += format_blame(worst[0])
         if needs := describe_needed_faults(result):
             lines.append(f"  needs      {_replace_control_characters('; '.join(needs))}")
         if remedy := worst[0].get("remedy"):
             lines.append(f"  change     {_replace_control_characters(str(remedy))}")
     again = result.get("repro") or (build_repro_command(spec) if spec.get("system") else None)
     return [*lines, f"  reproduce  {_replace_control_characters(str(again))}"] if again else lines
+
+
+def format_blame(anomaly: Mapping[str, Any]) -> list[str]:
+    """Return the line that names the cause of an anomaly of `result.json`, or no line if none is known."""
+    if not get_excess(anomaly) and not any(anomaly.get(known) for known in ("permitted_by", "weighed", "proof")):
+        return []
+    return [_replace_control_characters(f"  blame      {anomaly.get('blame')}: {describe_blame(anomaly)}")]
 
 
 def format_anomaly(anomaly: Mapping[str, Any]) -> list[str]:

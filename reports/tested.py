@@ -7,6 +7,8 @@ from typing import Any
 
 import msgspec
 
+from ..harness.api.formatting import MAX_NAMES
+from ..harness.api.topology import CLIENT_HOST_PREFIX
 from ..harness.api.generators import is_unthrottled
 from ..harness.faults.pacing import Wait
 from ..harness.run.tested import FaultTally, ReplicaTally, Tested
@@ -41,7 +43,7 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
     if load is not None and load.missed:
         text = (
             f"the clients reached {load.achieved:,g} of the requested {load.requested:,g} operations per second: "
-            "each client waits for a response before its next operation, so raise --concurrency or lower --rate"
+            "each client waits for a response before its next operation, so raise --clients or lower --rate"
         )
         lines.append(("warning", text))
     if tested.history_full:
@@ -61,8 +63,12 @@ def why_not_recovered(result: Mapping[str, Any]) -> str:
 
 
 def _describe_effective(kind: str, tally: FaultTally) -> str:
-    targets = ", ".join(name if count == 1 else f"{name} ×{count}" for name, count in tally.targets.items())
-    return f"{kind} ×{tally.effective} ({targets})"
+    clients = [name for name in tally.targets if name.startswith(CLIENT_HOST_PREFIX)]
+    summarized = clients if len(clients) > MAX_NAMES else []
+    targets = [name if n == 1 else f"{name} ×{n}" for name, n in tally.targets.items() if name not in summarized]
+    if summarized:
+        targets.append(f"{len(summarized)} clients")
+    return f"{kind} ×{tally.effective} ({', '.join(targets)})"
 
 
 def _describe_ineffective(kind: str, tally: FaultTally) -> str:

@@ -252,8 +252,8 @@ def _summarize_counterexample(
         when = "" if acknowledged is None else telling.format_time(acknowledged)
         tail = f"; {_describe_lost_write(register, newer)}" if proof.label == LOST else ""
         return (
-            f"{who} read {value}{telling.format_time(telling.get_start_time(culprit))}, although {missed}, written after it by process "
-            f"{writer}, was already acknowledged{when}{tail}"
+            f"{who} read {value}{telling.format_time(telling.get_start_time(culprit))}, although the newer value {missed} of process "
+            f"{writer} was already acknowledged{when}{tail}"
         )
     seen = (
         ""

@@ -489,7 +489,7 @@ PUBLISHED_BUGS = """chaos finds these published bugs in unmodified releases. One
 [prerequisites](../how-to/test-a-known-system.md#install-the-prerequisites) of their system, and disk faults need root.
 
 Each side ran with seeds from 0, at least three times and until the bug was found, on two cores that other work shared. *Found* counts the affected
-runs that reported the anomaly. *Time* is the wall-clock time until the first of them ended, without downloads. Every control run was `valid`.
+runs that reported the anomaly. *Time* is the wall-clock time until the first of them ended, without downloads and compilation (about 2 CPU minutes for each version of etcd or NATS that is built from source). Every control run was `valid`.
 *Match* is `cause` if logs or events confirmed the published cause, and `symptom` otherwise. † marks a schedule that was written for the bug;
 the other entries use stock workloads and nemeses."""
 

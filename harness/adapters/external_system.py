@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import re
+import shlex
 from collections.abc import Mapping, Sequence
+from importlib.metadata import PackageNotFoundError, requires
 from importlib.util import find_spec
 from typing import ClassVar
 
@@ -37,7 +40,7 @@ class ExternalSystem(System):
             if find_spec(module.partition(".")[0]) is None or find_spec(module) is None:
                 raise UserError(
                     f"system '{self.name}' needs the Python package '{module}': "
-                    f"run `pip install '.[{self.extra or self.name}]'` in the chaos checkout"
+                    f"pip install {_list_requirements(self.extra or self.name) or module.partition('.')[0]}"
                 )
 
     def program(self) -> NodeProgram:
@@ -66,3 +69,15 @@ class ExternalSystem(System):
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if the cluster is healthy: all nodes are serving and agree on the cluster state."""
         raise NotImplementedError(f"{type(self).__name__}.is_healthy is not implemented")
+
+
+def _list_requirements(extra: str) -> str:
+    """Return the requirements of an extra as arguments for pip. Unlike the extra's name, they work however chaos
+    was installed.
+    """
+    try:
+        declared = [line.partition(";") for line in requires("chaos-harness") or ()]
+    except PackageNotFoundError:
+        return ""
+    marker = re.compile(rf"extra == ['\"]{re.escape(extra)}['\"]")
+    return shlex.join(name.strip() for name, _, condition in declared if marker.search(condition))

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from ..run import store
 from ..api import registry
 from ..api.catalogue import Entry
 from ..api.errors import UserError
@@ -91,7 +92,7 @@ MILESTONES = (1, 5, 20, 100, 500)
 @click.option(
     "--out",
     type=click.Path(file_okay=False, path_type=Path),
-    default="runs",
+    default=store.DEFAULT_ROOT,
     show_default=True,
     help="Directory for the runs of --reproduce.",
 )
@@ -114,7 +115,7 @@ def command(
     published: bool = False,
     is_reproducing: bool = False,
     runs: int = 3,
-    out: Path = Path("runs"),
+    out: Path = Path(store.DEFAULT_ROOT),
 ) -> int:
     """List the catalogue of real-world bugs and misconfigurations, with the test that exposes each and the
     expected anomaly.
@@ -165,6 +166,8 @@ def command(
         width = max(len(entry.name) for entry in entries)
         for entry in entries:
             click.echo(f"  {entry.name:<{width}}  {entry.kind[:6]:<6}  {entry.mechanism}")
+        bugs = sum(entry.kind != "configuration" for entry in entries)
+        click.echo(f"{bugs} bugs and {len(entries) - bugs} misconfigurations of system '{system}'", err=True)
     return VALID
 
 
@@ -233,11 +236,11 @@ def _verify_that_bugs_are_detected(
         tried = [proof for proof in proofs if proof.has_verification_results]
         for proof in tried:
             _print_bug_verification_result(proof)
-        _print_verification_summary(tried, ask)
         if len(tried) < len(proofs):
             click.echo(
                 f"  not tried: {', '.join(proof.name for proof in proofs if not proof.has_verification_results)}"
             )
+        _print_verification_summary(tried, ask)
     if engine.interrupted:
         return INTERRUPTED
     right = all(_was_bug_caught(proof) and not proof.alarms for proof in proofs)
@@ -248,12 +251,12 @@ def _print_verification_summary(proofs: list[BugVerification], ask: Verification
     caught = sum(_was_bug_caught(proof) for proof in proofs)
     silent = sum(not proof.alarms for proof in proofs)
     twins = f", {silent} of {len(proofs)} control runs clean" if ask.twins else ""
-    click.echo(f"{caught} of {len(proofs)} caught{twins}")
     firsts = [p.random.first_seed - ask.seeds[0] + 1 for p in proofs if p.random.first_seed is not None]
     for seeds in dict.fromkeys((*(n for n in MILESTONES if n < len(ask.seeds)), len(ask.seeds))):
         if ask.random:
             within = sum(first <= seeds for first in firsts)
-            click.echo(f"  by random faults within {seeds} seeds: {within}")
+            click.echo(f"caught by random faults within {seeds} seeds: {within}")
+    click.echo(f"{caught} of {len(proofs)} caught{twins}")
 
 
 def _was_bug_caught(proof: BugVerification) -> bool:

@@ -8,11 +8,13 @@ import importlib.util
 import os
 import re
 import time
+from collections import Counter
 from pathlib import Path
 
 import click
 import msgspec
 
+from ..api.formatting import shorten_path
 from ...reports.hooks import report_or_remove, write_unless_valid
 from ..api.errors import UserError
 from ..api.results import Verdict
@@ -91,7 +93,6 @@ def command(
         )
     entries = corpus.read_regression_corpus(folder) if index == 1 else []
     limit = budget if budget is not None else asked.budget
-    progress = Progress(quiet=as_json)
 
     def show_progress(done: int, total: int, finished: RunLine) -> None:
         progress.draw_progress_line(f"{done}/{total} runs  seed {finished.seed} {finished.verdict}")
@@ -100,7 +101,7 @@ def command(
     if limit is not None:
         seconds = options.parse_duration_ms(str(limit), "--budget" if budget else "budget") / 1000
     _prepare_directories(junit, summary, html)
-    left = Budget(seconds)
+    left, progress = Budget(seconds), Progress(quiet=as_json, budget_s=seconds)
     with progress:
         with ProcessPool(asked.cores, of_command=True) as cores:
             root = (path.parent / asked.out).resolve()
@@ -131,6 +132,8 @@ def command(
     _write_ci_reports(answers, time.monotonic() - started, junit, summary, html)
     if as_json:
         click.echo(msgspec.json.encode({"tests": answers}).decode())
+    else:
+        click.echo(_format_verdict(answers, shard, is_interrupted=engine.interrupted))
     return INTERRUPTED if engine.interrupted else _exit_code_of(answers)
 
 
@@ -144,6 +147,15 @@ def delete_or_report(outcome: Outcome) -> tuple[str, ...]:
         shutil.rmtree(outcome.folder, ignore_errors=True)
         return ()
     return write_unless_valid(outcome)
+
+
+def _format_verdict(answers: list[run.SuiteTestResult], shard: str | None, *, is_interrupted: bool) -> str:
+    counts = Counter(answer.outcome for answer in answers)
+    outcomes = [outcome for outcome in (run.FAILED, run.UNKNOWN, run.PASSED) if counts[outcome]]
+    if not outcomes and not is_interrupted:
+        return f"passed: nothing was tested, because {f'shard {shard}' if shard else 'the suite'} has no tests"
+    tally = ", ".join(f"{counts[outcome]} {outcome}" for outcome in outcomes) or "no test finished"
+    return f"{'interrupted' if is_interrupted else outcomes[0]}: {tally}"
 
 
 def _parse_shard_option(text: str) -> tuple[int, int]:
@@ -166,7 +178,7 @@ def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json:
             click.echo(f"  {failure.again}")
         click.echo(f"  reproduce  {failure.repro}")
         if failure.run.dir is not None and Path(failure.run.dir).exists():
-            click.echo(f"  kept       {failure.run.dir}")
+            click.echo(f"  kept       {shorten_path(failure.run.dir)}")
 
 
 def _record_failures(

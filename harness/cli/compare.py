@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from ..api.formatting import join_names_as_english_list
 from ...reports.run_summary import Difference, find_differences_between_runs, read_run_summary
 from ..run import store
 from . import options
@@ -49,3 +50,6 @@ def _print_differences_between_runs(differences: list[Difference]) -> None:
                 "(none)" if value is None else value or '""' for value in (each.first, each.second)
             )
             click.echo(f"  {each.name:<{width}}  {first} -> {second}")
+    if differences:
+        sections = dict.fromkeys(each.section.lower() for each in differences)
+        click.echo(f"\nThe runs differ in their {join_names_as_english_list(list(sections))}.")

@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from ..api.credentials import require_login
 from .. import native
 from ..api import registry
 from ..api.errors import UserError, make_unknown_name_error
@@ -124,7 +125,7 @@ def _run_system_adapter_self_test(
         lambda cluster: run_self_tests(plan, capabilities, cluster),
         system=plan.system,
         topology=plan.topology,
-        config=plan.spec.config,
+        config=require_login(plan.spec.config, plan.system),
         bugs=frozenset(),
         seed=0,
         folder=None,
@@ -147,6 +148,8 @@ def _run_system_adapter_self_test(
             click.echo(f"  {words[finding.good]:<6} {finding.what}")
         for what, names in told.items():
             click.echo(f"{what}: {', '.join(names)}")
+        wrong = sum(finding.good is False for finding in findings)
+        click.echo(f"not ready: {wrong} of {len(findings)} checks failed" if wrong else f"ready: {system} passed its checks")
     return BAD_INPUT if any(finding.good is False for finding in findings) else VALID
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 import click
 
+from ..heartbeat import Heartbeat
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, UNKNOWN, VALID
@@ -48,8 +49,8 @@ COMMAND_SECTIONS = {
     },
     "Run many tests": {
         "sweep": "compare configurations under several kinds of fault",
-        "study": "run a sweep and summarize the results in prose",
-        "explore": "search for fault schedules that reach new states (coverage-guided)",
+        "study": "run a sweep that answers a question, in prose instead of a table",
+        "explore": "search for rare failures that independent seeds miss",
         "bugs": "list the catalogue of known bugs, or verify that they are detected",
     },
     "Set up and look up": {
@@ -191,3 +192,7 @@ def chaos(context: click.Context) -> None:
         context.color = False
     if context.invoked_subcommand is None:
         click.echo(context.get_help())
+    elif context.invoked_subcommand != "up" and "--json" not in sys.argv and not sys.stderr.isatty():
+        # A command replaces this status with a more specific one where it has any.
+        status = Heartbeat(sys.stderr, f"waiting for chaos {context.invoked_subcommand} to finish")
+        context.call_on_close(status.close)

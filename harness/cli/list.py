@@ -67,6 +67,11 @@ def command(what: str | None, system: str, workload: str, as_json: bool) -> int:
         )
     elif what in SYSTEM_DETAILS:
         _print_tables({what: dict(getattr(registry.load("systems", system), what))}, as_json)
+        if what == "bugs" and not as_json:
+            click.echo(
+                f"These are the values of --bug for system '{system}'. `chaos bugs` also lists its misconfigurations.",
+                err=True,
+            )
     elif what == "faults":
         _print_tables(
             {what: {name: kind.description for name, kind in sorted(fault_kinds().items())}}, as_json

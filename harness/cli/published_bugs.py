@@ -82,11 +82,11 @@ def _print_trial(side: Side, trial: Trial) -> None:
 
 def _print_comparison(bug: PublishedBug, result: Reproduction) -> None:
     measured = result.measured
+    fields = ", ".join(f"{name} = {value}" for name, value in msgspec.structs.asdict(measured).items())
+    click.echo(f"  entry for the track record: measured = {{ {fields} }}")
     first = f", first after {measured.seconds} s" if measured.found else ""
     click.echo(
         f"  {'reproduced' if result.succeeded else 'not reproduced'}: "
         f"found in {measured.found} of {measured.runs} runs of {bug.affected.label}{first}; "
         f"{measured.controls_valid} of {measured.runs} runs of {bug.control.label} are valid"
     )
-    fields = ", ".join(f"{name} = {value}" for name, value in msgspec.structs.asdict(measured).items())
-    click.echo(f"  measured = {{ {fields} }}")

@@ -42,7 +42,7 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     """Repeat a stored run with its recorded seed and fault schedule, and compare the history and event trace.
 
     Only simulated runs are compared with their replays. The exit code is 3 if the replay differs from the
-    stored run. The comparison ignores the descriptive text of fault events.
+    stored run, and otherwise that of its verdict. The comparison ignores the descriptive text of fault events.
     """
     folder = store.find_run_directory(run).resolve()
     spec = msgspec.structs.replace(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
@@ -67,18 +67,18 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     outcome, report = execute_run_with_progress_line(plan, spec, out, quiet=as_json)
     assert outcome.folder is not None
     summary = summarize_runs([summarize_run(outcome)])
+    same, sentence = True, f"backend {spec.backend} is not deterministic, so the histories are not compared"
+    if spec.backend == "sim":
+        same, sentence = _compare_replay(folder, outcome.folder)
+        if same:
+            # The replay's own command spells out the schedule and the settings that the original left implicit.
+            outcome.result.repro = str(_read_result_or_empty(folder).get("repro") or outcome.result.repro)
+    click.echo(sentence, err=as_json)
     if as_json:
         click.echo(format_summary_json(summary))
     else:
         print_run_summary(outcome, report)
     code = compute_exit_code(summary)
-    if spec.backend != "sim":
-        click.echo(
-            f"backend {spec.backend} is not deterministic, so the histories are not compared", err=as_json
-        )
-        return code
-    same, sentence = _compare_replay(folder, outcome.folder)
-    click.echo(sentence, err=as_json)
     return code if same or code == INTERRUPTED else UNKNOWN
 
 

@@ -272,7 +272,8 @@ def _print_shrink_result(
             told |= {"came_back": {"before": often[0], "after": often[1]}}
         click.echo(msgspec.json.encode(told).decode())
         return
-    click.echo(f"{shrunk.anomaly}")
+    size = f"reduced to {shrunk.final_size}" if shrunk.is_smaller_than_original else "not reduced"
+    click.echo(f"{shrunk.anomaly}: {size}")
     came = [
         f"; reproduced in {each}" if each.runs else "" for each in often or (FailureRate(), FailureRate())
     ]

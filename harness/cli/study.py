@@ -9,6 +9,7 @@ from typing import Any
 import click
 import msgspec
 
+from ..api.formatting import shorten_path
 from ..api.errors import UserError
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
@@ -61,9 +62,10 @@ def command(
         )
         return code
     click.secho(asked.question or asked.about, bold=True)
-    for paragraph in told:
+    for paragraph in told[:-1]:
         click.echo(f"  {paragraph}")
-    click.echo(f"report  {write_sweep_report(folder, cells)}")
+    click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
+    click.echo(told[-1])
     return code
 
 

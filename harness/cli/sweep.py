@@ -10,6 +10,7 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from ..api.formatting import shorten_path
 from ..api.errors import UserError
 from ..campaign.executors import LOCAL, create_executor
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
@@ -255,12 +256,16 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
             )
     told = [msgspec.to_builtins(cell) for cell in cells]
     click.echo(render_markdown_table(msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), told))
+    click.echo("Each cell gives the runs with an anomaly, out of all its runs. – means that none was found.")
     for cell in cells:
+        if cell.lost is not None and cell.lost.value:
+            click.echo(f"{cell.row} under {cell.nemesis} lost {100 * cell.lost.value:.2g} % of the acknowledged writes")
         for sentence in cell.disagreements:
             click.echo(f"{cell.row} under {cell.nemesis}: {sentence}")
         if cell.missed:
             click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
-    click.echo(f"report  {write_sweep_report(folder, cells)}")
+    click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
+    click.echo(summarize_study(cells)[-1])
 
 
 def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:

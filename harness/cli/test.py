@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
+from ..campaign.coverage import select_situations_of_workload
 from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
 from ...reports.hooks import write_unless_valid
 from ..api.spec import Spec
@@ -203,7 +204,8 @@ def run_many_seeds(
     if as_json:
         click.echo(format_summary_json(summary))
     else:
-        click.echo(format_campaign_summary(summary))
+        relevant = select_situations_of_workload(plan.system.situations, plan.system, spec.workload)
+        click.echo(format_campaign_summary(summary, relevant))
         _print_expectation(describe_expectation(summary, expect))
     return compute_exit_code(summary, expect)
 
@@ -223,4 +225,6 @@ def _verify_determinism(spec: Spec, runs: int, as_json: bool) -> int:
         click.echo(
             msgspec.json.encode(comparison).decode() if as_json else f"seed {seed}: {comparison.sentence}"
         )
+    if runs > 1 and not as_json:
+        click.echo(f"not deterministic: {differing} of {runs} seeds differ" if differing else f"deterministic in all {runs} seeds")
     return UNKNOWN if differing else 0

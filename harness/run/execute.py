@@ -20,6 +20,7 @@ from types import FrameType
 
 import msgspec
 
+from ..api.formatting import shorten_path
 from ..api.checker import CheckContext
 from ..api.credentials import require_login
 from ..api.errors import UserError
@@ -353,7 +354,7 @@ def _handle_interrupts(interrupt: Interrupt) -> Iterator[None]:
 
 
 def _get_schedule_path(folder: Path | None) -> str:
-    return "schedule.json" if folder is None else str(folder / store.SCHEDULE)
+    return "schedule.json" if folder is None else shorten_path(folder / store.SCHEDULE)
 
 
 def hash_file(path: Path) -> str:

@@ -140,7 +140,7 @@ const latencyPlot = chart("latency", tall(190, 150), { distr: 3, log: 10, range:
 hovers.set(byId("throughput"), (x) => {
   const { step } = buckets(), bucket = Math.floor(timeOf(x) / step);
   const counts = byEnd.map(({ ends }) => lowerBound(ends, (bucket + 1) * step) - lowerBound(ends, bucket * step));
-  return { text: `within ${step >= 1 ? `${step} s` : `${+(step * 1000).toPrecision(3)} ms`}: ${counts[0]} ok, ${counts[1]} failed, ${counts[2]} unknown` };
+  return { text: `within ${step >= 1 ? `${step} s` : `${+(step * 1000).toPrecision(3)} ms`}: ${counts[0]} ok, ${counts[1]} fail, ${counts[2]} info` };
 });
 
 hovers.set(byId("latency"), (x, y) => {

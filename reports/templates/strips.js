@@ -147,7 +147,7 @@ let internals = false;
 const shownLanes = () => raw.lanes.filter((l) => internals || !l.internal);
 
 function paintLane(ctx, lane, y) {
-  const identity = lane.group !== "nodes";
+  const identity = lane.group !== "nodes", labels = [];
   for (const segment of lane.segments) {
     const at = visible(seconds(segment.start), seconds(segment.end));
     if (!at) continue;
@@ -156,9 +156,16 @@ function paintLane(ctx, lane, y) {
     else { ctx.fillStyle = colour.weak; ctx.fillRect(x, top, wide, high); hatched(ctx, x, top, wide, high, colour.muted); }
     if (identity && segment.weak && segment.who) { ctx.fillStyle = colour.fault; ctx.fillRect(x, top + high - 3, wide, 3); }
     if (identity) { ctx.fillStyle = colour.panel; ctx.fillRect(x, top, 1, high); }
+    labels.push([x, wide, segment]);
+  }
+  // Faults overlap, so labels are drawn after all bars, and only where the previous label has ended.
+  let free = -Infinity;
+  for (const [start, span, segment] of labels.sort((a, b) => a[0] - b[0])) {
+    const x = Math.max(start, free), wide = start + span - x, top = y + 3, high = LANE - 6;
     const full = segment.note ? `${segment.text}  [${segment.note}]` : segment.text;
     const text = ctx.measureText(full).width <= wide - 10 ? full : fitted(ctx, segment.text, wide - 6);
     if (!text) continue;
+    if (!identity) free = x + ctx.measureText(text).width + 9;
     if (!segment.who) { const w = ctx.measureText(text).width; ctx.fillStyle = colour.panel; ctx.fillRect(x + 3, top + 2, w + 6, high - 4); }
     ctx.fillStyle = segment.who ? colour["on-who"] : colour.text;
     ctx.fillText(text, x + 6, top + high / 2 - (identity && segment.weak ? 1 : 0));
@@ -212,7 +219,7 @@ stripPanel("axis", () => 40, (ctx, width, tall) => {
   }
   ctx.textAlign = "left";
   raw.phases.forEach(([start, name], i) => {
-    const next = raw.phases.slice(i + 1).find(([s]) => s > start);
+    const next = raw.phases[i + 1];
     const at = visible(seconds(start), next ? seconds(next[0]) : END);
     if (!at || !name) return;
     ctx.fillStyle = colour.rule;

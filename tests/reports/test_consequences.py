@@ -32,7 +32,7 @@ def choice(setting: str) -> dict[str, Any]:
         (found("a", 1), found("b", 2), None),
         (found("a", 1, 9), found("a", 2, 9), "the same operations show both"),
         (found("a", 1, 9), found("b", 2, 9), None),
-        (found("a", 1, **choice("acks")), found("b", 2, **choice("acks")), "the same setting permits both"),
+        (found("a", 1, **choice("acks")), found("b", 2, **choice("acks")), None),
         (found("a", 1, **choice("acks")), found("b", 2, **choice("min.isr")), None),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ...api.formatting import shorten_path
 from ...api.spec import Spec
 from ...run import store
 from ...run.config_parsing import parse_duration_ms
@@ -59,7 +60,7 @@ def run_search_of_test(
         failures=tuple(
             Failure(
                 run=run,
-                repro=format_repro_command(spec, schedule_file=f"{run.dir}/{store.SCHEDULE}"),
+                repro=format_repro_command(spec, schedule_file=shorten_path(f"{run.dir}/{store.SCHEDULE}")),
                 again="found by the search, and again in an ordinary run",
             )
             for spec, run in failed[:MAX_FAILURES]

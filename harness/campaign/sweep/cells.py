@@ -165,6 +165,9 @@ def _estimate_write_loss_rate(runs: list[Mapping[str, Any]]) -> Share | None:
     if not pairs:
         return None
     value = _compute_fraction_of_writes_lost(pairs)
+    if len(pairs) == 1:
+        # One run shows nothing about the variation between runs.
+        return Share(value, 0.0, 1.0)
     rng = random.Random(len(pairs))
     drawn = (
         sorted(_compute_fraction_of_writes_lost(rng.choices(pairs, k=len(pairs))) for _ in range(RESAMPLES))

@@ -12,7 +12,7 @@ from typing import Any
 
 from ...api.errors import UserError
 
-INSTALL = "run `pip install '.[docker]'` in the chaos checkout"
+INSTALL = "pip install docker packaging"
 TIMEOUT_S = 60
 CONNECTIONS = 64
 """Connection pool size: one connection per attached container, plus those for concurrent API calls."""

@@ -20,7 +20,7 @@ from .leftovers import find_leftovers
 from .settings import DEFAULT_INVENTORY, SETTINGS
 
 T = TypeVar("T")
-LIBRARY = "run `pip install '.[ssh]'` in the chaos checkout"
+LIBRARY = "pip install paramiko"
 
 
 class SshBackend(Backend):

@@ -32,7 +32,6 @@ class HoldMessage(FaultKind):
         ),
     )
     aimed_at = "links"
-    state = "late"
     befell = "{who} had a message held"
     ends = "messages of {who} are no longer held"
 

@@ -26,7 +26,6 @@ class DelayRequest(FaultKind):
         Parameter("latency_ms", 5_000.0, "The delay of the request.", minimum=1, label="{} ms"),
     )
     aimed_at = "links"
-    state = "late"
     begins = "the next {request} request of each client to {who} is delayed ({latency_ms:.10g} ms)"
     befell = "{who} received a request late"
     ends = "requests to {who} are no longer delayed"
