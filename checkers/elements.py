@@ -71,6 +71,15 @@ class SetHistory:
         """
         return find_proving_read(finals, lambda read: self.does_read_contain_element(read, element))
 
+    def _name_replicas(self, element: Any, lacking: Operation, finals: Sequence[Operation]) -> str:
+        """Return a phrase that distinguishes a loss on all replicas from a divergence."""
+        read = dict.fromkeys(each.final_at for each in finals if each.final_at is not None)
+        having = {each.final_at for each in finals if self.does_read_contain_element(each, element)}
+        if len(read) > 1 and not having:
+            return f" at every replica that answered ({', '.join(read)})"
+        others = ", ".join(node for node in read if node in having)
+        return replica_suffix(lacking) + (f", but present at {others}" if others else "")
+
     def find_lost_elements(self, name: str) -> list[Violation]:
         """Find lost elements: those whose add was acknowledged and that were never removed, but that the
         later final reads lack. Missing from one replica's final reads is enough.
@@ -89,7 +98,7 @@ class SetHistory:
                     where=self.where,
                     sentence=(
                         f"{quote_value(element)}, whose add by process {add.process} was acknowledged, is absent from the "
-                        f"final read{replica_suffix(lacking)}{earlier}"
+                        f"final read{self._name_replicas(element, lacking, later)}{earlier}"
                     ),
                     operations=(add, *([] if seen is None else [seen]), lacking),
                     value=element,

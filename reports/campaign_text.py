@@ -65,7 +65,8 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
 def _format_verdict(summary: Summary, tally: Tally) -> str:
     runs = format_count(tally.runs, "run")
     if summary.verdict is Verdict.INVALID:
-        return f"invalid: {', '.join(tally.found) or 'a violation'} in {tally.verdicts[Verdict.INVALID]} of {runs}"
+        names = f" ({', '.join(tally.found)})" if tally.found else ""
+        return f"invalid: {tally.verdicts[Verdict.INVALID]} of {runs} found a violation{names}"
     if summary.verdict is Verdict.VALID:
         return f"valid: no violation in {runs}"
     return f"unknown: {summary.reason}"

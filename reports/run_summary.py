@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.spec import Spec
 from ..harness.api.masking import mask_secrets_in_nested_settings
+from ..harness.api.spec import Spec
 from ..harness.run.store import RESULT, SPEC
 from .run_directory import read_json_object
 
@@ -87,7 +87,9 @@ def read_run_summary(directory: Path) -> RunSummary:
         "Metrics": {each.checker: each.measures for each in result.results},
     }
     return RunSummary(
-        {title: dict(_flatten_nested_values(values)) for title, values in sections.items()}, tuple(problems), tuple(_list_choices(spec))
+        {title: dict(_flatten_nested_values(values)) for title, values in sections.items()},
+        tuple(problems),
+        tuple(_list_choices(spec)),
     )
 
 

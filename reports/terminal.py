@@ -125,7 +125,9 @@ def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str,
 
 def format_blame(anomaly: Mapping[str, Any]) -> list[str]:
     """Return the line that names the cause of an anomaly of `result.json`, or no line if none is known."""
-    if not get_excess(anomaly) and not any(anomaly.get(known) for known in ("permitted_by", "weighed", "proof")):
+    if not get_excess(anomaly) and not any(
+        anomaly.get(known) for known in ("permitted_by", "weighed", "proof")
+    ):
         return []
     return [_replace_control_characters(f"  blame      {anomaly.get('blame')}: {describe_blame(anomaly)}")]
 

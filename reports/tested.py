@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from ..harness.api.formatting import MAX_NAMES
-from ..harness.api.topology import CLIENT_HOST_PREFIX
 from ..harness.api.generators import is_unthrottled
+from ..harness.api.topology import CLIENT_HOST_PREFIX
 from ..harness.faults.pacing import Wait
 from ..harness.run.tested import FaultTally, ReplicaTally, Tested
 from ..harness.run.verdict import UNRECOVERED
@@ -65,7 +65,9 @@ def why_not_recovered(result: Mapping[str, Any]) -> str:
 def _describe_effective(kind: str, tally: FaultTally) -> str:
     clients = [name for name in tally.targets if name.startswith(CLIENT_HOST_PREFIX)]
     summarized = clients if len(clients) > MAX_NAMES else []
-    targets = [name if n == 1 else f"{name} ×{n}" for name, n in tally.targets.items() if name not in summarized]
+    targets = [
+        name if n == 1 else f"{name} ×{n}" for name, n in tally.targets.items() if name not in summarized
+    ]
     if summarized:
         targets.append(f"{len(summarized)} clients")
     return f"{kind} ×{tally.effective} ({', '.join(targets)})"

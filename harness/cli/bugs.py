@@ -8,7 +8,6 @@ from pathlib import Path
 import click
 import msgspec
 
-from ..run import store
 from ..api import registry
 from ..api.catalogue import Entry
 from ..api.errors import UserError
@@ -19,6 +18,7 @@ from ..campaign.journal import Journal
 from ..campaign.process_pool import ProcessPool
 from ..campaign.published_bugs.record import load_track_record
 from ..campaign.verify_bugs import BugVerification, DetectionStats, VerificationOptions, run_bug_verification
+from ..run import store
 from ..run.random_settings import mark_random_settings
 from ..run.repro import format_repro_command as reproduce
 from . import options

@@ -14,9 +14,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from ..api.formatting import shorten_path
 from ...reports.hooks import report_or_remove, write_unless_valid
 from ..api.errors import UserError
+from ..api.formatting import shorten_path
 from ..api.results import Verdict
 from ..api.spec import Spec
 from ..campaign.ci import corpus, run, suite
@@ -153,7 +153,9 @@ def _format_verdict(answers: list[run.SuiteTestResult], shard: str | None, *, is
     counts = Counter(answer.outcome for answer in answers)
     outcomes = [outcome for outcome in (run.FAILED, run.UNKNOWN, run.PASSED) if counts[outcome]]
     if not outcomes and not is_interrupted:
-        return f"passed: nothing was tested, because {f'shard {shard}' if shard else 'the suite'} has no tests"
+        return (
+            f"passed: nothing was tested, because {f'shard {shard}' if shard else 'the suite'} has no tests"
+        )
     tally = ", ".join(f"{counts[outcome]} {outcome}" for outcome in outcomes) or "no test finished"
     return f"{'interrupted' if is_interrupted else outcomes[0]}: {tally}"
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from ..api.formatting import join_names_as_english_list
 from ...reports.run_summary import Difference, find_differences_between_runs, read_run_summary
+from ..api.formatting import join_names_as_english_list
 from ..run import store
 from . import options
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from ..api.credentials import require_login
 from .. import native
 from ..api import registry
+from ..api.credentials import require_login
 from ..api.errors import UserError, make_unknown_name_error
 from ..campaign.exit_codes import BAD_INPUT, VALID
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
@@ -149,7 +149,11 @@ def _run_system_adapter_self_test(
         for what, names in told.items():
             click.echo(f"{what}: {', '.join(names)}")
         wrong = sum(finding.good is False for finding in findings)
-        click.echo(f"not ready: {wrong} of {len(findings)} checks failed" if wrong else f"ready: {system} passed its checks")
+        click.echo(
+            f"not ready: {wrong} of {len(findings)} checks failed"
+            if wrong
+            else f"ready: {system} passed its checks"
+        )
     return BAD_INPUT if any(finding.good is False for finding in findings) else VALID
 
 

@@ -17,10 +17,10 @@ from typing import Any
 
 import click
 
-from ..heartbeat import Heartbeat
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, UNKNOWN, VALID
+from ..heartbeat import Heartbeat
 from .unused_options import describe_overridden_options, print_warning
 
 SIGINT_DEBOUNCE_S = 0.1

@@ -9,8 +9,8 @@ from typing import Any
 import click
 import msgspec
 
-from ..api.formatting import shorten_path
 from ..api.errors import UserError
+from ..api.formatting import shorten_path
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.study import summarize_study

@@ -10,8 +10,8 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from ..api.formatting import shorten_path
 from ..api.errors import UserError
+from ..api.formatting import shorten_path
 from ..campaign.executors import LOCAL, create_executor
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.resolution import build_test_from_user_options
@@ -259,7 +259,9 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
     click.echo("Each cell gives the runs with an anomaly, out of all its runs. – means that none was found.")
     for cell in cells:
         if cell.lost is not None and cell.lost.value:
-            click.echo(f"{cell.row} under {cell.nemesis} lost {100 * cell.lost.value:.2g} % of the acknowledged writes")
+            click.echo(
+                f"{cell.row} under {cell.nemesis} lost {100 * cell.lost.value:.2g} % of the acknowledged writes"
+            )
         for sentence in cell.disagreements:
             click.echo(f"{cell.row} under {cell.nemesis}: {sentence}")
         if cell.missed:

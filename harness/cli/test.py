@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from ..campaign.coverage import select_situations_of_workload
 from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
 from ...reports.hooks import write_unless_valid
 from ..api.spec import Spec
 from ..campaign.coverage import (
     downgrade_if_unreached,
     required_situations,
+    select_situations_of_workload,
 )
 from ..campaign.definition import Test
 from ..campaign.exit_codes import UNKNOWN
@@ -226,5 +226,9 @@ def _verify_determinism(spec: Spec, runs: int, as_json: bool) -> int:
             msgspec.json.encode(comparison).decode() if as_json else f"seed {seed}: {comparison.sentence}"
         )
     if runs > 1 and not as_json:
-        click.echo(f"not deterministic: {differing} of {runs} seeds differ" if differing else f"deterministic in all {runs} seeds")
+        click.echo(
+            f"not deterministic: {differing} of {runs} seeds differ"
+            if differing
+            else f"deterministic in all {runs} seeds"
+        )
     return UNKNOWN if differing else 0

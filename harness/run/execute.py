@@ -20,11 +20,11 @@ from types import FrameType
 
 import msgspec
 
-from ..api.formatting import shorten_path
 from ..api.checker import CheckContext
 from ..api.credentials import require_login
 from ..api.errors import UserError
 from ..api.fault_kind import get_fault_kind
+from ..api.formatting import shorten_path
 from ..api.history.history import History, HistoryWriter
 from ..api.masking import mask_secrets_in_text
 from ..api.node import NodeEvent

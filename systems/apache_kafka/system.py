@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.events import Event, Leads
+from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
+from ..broker.permitted_anomalies import REPLICATED_DATA_LOSS
 from .settings import JARS, SETTINGS
 from .versions import release_defaults, validate_kafka_release
 
@@ -43,6 +45,17 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)
         validate_kafka_release(config)
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        yield from KafkaSystem.get_permitted_anomalies(self, config, strain)
+        # Without eligible leader replicas, the last in-sync replica leads again after it has lost its page cache.
+        setting = "eligible.leader.replicas.version"
+        if (
+            strain.without_power
+            and int(config[setting]) < 1
+            and int(config["log.flush.interval.messages"]) != 1
+        ):
+            yield Cost(setting, config[setting], 1, REPLICATED_DATA_LOSS)
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if every broker reports that all brokers are in service and all replicas are in

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeVar
 
 from ...harness.api.capabilities import DefiniteFailure
@@ -29,14 +29,24 @@ def get_node_addresses(cluster: Cluster, host: str) -> list[Address]:
     return all_of_them[first:] + all_of_them[:first]
 
 
+def get_node_names(cluster: Cluster, host: str) -> dict[Address, str]:
+    """Map the address of each node for this client to the node's name."""
+    return {cluster.address(node.name, client=host): node.name for node in cluster.topology.nodes}
+
+
 class Session:
     """A client connection to one node at a time. It starts with the first address in a list, and switches
     to the next address after each failure.
     """
 
-    def __init__(self, at: Sequence[tuple[str, int]], *, timeout_ms: int) -> None:
+    def __init__(
+        self, at: Sequence[tuple[str, int]], *, timeout_ms: int, names: Mapping[Address, str] | None = None
+    ) -> None:
         self._places, self._timeout_s = list(at), timeout_ms / 1000
         self.stream: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._names: Mapping[tuple[str, int], str] = dict((names or {}).items())
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     async def perform_handshake(self) -> None:
         """Perform the protocol's handshake on a new connection. Subclasses override this; the default does
@@ -50,6 +60,7 @@ class Session:
         if self.stream is not None and not self.stream[0].at_eof():
             return
         await self.close()
+        self.node = self._names.get(self._places[0])
         try:
             await self._open_connection_to_current_node()
             await self.perform_handshake()

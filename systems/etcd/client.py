@@ -36,8 +36,13 @@ class EtcdClient:
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._config = config
         self._gateway: Gateway | None = None
+        self._members, self._gateway_node = tuple(cluster.members), ""
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     def _get_address(self) -> Address:
+        """Return the address for a new connection, which the next request uses."""
+        self.node = self._members[self._at % len(self._members)]
         return self._addresses[self._at % len(self._addresses)]
 
     def _create_gateway(self) -> Gateway:
@@ -46,6 +51,9 @@ class EtcdClient:
     async def call(self, method: str, **request: Any) -> Any:
         if self._gateway is None:
             self._gateway = self._create_gateway()
+            self._gateway_node = self.node or ""
+        # A watch in between has its own connection, to another member.
+        self.node = self._gateway_node
         return await self._move_on_after_failure(self._gateway.call(method, **request))
 
     async def _move_on_after_failure(self, call: Awaitable[Any]) -> Any:

@@ -15,7 +15,7 @@ from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
 from . import CATCH_UP_ENTRIES, PEER, format_http_url, join
 from .distribution import ETCD
 from .events import State
-from .gateway import Gateway
+from .gateway import Gateway, encode_base64
 
 
 class EtcdMember:
@@ -26,6 +26,7 @@ class EtcdMember:
     def __init__(self, file: NodeFile) -> None:
         self._file, self.version = file, detect_version(ETCD.find_executable(file.config), "--version")
         self._gateway = Gateway(Address(*file.listen), POLL_TIMEOUT_S)
+        self._confirmed: State | None = None
 
     def prepare(self) -> Sequence[str]:
         file, peers = self._file, self._file.ports[PEER].peers
@@ -71,7 +72,21 @@ class EtcdMember:
         prefix = "experimental-" if parse_version(self.version or "0") < (3, 6) else ""
         return (f"--{prefix}{CATCH_UP_ENTRIES.name}", str(entries))
 
-    async def look(self) -> State:
+    async def look(self) -> State | None:
+        """Return the member's role and term, or None if it cannot confirm that it leads in that term.
+
+        The status gives the term of the last applied entry, so a new leader at first reports its predecessor's
+        term. A linearizable read completes only after the member has applied an entry of the current term.
+        """
+        state = await self._read_status()
+        if state.role == "leader" and state != self._confirmed:
+            await self._gateway.call("kv/range", key=encode_base64("chaos-probe"))
+            if await self._read_status() != state:
+                return None
+            self._confirmed = state
+        return state
+
+    async def _read_status(self) -> State:
         status = await self._gateway.call("maintenance/status")
         me = status["header"]["member_id"]
         leader = status.get("leader", "0")

@@ -44,6 +44,10 @@ class MemcachedRegister(CachedRegister):
             create_session=partial(MemcachedSession, login=cluster.credentials),
         )
 
+    @property
+    def node(self) -> str | None:
+        return self._caches.node
+
     async def cached(self, key: str) -> tuple[Entry | None, str]:
         line, *rest = await self._send_command(key, f"gets {key}\r\n", "END")
         return (Entry(*json.loads(rest[0])), line.split()[-1]) if rest else (None, "")

@@ -32,9 +32,13 @@ class NatsClient:
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._connection: Connection | None = None
         self._stream_is_deleted = False
+        self._members = tuple(cluster.members)
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     async def request(self, subject: str, body: Any) -> Any:
         if self._connection is None:
+            self.node = self._members[self._at % len(self._members)]
             self._connection = Connection(
                 self._addresses[self._at % len(self._addresses)],
                 self._timeout_s,

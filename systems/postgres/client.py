@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -40,6 +40,9 @@ class PostgresTransactions(SqlClient):
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], node: str = "") -> None:
         names = [node] if node else [server.name for server in cluster.topology.nodes]
         self._addresses = [cluster.address(name, client=host) for name in names]
+        self._names = names
+        self.node: str | None = None
+        """The node that received the last transaction, which the history records."""
         self._password = cluster.credentials.password
         self._begin = f"BEGIN ISOLATION LEVEL {str(config['isolation']).replace('-', ' ').upper()}"
         self._reads_standby = config["reads"] == "standby" and not node
@@ -70,16 +73,26 @@ class PostgresTransactions(SqlClient):
             standby.terminate()
 
     async def _connect(self, role: ServerRole) -> _Connection:
-        return _Connection(await connect(self._addresses, role, self._password), self._begin)
+        self.node = None
+        failure: Exception = ConnectionError("there is no server")
+        for name, address in zip(self._names, self._addresses, strict=True):
+            try:
+                connection = await connect([address], role, self._password)
+            except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError) as error:
+                failure = error
+            else:
+                return _Connection(connection, self._begin, partial(setattr, self, "node", name))
+        raise failure
 
 
 class _Connection:
     """An asyncpg connection with the interface of the shared client's `Connection`."""
 
-    def __init__(self, connection: Any, begin: str) -> None:
-        self._connection, self._begin = connection, begin
+    def __init__(self, connection: Any, begin: str, on_begin: Callable[[], None]) -> None:
+        self._connection, self._begin, self._on_begin = connection, begin, on_begin
 
     async def begin(self) -> None:
+        self._on_begin()
         await self._connection.execute(self._begin)
 
     async def execute(self, statement: str, *parameters: str) -> int:

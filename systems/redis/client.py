@@ -39,11 +39,15 @@ class RedisClient:
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._primary: RedisConnection | None = None
         self._reader: RedisConnection | None = None
+        self._primary_node = self._reader_node = ""
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     async def write(self, *words: str | bytes | int) -> Any:
         """Run a write command on the primary and wait for the number of replicas set by `redis.wait`."""
         try:
             primary = self._primary or await self._get_primary_connection()
+            self.node = self._primary_node
             done = await primary.call(*words)
             if self._wait:
                 try:
@@ -64,6 +68,7 @@ class RedisClient:
                 source = await self._get_connection_for_reads()
             else:
                 source = self._primary or await self._get_primary_connection()
+            self.node = self._reader_node if self._anywhere else self._primary_node
             return await source.call(*words)
         except (DefiniteFailure, OSError):
             await self.close()
@@ -72,13 +77,16 @@ class RedisClient:
 
     async def _get_primary_connection(self) -> RedisConnection:
         if self._primary is None:
-            self._primary = self._create_connection(await self._discover_primary())
+            self.node = None
+            self._primary_node = await self._discover_primary()
+            self._primary = self._create_connection(self._primary_node)
         return self._primary
 
     async def _get_connection_for_reads(self) -> RedisConnection:
         if self._reader is None:
             servers = self._cluster.topology.with_role(SERVER)
-            self._reader = self._create_connection(servers[self._at % len(servers)].name)
+            self._reader_node = servers[self._at % len(servers)].name
+            self._reader = self._create_connection(self._reader_node)
         return self._reader
 
     async def _discover_primary(self) -> str:

@@ -20,6 +20,7 @@ FAST_ELECTION_OPTIONS = (
 
 class ZooKeeperServer(JavaNode):
     jars = JARS
+    _previous: State | None = None
 
     def prepare(self) -> Sequence[str]:
         file = self.file
@@ -44,6 +45,12 @@ class ZooKeeperServer(JavaNode):
         return self.build_java_command(*FAST_ELECTION_OPTIONS, main, str(place), memory_mb=128)
 
     async def look(self) -> State | None:
+        # A new leader may show its predecessor's epoch for a moment, so its state must be seen twice.
+        state = await self._read_state()
+        previous, self._previous = self._previous, state
+        return None if state is not None and state.role == "leader" and state != previous else state
+
+    async def _read_state(self) -> State | None:
         reader, writer = await asyncio.open_connection(*self.file.listen)
         try:
             writer.write(b"srvr")

@@ -12,10 +12,12 @@ from ..clients.zookeeper.system import CLIENT_SETTINGS, KeeperSystem
 server = Scope("server")
 # ZooKeeper expects the metrics and snappy libraries to be provided.
 EXTRA_DEPENDENCIES = ("io.dropwizard.metrics:metrics-core:4.1.12.1", "org.xerial.snappy:snappy-java:1.1.10.5")
+# Some releases depend on slf4j-api 1.7, which finds no logger in slf4j-simple 2 and then logs nothing.
+LOGGING = ("org.slf4j:slf4j-api:2.0.13", "org.slf4j:slf4j-simple:2.0.13")
 JARS = Jars(
     "zookeeper",
     "3.9.6",
-    ("org.apache.zookeeper:zookeeper:{}", *EXTRA_DEPENDENCIES, "org.slf4j:slf4j-simple:2.0.13"),
+    ("org.apache.zookeeper:zookeeper:{}", *EXTRA_DEPENDENCIES, *LOGGING),
 )
 SERVER_SETTINGS = (
     server("tickTime", 500, "Length of a tick, ZooKeeper's unit of time, in milliseconds", minimum=10),

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.reports import run_index
+from chaos_harness.reports.run_summary import read_run_summary
 from tests.command_line import invoke
 
 RELEASED = Path(__file__).parents[1] / "released"
@@ -82,3 +83,21 @@ def test_compare_shows_only_what_differs(tmp_path):
         "the same options" in invoke("compare", tmp_path / "2-lossy", tmp_path / "latest", "--metrics").output
     )
     assert invoke("compare", tmp_path / "2-lossy", tmp_path / "sub").exit_code == 2
+
+
+def test_summary_agrees_with_the_report(tmp_path):
+    spec = {
+        "nemesis": "none",
+        "schedule": {"faults": [{}]},
+        "settings": {"acks": "1", "client": "aiokafka"},
+        "bugs": ["b"],
+    }
+    anomalies = [{"name": "lost-write", "count": 1, "affected": affected} for affected in (33, 53)]
+    (tmp_path / "spec.json").write_text(json.dumps(spec))
+    (tmp_path / "result.json").write_text(
+        json.dumps({"results": [{"checker": "log", "anomalies": anomalies}]})
+    )
+    summary = read_run_summary(tmp_path)
+    assert summary.sections["Anomalies"] == {"lost-write": "86"}
+    assert summary.sections["Options"]["nemesis"] == "schedule"
+    assert summary.chosen == ("acks=1", "bug b")

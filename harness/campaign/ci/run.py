@@ -13,9 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.formatting import shorten_path
 from ...api import registry
-from ...api.formatting import format_count
+from ...api.formatting import format_count, shorten_path
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...run import store
@@ -307,7 +306,9 @@ def _format_reproduction_command(spec: Spec, run: RunLine, schedule_file: str = 
     """Return the command that reproduces a run. The command uses the user's schedule file if there is one,
     and otherwise the copy in the run directory.
     """
-    return format_repro_command(spec, schedule_file=schedule_file or shorten_path(f"{run.dir}/{store.SCHEDULE}"))
+    return format_repro_command(
+        spec, schedule_file=schedule_file or shorten_path(f"{run.dir}/{store.SCHEDULE}")
+    )
 
 
 def _format_anomaly_names(run: RunLine) -> str:

@@ -33,6 +33,9 @@ class AmqpMessages:
         self._connection: Any = None
         self._channel: Any = None
         self._queues: dict[str, Any] = {}
+        self._names = [node.name for node in cluster.topology.nodes]
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     async def _declare_queue(self, name: str) -> Any:
         """Connect if necessary and declare the queue. Raise `DefiniteFailure` on error, as no message has
@@ -43,6 +46,7 @@ class AmqpMessages:
         try:
             async with asyncio.timeout(self._timeout_s):
                 if self._connection is None:
+                    self.node = self._names[self._at % len(self._names)]
                     host, port = self._places[self._at % len(self._places)]
                     self._connection = await aio_pika.connect(
                         host=host,

@@ -19,7 +19,7 @@ from cassandra import protocol as cql
 
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.cluster import Cluster
-from ..session import Session, client_host_number, get_node_addresses
+from ..session import Session, client_host_number, get_node_addresses, get_node_names
 
 VERSION, HEADER = 4, struct.Struct("!BBhBi")
 COPIES = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
@@ -144,7 +144,11 @@ async def _query_node_local_system_table(node: CqlSession, what: str) -> Any:
 
 class CqlClient(CqlSession):
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        super().__init__(get_node_addresses(cluster, host), timeout_ms=int(config["cassandra.timeout.ms"]))
+        super().__init__(
+            get_node_addresses(cluster, host),
+            timeout_ms=int(config["cassandra.timeout.ms"]),
+            names=get_node_names(cluster, host),
+        )
         self._reads, self._writes = (
             Level.name_to_value[config[f"cassandra.{what}"]] for what in ("reads", "writes")
         )

@@ -39,6 +39,8 @@ class ShardedSessions:
         self._retry_s, self._others = retry_ms / 1000, others
         self._dead: dict[str, float] = {}
         """Maps an unresponsive node to the time at which it is retried."""
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
 
     async def send_request_to_key_owner(
         self, key: str, request: bytes, answer: Callable[[asyncio.StreamReader], Awaitable[T]]
@@ -48,7 +50,7 @@ class ShardedSessions:
         """
         now = time.monotonic()
         alive = [node for node in self._sessions if not self._others or self._dead.get(node, 0.0) <= now]
-        node = self._distribution(alive or list(self._sessions))(key)
+        node = self.node = self._distribution(alive or list(self._sessions))(key)
         if self._dead.get(node, 0.0) > now:
             raise ConnectionError(f"{node} did not answer just now")
         try:

@@ -28,7 +28,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.cluster import Cluster
-from ..session import Session, get_node_addresses
+from ..session import Session, get_node_addresses, get_node_names
 
 DEFINITE_ERRORS = (
     zookeeper.NodeExistsError,
@@ -49,7 +49,11 @@ class KeeperClient(Session):
     """The session timeout: how long the session survives after its last request."""
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        super().__init__(get_node_addresses(cluster, host), timeout_ms=int(config["zookeeper.timeout.ms"]))
+        super().__init__(
+            get_node_addresses(cluster, host),
+            timeout_ms=int(config["zookeeper.timeout.ms"]),
+            names=get_node_names(cluster, host),
+        )
         self._sync = config["zookeeper.reads"] == "sync"
         self.fencing = config["zookeeper.fencing"]
         self._sent = self._seen = 0

@@ -125,6 +125,12 @@ def test_what_proves_nothing_is_unknown(repository: Path) -> None:
     code, told = ci()
     assert code == 3
     assert "2 runs never reached never (cannot happen)" in told
+    assert told.splitlines()[-1] == "unknown: 1 unknown"
+
+
+def test_empty_shard(repository):
+    (repository / "chaos.toml").write_text(RIGHT)
+    assert ci("--shard", "4/4") == (0, "passed: nothing was tested, because shard 4/4 has no tests\n")
 
 
 @pytest.mark.long
@@ -155,7 +161,7 @@ def test_shards_cover_the_suite_once(repository: Path) -> None:
     assert sorted(covered) == sorted(test.name for test in tests)
     code, told = ci("--shard", "2/2")
     assert code == 0, told
-    assert told.count("\n") == 1
+    assert told.splitlines()[1:] == ["passed: 1 passed"]
 
 
 @pytest.mark.parametrize(

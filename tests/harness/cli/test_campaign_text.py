@@ -39,3 +39,11 @@ def test_silence_has_none() -> None:
     told = format_campaign_summary(summarize_runs([run(0)]))
     assert "seed 0:" not in told
     assert "after a fix" not in told
+
+
+def test_last_line_is_the_verdict():
+    lost = Finding("lost-write", 1, "lost")
+    assert format_campaign_summary(summarize_runs([run(0)])).endswith("\nvalid: no violation in 1 run")
+    assert format_campaign_summary(summarize_runs([run(0), run(1, lost)])).endswith(
+        "\ninvalid: 1 of 2 runs found a violation (lost-write)"
+    )
