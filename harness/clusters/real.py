@@ -110,7 +110,7 @@ class RealCluster(Generic[Node]):
         """The id that tags all resources of this run."""
         self._system = system
         self._foreign = system.programs is not None
-        self._config = config | generate_secrets(system, config) if self._foreign else config
+        self._config: dict[str, Any] = config | generate_secrets(system, config) if self._foreign else config
         self.credentials = Credentials.from_config(self._config)
         self._bugs = bugs
         self._seed = seed

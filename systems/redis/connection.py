@@ -56,7 +56,7 @@ class RedisConnection:
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip, every
                 # write during an outage would have an unknown outcome.
-                reply = await protocol.send(hiredis.pack_command(self._greeting))
+                reply = await protocol.send(hiredis.pack_command(self._greeting))  # type: ignore[arg-type]
                 if isinstance(reply, hiredis.ReplyError) and self._greeting[0] == "AUTH":
                     raise ConnectionError(str(reply))
             except BaseException:

@@ -77,7 +77,7 @@ class DockerCluster(RealCluster[DockerNode]):
             config = config | {system.jars.setting.name: JARS}
         if not is_linux() and is_installation_fetched(system, config):
             raise UserError(
-                f"system '{system.distribution and system.distribution.program}' would be fetched for {get_operating_system_name()}, "
+                f"the server would be fetched for {get_operating_system_name()}, "
                 "which cannot run in a Linux container: set its version to the path of a Linux installation"
             )
         self._installation = locate_selected_installation(system, config)

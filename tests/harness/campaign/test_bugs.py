@@ -223,7 +223,8 @@ def bugs(*words: str) -> tuple[int, str]:
 def test_the_list_and_one_entry() -> None:
     code, told = bugs()
     assert code == 0
-    assert told.count("\n") == len(CATALOGUE)
+    assert told.count("\n") == len(CATALOGUE) + 1
+    assert told.endswith("misconfigurations of system 'broker'\n")
     code, told = bugs("truncate-to-hw")
     assert code == 0
     assert "KIP-101" in told
