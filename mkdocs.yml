@@ -69,6 +69,7 @@ nav:
       - Verdicts: explanation/verdicts.md
       - Reports: how-to/read-a-report.md
       - Replay: how-to/replay.md
+      - Searching a real server: how-to/search-a-real-server.md
       - Shrinking: how-to/shrink-a-failure.md
       - Troubleshooting: how-to/troubleshooting.md
   - Automate:

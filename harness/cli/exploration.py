@@ -98,7 +98,7 @@ def format_verdict(exploration: Exploration) -> str:
 
 
 def _get_coverage_unit(exploration: Exploration) -> str:
-    return "states" if exploration.strategy == "branch" else "points"
+    return {"branch": "states", "enumerate": "features"}.get(exploration.strategy, "points")
 
 
 def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
@@ -113,9 +113,15 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
         + (f"; {exploration.checked} were checked" if exploration.strategy == "branch" else "")
         + (f"; {exploration.unknown} were inconclusive" if exploration.unknown else "")
     )
+    if exploration.sequences:
+        rate = 60 * exploration.sequences / max(exploration.sequence_seconds, 0.01)
+        click.echo(
+            f"{exploration.sequences} sequences, {rate:.1f} per minute of cluster time (without confirmations)"
+        )
     if exploration.inconclusive is not None:
         reason, folder = exploration.inconclusive
-        click.echo(f"first inconclusive branch: {reason}\n  run    {folder and shorten_path(folder)}")
+        unit = "branch" if exploration.strategy == "branch" else "run"
+        click.echo(f"first inconclusive {unit}: {reason}\n  run    {folder and shorten_path(folder)}")
     if exploration.unconfirmed:
         click.echo(
             f"{exploration.unconfirmed} branches had an anomaly that did not recur in an ordinary run: "
@@ -133,6 +139,10 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
         click.echo(f"  {describe_how_to_reach(name, system, spec.workload, spec.nemesis)}")
     for finding, folder in exploration.found:
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
+        for reproduction in (each for each in exploration.reproductions if each.anomaly == finding.name):
+            for line in reproduction.describe_steps():
+                click.echo(f"  steps  {line}")
+            click.echo(f"  hits   {reproduction.describe_hit_rate()}")
         if folder:
             path = shorten_path(folder)
             click.echo(f"  kept   {path}\n  next   chaos shrink {shlex.quote(path)}")

@@ -10,10 +10,11 @@ import click
 
 from ..api.errors import UserError
 from ..api.settings import ANY
-from ..campaign.definition import Test
+from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
+from ..campaign.explore.enumeration.search import EnumeratingSearch
 from ..campaign.explore.search import Exploration, Search
 from ..campaign.journal import Journal, is_journal_of_runs
 from ..campaign.process_pool import ProcessPool
@@ -42,8 +43,9 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 @click.option("--cores", type=click.IntRange(min=1), help="Number of parallel runs.  [default: all cores]")
 @click.option(
     "--strategy",
-    type=click.Choice(["branch", "mutate"]),
-    help="Branch simulations at new states, or mutate whole schedules.  [default: branch, if the test allows it]",
+    type=click.Choice(["branch", "enumerate", "mutate"]),
+    help="Branch simulations at new states, enumerate short sequences of steps, or mutate whole schedules.  "
+    "[default: branch in simulation and enumerate on a real cluster, if the options allow it]",
 )
 @click.option(
     "--executor",
@@ -79,24 +81,27 @@ def command(
     strategy: str | None = None,
     executor: str = LOCAL,
 ) -> int:
-    """Search for anomalies until the budget is spent: keep a checkpoint of a simulation whenever it reaches a
-    new state, and try many short continuations from the rarest states.
+    """Search for anomalies until the budget is spent.
+
+    In simulation, keep a checkpoint whenever a run reaches a new state, and try many short continuations from the
+    rarest states. On a real cluster, try short sequences of steps, such as "isolate the leader, then kill the new
+    one", and reduce a finding to the steps that it needs.
 
     The nemesis limits the kinds of fault. Settings that you have not set are varied within the same guarantees. A
-    test that cannot be branched, such as one on a real cluster, is searched by mutating fault schedules, by
-    default those of partition+kill+pause for 30 s.
+    test that allows neither search, such as a real cluster with --nemesis, --schedule or --time-limit, is searched by
+    mutating fault schedules, by default those of partition+kill+pause for 30 s.
 
     The command prints the growth of coverage, the situations (coverage points) that were never reached, the anomalies
     found, and the verdict as its last line. The exit code is 1 if it found an anomaly. It is 3 if every run was
     inconclusive, or if no mutated run reached the situations that the nemesis targets.
     """
-    is_branching = _should_branch(given, strategy, journal)
-    test = build_test_from_user_options(given, BRANCHING_DEFAULTS if is_branching else DEFAULT_TEST)
+    strategy = _choose_strategy(given, strategy, journal)
+    test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
     spec = mark_random_settings(options.print_chosen_defaults(test).to_run_spec())
     limit = Budget(options.parse_duration_ms(budget, "--budget") / 1000, runs)
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
         observe = partial(draw_search_progress, progress)
-        if is_branching:
+        if strategy == "branch":
             exploration = run_branching_search(
                 spec,
                 limit,
@@ -106,6 +111,13 @@ def command(
                 journal=journal,
                 observe=observe,
             )
+        elif strategy == "enumerate":
+            for flag in ("--executor", "--cores", "--time-limit"):
+                warn_about_ineffective_flags(flag, "with --strategy enumerate")
+            varies_nodes = "nodes" not in parse_test_options(given, Test)
+            exploration = EnumeratingSearch(
+                spec, limit, out.resolve(), varies_nodes=varies_nodes, journal=journal, observe=observe
+            ).run()
         else:
             warn_about_ineffective_flags("--executor", "with --strategy mutate")
             engine = Engine(
@@ -122,20 +134,31 @@ def command(
     return report_exploration(exploration, spec, as_json)
 
 
-def _should_branch(given: dict[str, Any], strategy: str | None, journal: Path | None) -> bool:
-    """Return True for the branching search. Print the reason if the other one is chosen in its place."""
+def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:
+    """Return the name of the search. Print the reason if `mutate` is chosen in place of the default."""
     if strategy == "mutate":
-        return False
-    reason = find_reason_against_branching(
-        build_test_from_user_options(given, BRANCHING_DEFAULTS).test.to_run_spec()
-    )
+        return strategy
+    spec = build_test_from_user_options(given, BRANCHING_DEFAULTS).test.to_run_spec()
+    preferred = strategy or ("branch" if spec.backend == "sim" else "enumerate")
+    if preferred == "branch":
+        reason = find_reason_against_branching(spec)
+    elif spec.schedule is not None:
+        reason = "an enumerating search chooses its own schedules"
+    else:
+        # These options describe the schedules to mutate, which is what they did before there was a choice.
+        has_script = (
+            strategy is None and {"nemesis", "time_limit_ms"} & parse_test_options(given, Test).keys()
+        )
+        reason = (
+            "--nemesis or --time-limit is given (--strategy enumerate overrides this)" if has_script else ""
+        )
     if not reason and journal is not None and is_journal_of_runs(journal):
         reason = f"{journal} is the journal of a search that mutates schedules"
-    if reason and strategy == "branch":
-        raise UserError(f"--strategy branch: {reason}: use --strategy mutate")
+    if reason and strategy:
+        raise UserError(f"--strategy {strategy}: {reason}: use --strategy mutate")
     if reason:
         click.echo(f"chaos: using --strategy mutate, because {reason}", err=True)
-    return not reason
+    return "mutate" if reason else preferred
 
 
 def _save_novel_schedules(folder: Path, exploration: Exploration) -> None:

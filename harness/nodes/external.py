@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
+import os
 import re
 import shutil
 import signal
@@ -39,6 +40,7 @@ from .faketime import SETTING as FAKETIME
 from .faketime import FakedClock
 from .node_file import read_node_environment_file
 from .process import ControlProtocol, NodeEventWriter
+from .server_options import parse_arguments, parse_environment
 from .stray_processes import kill_descendants, stop_adopted_orphan_processes
 
 POLL_INTERVAL_S = 0.2
@@ -63,7 +65,7 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode]) -> None:
     try:
         with make_changes_durable(folder) if file.config.get(DISK_IMAGE.name) else contextlib.nullcontext():
             node = adapter(file)
-            command = list(node.prepare())
+            command = [*node.prepare(), *parse_arguments(file.config)]
         version = str(getattr(node, "version", ""))
         clock = (
             FakedClock(Path(file.events).with_name("faketime")) if file.config.get(FAKETIME.name) else None
@@ -75,6 +77,7 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode]) -> None:
     program = subprocess.Popen(
         command if clock is None else clock.add_libfaketime_to_command(command),
         cwd=folder,
+        env=os.environ | parse_environment(file.config),
         stdin=subprocess.DEVNULL,
         preexec_fn=kill_self_when_parent_exits,
     )

@@ -23,9 +23,10 @@ from ..api.settings import Setting, Value
 from ..api.settings import parse_settings_and_fill_defaults as resolve_settings
 from ..api.spec import FINALS, Spec
 from ..api.system import System
-from ..api.topology import NodeInfo, Topology, make_client_host_names
+from ..api.topology import PROGRAM, NodeInfo, Topology, make_client_host_names
 from ..api.workload import RealDefaults, Workload
 from ..drivers.system import SETTINGS as DRIVER_SETTINGS
+from ..nodes.server_options import validate_server_options
 from . import timeouts
 from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
@@ -142,6 +143,10 @@ def resolve_plan(spec: Spec) -> Plan:
     workload.validate(topology, expanded)
     validate_final_reads_setting(spec, system, workload, config)
     validate_load_options(spec, workload, config)
+    has_own_command = registry.is_adapter_file_path(spec.system) or topology.with_role(PROGRAM)
+    validate_server_options(
+        config, spec.system, is_supported=system.programs is not None and not has_own_command
+    )
     for checker in workload.checkers:
         registry.load("checkers", checker).validate(config)
 

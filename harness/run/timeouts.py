@@ -5,6 +5,7 @@ from __future__ import annotations
 from ..api.settings import Scope, Setting
 from ..drivers.system import SETTINGS as DRIVER_SETTINGS
 from ..faults import ticks
+from ..nodes import server_options
 from . import fault_frequency, high_load, overtime, replica_catch_up, replica_reads
 
 harness = Scope("harness")
@@ -52,6 +53,7 @@ SETTINGS: tuple[Setting, ...] = (
     fault_frequency.SETTING,
     ticks.SETTING,
     overtime.OVERTIME,
+    *server_options.SETTINGS,
     *high_load.SETTINGS,
     *DRIVER_SETTINGS,
     harness(

@@ -9,6 +9,7 @@ from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.events import Event, Leads
 from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.settings import Value
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.jars import JAVA
@@ -28,6 +29,10 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     )
     programs, jars = JAVA, JARS
     settings = SETTINGS
+    explored_settings: Mapping[str, Sequence[Value]] = {
+        "process.roles": ("broker,controller", "broker"),
+        "replica.lag.time.max.ms": (2_000, 1_000, 6_000),
+    }
     declared_events: Sequence[type[Event]] = (Leads,)
     changes = frozenset({"hand-over"})
 

@@ -80,4 +80,5 @@ def _run_and_forward_sigterm(command: list[str]) -> tuple[int, bool]:
 
 
 if __name__ == "__main__":
-    sys.exit(join_cluster(msgspec.json.decode(sys.argv[1], type=JoinPlan)))
+    given = msgspec.json.decode(sys.argv[1], type=JoinPlan)
+    sys.exit(join_cluster(msgspec.structs.replace(given, command=[*given.command, *sys.argv[2:]])))

@@ -10,7 +10,7 @@ from ...harness.adapters.single_leader import SingleLeaderSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
-from ...harness.api.settings import Scope, Setting
+from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
@@ -67,6 +67,11 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     programs: Mapping[str, str] = {"etcd": "etcd-server"}
     distribution = ETCD
     settings = (ETCD.setting, *SETTINGS, FAKETIME)
+    explored_settings: Mapping[str, Sequence[Value]] = {
+        "snapshot-count": (100_000, 100, 10),
+        CATCH_UP_ENTRIES.name: (5_000, 10, 10),
+        "etcd.timeout.ms": (3_000, 8_000),
+    }
     declared_events = (State,)
     changes = frozenset({"hand-over", "join", "leave", "replace"})
     exits_when_removed = True

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+
 from ...harness.adapters.single_leader import Role, SingleLeaderSystem
 from ...harness.api.cluster import Cluster
-from ...harness.api.settings import Scope
+from ...harness.api.settings import Scope, Value
 from ...harness.api.topology import NodeInfo
 from ...harness.nodes.jars import JAVA, Jars
+from ...harness.nodes.server_options import ENVIRONMENT
 from ..clients.zookeeper.system import CLIENT_SETTINGS, KeeperSystem
 
 server = Scope("server")
@@ -47,6 +50,10 @@ class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
     description = "Apache ZooKeeper: linearizable writes, reads from any server (cannot be simulated)"
     programs, jars = JAVA, JARS
     settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS)
+    explored_settings: Mapping[str, Sequence[Value]] = {
+        "tickTime": (500, 200),
+        ENVIRONMENT.name: ("", "JAVA_TOOL_OPTIONS=-Dzookeeper.snapCount=100"),
+    }
     declared_events = (State,)
     node = NodeInfo("z", "server", 0, 2181, ports={"quorum": 2888, "election": 3888})
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from types import ModuleType
@@ -15,8 +15,8 @@ import msgspec
 
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.registry import is_adapter_file_path
-from ...api.settings import Scope, Setting
 from ...files.text import read_text
+from ...api.settings import Scope, Setting, Value
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
 from .toml_file import mask_secrets_in_description, read_description
 
@@ -129,6 +129,18 @@ class Adapter(msgspec.Struct, frozen=True):
                     f"got {default!r}"
                 )
         return tuple(server(name, default, f"Defined in {self.path.name}") for name, default in given.items())
+
+    @property
+    def stress_settings(self) -> Mapping[str, Sequence[Value]]:
+        """The values that `chaos explore` tries for each setting, from the file's `stress_settings`."""
+        given, declared = self.get("stress_settings", {}), {each.name: each for each in self.settings}
+        if not isinstance(given, Mapping) or not all(
+            name in declared and isinstance(values, list | tuple) and values for name, values in given.items()
+        ):
+            raise UserError(
+                f"{self.path}: 'stress_settings' must map names from 'settings' to lists of values, got {given!r}"
+            )
+        return {name: [declared[name].parse(value) for value in values] for name, values in given.items()}
 
     @property
     def failover_duration_setting(self) -> Setting:

@@ -80,6 +80,7 @@ class SingleFileSystem(ExternalSystem):
         declared = self.adapter.get(zero_token.NAME)
         if declared is not None and not isinstance(declared, bool):
             raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
+        self.explored_settings = self.adapter.stress_settings
         self._learned = ClientObservations(declared)
         self._probes = itertools.count(1)
         self.lacking, self._at = "no node has been probed", ""

@@ -14,6 +14,7 @@ from ...api.schedule import Schedule
 from ...api.settings import ANY
 from ...api.spec import Spec
 from ...run.plan import resolve_plan
+from ...run.reproduction import Reproduction
 from ..coverage import required_situations
 from ..engine import Engine, delete_run_directory
 from ..journal import hash_run_spec_and_chaos_version
@@ -71,11 +72,18 @@ class Exploration(msgspec.Struct, kw_only=True):
     """The reason and the run directory of the first branch whose verdict was `unknown`."""
     unconfirmed: int = 0
     """The number of branches whose anomaly did not recur in an ordinary run."""
+    sequences: int = 0
+    """With `enumerate`, the number of sequences that were tried. Their runs took `sequence_seconds`."""
+    sequence_seconds: float = 0.0
+    reproductions: list[Reproduction] = msgspec.field(default_factory=list)
+    """With `enumerate`, the steps and the hit rate of each anomaly in `found`."""
 
     @property
     def is_conclusive(self) -> bool:
         """True if the absence of findings means something: a run got a verdict, and nothing is in doubt."""
         checked = self.checked if self.strategy == "branch" else self.runs
+        if self.strategy == "enumerate" and not self.sequences:
+            return False
         return checked > self.unknown and not self.missed and not self.unconfirmed
 
 

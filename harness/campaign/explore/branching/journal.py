@@ -1,14 +1,17 @@
-"""The journal from which an interrupted branching search resumes. Each finished job appends a line of JSON."""
+"""The journal from which an interrupted branching or enumerating search resumes. Each finished job appends a line of JSON."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from typing import TypeVar
 
 import msgspec
 
 from ....api.errors import UserError
 from .jobs import Branch
+
+Record = TypeVar("Record", bound=msgspec.Struct)
 
 LINE_START = b'{"search":'
 
@@ -31,6 +34,9 @@ class SearchJournal:
         self._path, self.search = path, search
 
     def read_records(self) -> Iterator[JobRecord]:
+        return self.read_records_of(JobRecord)
+
+    def read_records_of(self, type: type[Record]) -> Iterator[Record]:
         """Yield this search's records, skipping incomplete lines. Raises `UserError` for any other file."""
         if self._path is None:
             return
@@ -40,20 +46,20 @@ class SearchJournal:
                 file.seek(0)
                 if not LINE_START.startswith(file.read(len(LINE_START))):
                     raise UserError(
-                        f"--journal {self._path} is not a journal of a branching search: name a new file"
+                        f"--journal {self._path} is not a journal of a branching search or an enumerating one: name a new file"
                     )
                 file.seek(0)
                 line = b"\n"
                 for line in file:
-                    record = _decode_record(line)
-                    if record is not None and record.search == self.search:
+                    record = _decode_record(line, type)
+                    if record is not None and getattr(record, "search", None) == self.search:
                         yield record
                 if not line.endswith(b"\n"):
                     file.write(b"\n")
         except OSError as error:
             raise UserError(f"cannot use --journal {self._path}: {error.strerror}") from None
 
-    def append(self, record: JobRecord) -> None:
+    def append(self, record: msgspec.Struct) -> None:
         if self._path is None:
             return
         try:
@@ -63,8 +69,8 @@ class SearchJournal:
             raise UserError(f"cannot write {self._path}: {error.strerror}") from None
 
 
-def _decode_record(line: bytes) -> JobRecord | None:
+def _decode_record(line: bytes, type: type[Record]) -> Record | None:
     try:
-        return msgspec.json.decode(line, type=JobRecord)
+        return msgspec.json.decode(line, type=type)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None

@@ -38,7 +38,7 @@ def list_requested_kinds(nemesis: str) -> frozenset[str]:
 def choose_fault_kinds(plan: Plan, nemesis: str) -> tuple[str, ...]:
     """Return the fault kinds for the search. `any` includes power loss only if it permits no further anomaly."""
     kinds = set(list_requested_kinds(nemesis))
-    if ANY in parse_nemesis_names(nemesis) and _list_costs(plan, Strain(without_power=1)) != _list_costs(
+    if ANY in parse_nemesis_names(nemesis) and list_costs(plan, Strain(without_power=1)) != list_costs(
         plan, Strain()
     ):
         kinds.discard("power")
@@ -75,13 +75,14 @@ def choose_variant(spec: Spec, number: int) -> Spec:
 def _add_setting_if_safe(spec: Spec, original: Plan, name: str, value: Any) -> Spec:
     changed = msgspec.structs.replace(spec, settings={**spec.settings, name: value})
     try:
-        is_safe = _list_costs(resolve_plan(changed), Strain()) == _list_costs(original, Strain())
+        is_safe = list_costs(resolve_plan(changed), Strain()) == list_costs(original, Strain())
     except UserError:
         is_safe = False
     return changed if is_safe else spec
 
 
-def _list_costs(plan: Plan, strain: Strain) -> list[Cost]:
+def list_costs(plan: Plan, strain: Strain) -> list[Cost]:
+    """Return the anomalies that a plan's settings permit under the given strain."""
     config = plan.spec.config
     strain = msgspec.structs.replace(
         strain, requires=plan.workload.requires, offers=plan.system.offers(config)

@@ -1,0 +1,251 @@
+"""The main loop of the enumerating search: runs batches of sequences, and confirms and reduces findings."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import msgspec
+
+from ....api.errors import UserError
+from ....api.results import Anomaly, Blame, Verdict
+from ....api.spec import Spec
+from ....run.execute import Outcome, execute_spec
+from ....run.overtime import OVERTIME
+from ....run.plan import resolve_plan
+from ....run.reproduction import Reproduction, write_reproduction
+from ...engine import Budget, delete_run_directory
+from ...journal import hash_run_spec_and_chaos_version
+from ...runs import Finding, summarize_run
+from ..branching.journal import SearchJournal
+from ..search import Exploration, KeptRun
+from ..search import Step as Sample
+from .features import collect_features, find_start_times
+from .frontier import Frontier
+from .reduction import list_suspects, reduce_batch
+from .schedules import build_batch
+from .steps import Repertoire, Steps
+from .variants import Variants, find_repertoire, get_timing
+
+FIRST_BATCH, MAX_BATCH = 6, 20
+MIN_BATCH_S = 45
+OVERHEAD_FACTOR = 4
+"""A batch lasts this many times as long as it takes to start the cluster and read its data back."""
+MAX_OVERTIME_MS = 900_000
+
+
+class BatchRecord(msgspec.Struct, frozen=True):
+    """A finished run, as stored in the journal. It holds no settings, which may be secret."""
+
+    search: str
+    batch: int
+    nodes: int
+    sequences: list[tuple[Steps, list[int]]]
+    """The sequences that started, with their features."""
+    main_s: float
+    overhead_s: float
+    situations: list[str]
+    unknown: tuple[str, str | None] | None = None
+    """The reason and the run directory, if the run was inconclusive."""
+    found: list[tuple[Finding, str | None, Reproduction]] = []
+
+
+class EnumeratingSearch:
+    """Searches for anomalies in variations of `spec` until the budget is spent, and stores under `root` the
+    smallest run that shows each. `observe` is called after each batch.
+    """
+
+    def __init__(
+        self,
+        spec: Spec,
+        budget: Budget,
+        root: Path,
+        *,
+        varies_nodes: bool = True,
+        journal: Path | None = None,
+        observe: Callable[[Exploration], object] = lambda exploration: None,
+    ) -> None:
+        self._spec, self._budget, self._root, self._observe = spec, budget, root, observe
+        self._variants = Variants(msgspec.structs.replace(spec, nemesis="none"), varies_nodes=varies_nodes)
+        if not find_repertoire(self._variants.plan, spec.nemesis).primitives:
+            raise UserError(
+                f"--nemesis {spec.nemesis}: backend '{spec.backend}' cannot inject these faults into this "
+                "cluster: choose others, or remove --nemesis"
+            )
+        self._journal = SearchJournal(journal, hash_run_spec_and_chaos_version(spec))
+        self._frontier = Frontier()
+        self._exploration = Exploration(strategy="enumerate")
+        self._next_batch, self._batch_size = 0, FIRST_BATCH
+
+    def run(self) -> Exploration:
+        """Run the search, after resuming from its journal. Raises `UserError` if the cluster cannot start."""
+        exploration, budget = self._exploration, self._budget
+        for record in self._journal.read_records_of(BatchRecord):
+            self._record(record)
+        try:
+            while not (exploration.interrupted or budget.is_out_of_time):
+                if budget.max_runs is not None and exploration.runs >= budget.max_runs:
+                    break
+                self._observe(exploration)
+                self._run_batch()
+        except KeyboardInterrupt:
+            exploration.interrupted = True
+        exploration.seconds = round(budget.elapsed_seconds, 2)
+        situations = self._variants.plan.system.situations
+        exploration.never = [name for name in situations if name not in exploration.reached]
+        return exploration
+
+    def _run_batch(self) -> None:
+        number, self._next_batch = self._next_batch, self._next_batch + 1
+        variant, unproven = self._variants.choose(number)
+        repertoire = find_repertoire(resolve_plan(variant), self._spec.nemesis)
+        rng = random.Random(f"{self._spec.seed}:batch:{number}")
+        batch = self._frontier.choose(repertoire, self._batch_size, rng)
+        if not batch:
+            return
+        try:
+            outcome, times = self._execute(variant, repertoire, batch, self._get_overtime_ms())
+        except UserError:
+            if not unproven:
+                raise
+            self._variants.record_start(unproven, has_started=False)
+            return
+        self._variants.record_start(unproven, has_started=True)
+        result, history, folder = outcome.result, outcome.history, outcome.folder
+        assert history is not None and folder is not None and result.phases is not None
+        start_ns, end_ns = result.phases.main_ns or 0, result.phases.main_end_ns or 0
+        features = collect_features(history, folder, times, result.phases.final_ns or end_ns)
+        found = [
+            self._confirm(anomaly, outcome, variant, repertoire, batch[: len(times) or 1], times)
+            for anomaly in self._list_new_anomalies(outcome)
+        ]
+        is_unknown = result.verdict is Verdict.UNKNOWN or (
+            result.verdict is Verdict.INVALID and result.excess
+        )
+        record = BatchRecord(
+            search=self._journal.search,
+            batch=number,
+            nodes=variant.nodes,
+            sequences=list(zip(batch, features, strict=False)),
+            main_s=(end_ns - start_ns) / 1e9,
+            overhead_s=result.sim_seconds - (end_ns - start_ns) / 1e9,
+            situations=[name for name, count in result.situations.items() if count],
+            unknown=(result.reason or "; ".join(result.remarks), str(folder)) if is_unknown else None,
+            found=found,
+        )
+        self._journal.append(record)
+        if self._record(record):
+            self._exploration.kept.append(KeptRun(outcome.spec, (), self._exploration.runs))
+        self._delete_unless_reported(outcome)
+
+    def _get_overtime_ms(self) -> int:
+        """Return how long the next run may wait for conditions. A real run must end with the budget."""
+        if self._spec.backend == "sim" or (left_s := self._budget.remaining_seconds) is None:
+            return MAX_OVERTIME_MS
+        return max(1, min(MAX_OVERTIME_MS, int(left_s * 1000)))
+
+    def _execute(
+        self, variant: Spec, repertoire: Repertoire, sequences: Sequence[Steps], overtime_ms: int
+    ) -> tuple[Outcome, list[int]]:
+        """Run sequences on a fresh cluster. Return the outcome, and the start time of each that started."""
+        batch = build_batch(sequences, repertoire, get_timing(resolve_plan(variant)), variant.seed)
+        spec = msgspec.structs.replace(
+            variant,
+            schedule=batch.schedule,
+            time_limit_ms=batch.time_limit_ms,
+            settings={OVERTIME.name: overtime_ms} | variant.settings,
+        )
+        outcome = execute_spec(spec, root=self._root)
+        self._exploration.interrupted |= outcome.result.interrupted
+        assert outcome.history is not None
+        return outcome, find_start_times(outcome.history, batch.starts)
+
+    def _list_new_anomalies(self, outcome: Outcome) -> list[Anomaly]:
+        """Return the run's most severe anomaly that has not been reported. Others are often its consequences,
+        and are reported if they occur in a later run.
+        """
+        known = {finding.name for finding, _ in self._exploration.found}
+        anomalies = {a.name: a for a in reversed(outcome.result.anomalies) if a.blame is not Blame.HARNESS}
+        names = [finding.name for finding in summarize_run(outcome).anomalies]
+        return [anomalies[name] for name in names if name in anomalies and name not in known][:1]
+
+    def _confirm(
+        self,
+        anomaly: Anomaly,
+        original: Outcome,
+        variant: Spec,
+        repertoire: Repertoire,
+        batch: Sequence[Steps],
+        times: Sequence[int],
+    ) -> tuple[Finding, str | None, Reproduction]:
+        """Reduce the batch that showed an anomaly. The history proves the anomaly, so the original run is
+        reported even if no fresh cluster shows it again.
+        """
+        best, attempts = original, 0
+
+        def shows_anomaly(sequences: Sequence[Steps]) -> bool:
+            nonlocal best, attempts
+            if self._exploration.interrupted:
+                raise KeyboardInterrupt
+            attempts += 1
+            # The first attempt keeps the seed, which chooses the targets. Others vary it, so that the hit rate
+            # is meaningful in simulation too.
+            fresh = msgspec.structs.replace(variant, seed=variant.seed + attempts - 1)
+            outcome, _ = self._execute(fresh, repertoire, sequences, MAX_OVERTIME_MS)
+            is_hit = any(
+                a.name == anomaly.name and a.blame is anomaly.blame for a in outcome.result.anomalies
+            )
+            best, worse = (outcome, best) if is_hit else (best, outcome)
+            if worse is not original:
+                self._delete_unless_reported(worse)
+            return is_hit
+
+        assert original.history is not None and original.result.phases is not None
+        suspects = list_suspects(anomaly, original.history, times, original.result.phases.main_end_ns or 0)
+        try:
+            sequences, runs, hits = reduce_batch(batch, suspects, shows_anomaly)
+        except (KeyboardInterrupt, UserError) as error:
+            # Neither Ctrl-C nor a cluster that fails to start may lose the finding.
+            self._exploration.interrupted |= isinstance(error, KeyboardInterrupt)
+            best, sequences, runs, hits = original, tuple(batch), 0, 0
+        steps = [[step.describe() for step in sequence] for sequence in sequences]
+        reproduction = Reproduction(anomaly.name, steps, runs, hits)
+        assert best.folder is not None
+        write_reproduction(best.folder, reproduction)
+        finding = next(each for each in summarize_run(best).anomalies if each.name == anomaly.name)
+        return finding, str(best.folder), reproduction
+
+    def _delete_unless_reported(self, outcome: Outcome) -> None:
+        exploration = self._exploration
+        reported = [*exploration.found, exploration.inconclusive or ("", None)]
+        if str(outcome.folder) not in [folder for _, folder in reported]:
+            delete_run_directory(summarize_run(outcome))
+
+    def _record(self, record: BatchRecord) -> bool:
+        """Add a run to the state of the search. Return True if it showed a new feature."""
+        exploration = self._exploration
+        self._next_batch = max(self._next_batch, record.batch + 1)
+        new = sum(self._frontier.add(record.nodes, steps, features) for steps, features in record.sequences)
+        exploration.runs += 1
+        exploration.sequences += len(record.sequences)
+        exploration.sequence_seconds = round(
+            exploration.sequence_seconds + record.main_s + record.overhead_s, 2
+        )
+        exploration.unknown += record.unknown is not None
+        exploration.inconclusive = exploration.inconclusive or record.unknown
+        for name in record.situations:
+            exploration.reached[name] = exploration.reached.get(name, 0) + 1
+        for finding, folder, reproduction in record.found:
+            exploration.found.append((finding, folder))
+            exploration.reproductions.append(reproduction)
+        exploration.seconds = round(self._budget.elapsed_seconds, 2)
+        exploration.curve.append(
+            Sample(
+                exploration.runs, exploration.seconds, len(self._frontier.counts), len(exploration.reached)
+            )
+        )
+        if record.sequences and record.main_s:
+            wanted_s = max(MIN_BATCH_S, OVERHEAD_FACTOR * record.overhead_s)
+            self._batch_size = max(2, min(MAX_BATCH, round(wanted_s * len(record.sequences) / record.main_s)))
+        return bool(new)

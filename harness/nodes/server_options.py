@@ -1,0 +1,50 @@
+"""The settings `server.args` and `server.env`, which pass any flag or variable to a supported server."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+from ..api.errors import UserError
+from ..api.settings import Scope
+
+ARGUMENTS = Scope("harness")(
+    "server.args",
+    "",
+    "Further arguments for the command line of each third-party server, quoted as in a shell",
+)
+ENVIRONMENT = Scope("harness")(
+    "server.env", "", "Further environment variables for each third-party server, as NAME=VALUE words"
+)
+SETTINGS = (ARGUMENTS, ENVIRONMENT)
+
+
+def parse_arguments(config: Mapping[str, Any]) -> list[str]:
+    return _split(ARGUMENTS.name, config)
+
+
+def parse_environment(config: Mapping[str, Any]) -> dict[str, str]:
+    words = _split(ENVIRONMENT.name, config)
+    if not all(re.match(r"[A-Za-z_]\w*=", word) for word in words):
+        raise UserError(
+            f"--set {ENVIRONMENT.name}: expected NAME=VALUE words: quote values that contain spaces"
+        )
+    return {name: value for name, _, value in (word.partition("=") for word in words)}
+
+
+def validate_server_options(config: Mapping[str, Any], system: str, *, is_supported: bool) -> None:
+    """Raise `UserError` if the settings are malformed, or if the system would ignore them."""
+    if (parse_arguments(config) + list(parse_environment(config))) and not is_supported:
+        raise UserError(
+            f"--set {ARGUMENTS.name} and {ENVIRONMENT.name} apply only to the third-party servers that chaos has "
+            f"adapters for: use the settings of '{system}' instead"
+        )
+
+
+def _split(name: str, config: Mapping[str, Any]) -> list[str]:
+    try:
+        return shlex.split(str(config.get(name, "")))
+    except ValueError as error:
+        raise UserError(f"--set {name}: {str(error).lower()}: quote the words as in a shell") from None

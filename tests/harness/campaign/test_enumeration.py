@@ -1,0 +1,153 @@
+"""The enumerating search: its sequences, their schedules, the reduction of findings, and whole searches."""
+
+from __future__ import annotations
+
+import json
+import random
+
+import pytest
+from click.testing import CliRunner
+
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.explore.enumeration import reduction
+from chaos_harness.harness.campaign.explore.enumeration.features import generalize
+from chaos_harness.harness.campaign.explore.enumeration.frontier import Frontier
+from chaos_harness.harness.campaign.explore.enumeration.schedules import Timing, build_batch
+from chaos_harness.harness.campaign.explore.enumeration.steps import (
+    PRIMITIVES,
+    Repertoire,
+    Step,
+    list_extensions,
+)
+from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, find_repertoire
+from chaos_harness.harness.cli.explore import _choose_strategy
+from chaos_harness.harness.cli.group import chaos
+from chaos_harness.harness.run.plan import resolve_plan
+
+REPERTOIRE = Repertoire(3, tuple(Step(name) for name in PRIMITIVES), "orders/0")
+TIMING = Timing(3000, 60_000, 100)
+ISOLATE, KILL, PAUSE = Step("isolate", "leader"), Step("kill", "previous"), Step("pause", "follower")
+
+
+def test_extensions_leave_out_equivalent_and_unsafe_steps():
+    after_power = {steps[1:] for steps in list_extensions((Step("power", "leader"),), REPERTOIRE)}
+    assert {(Step("kill", "leader"),), (Step("heal"), Step("kill", "healed"))} <= after_power
+    assert (KILL,) not in after_power
+    assert not any(step.name == "power" for steps in after_power for step in steps)
+    after_delay = {steps[1:] for steps in list_extensions((Step("slow-in", "leader"),), REPERTOIRE)}
+    assert (KILL,) in after_delay
+    assert (Step("kill", "leader"),) not in after_delay
+
+
+def test_without_roles_no_step_names_one():
+    blind = REPERTOIRE._replace(subject=None)
+    pairs = [pair for single in list_extensions((), blind) for pair in list_extensions(single, blind)]
+    assert {"any", "previous"} <= {step.target for pair in pairs for step in pair}
+    assert not {"leader", "follower"} & {step.target for pair in pairs for step in pair}
+
+
+def test_heal_undoes_the_oldest_fault_and_sequences_do_not_overlap():
+    batch = build_batch(
+        [(ISOLATE, PAUSE, Step("heal"), Step("kill", "leader")), (PAUSE,)], REPERTOIRE, TIMING, 0
+    )
+    cut, pause, kill, second = batch.schedule.faults
+    assert batch.starts == (0, 3)
+    assert pause.at_ms < cut.at_ms + cut.duration_ms < kill.at_ms < pause.at_ms + pause.duration_ms
+    assert kill.at_ms + kill.duration_ms < second.at_ms
+    assert [each.condition for each in pause.start_conditions] == ["leader-changed", "writes"]
+    assert second.start_conditions[0].condition == "healthy"
+
+
+def test_frontier_tries_singles_first_and_never_repeats():
+    frontier, rng, tried = Frontier(), random.Random(0), []
+    for _ in range(6):
+        for steps in frontier.choose(REPERTOIRE, 10, rng):
+            frontier.add(3, steps, [1])
+            tried.append(steps)
+    singles = list_extensions((), REPERTOIRE)
+    assert tried[: len(singles)] == singles
+    assert len(set(tried)) == 60
+
+
+def test_frontier_prefers_rare_features():
+    frontier, rare = Frontier(), (Step("pause", "leader"),)
+    for steps in list_extensions((), REPERTOIRE):
+        frontier.add(3, steps, range(50) if steps == rare else [0])
+    parents = [steps[:1] for steps in frontier.choose(REPERTOIRE, 40, random.Random(0))]
+    assert max(parents, key=parents.count) == rare
+
+
+@pytest.mark.parametrize("suspects", [[1], [0], []])
+def test_reduction_finds_the_needed_steps(suspects):
+    def shows_anomaly(sequences):
+        return any({"isolate", "kill"} <= {step.name for step in steps} for steps in sequences)
+
+    batch = [(PAUSE,), (ISOLATE, KILL, Step("write"), PAUSE), (ISOLATE,)]
+    assert reduction.reduce_batch(batch, suspects, shows_anomaly) == (((ISOLATE, KILL),), 3, 3)
+
+
+def test_removed_step_passes_its_target_on():
+    def shows_anomaly(sequences):
+        return Step("kill", "leader") in sequences[0] or sequences[0] == (ISOLATE, KILL)
+
+    assert reduction.reduce_batch([(ISOLATE, KILL)], [0], shows_anomaly).sequences == (
+        (Step("kill", "leader"),),
+    )
+
+
+def test_anomaly_that_never_recurs_keeps_its_batch():
+    batch = [(PAUSE,), (ISOLATE,)]
+    assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (tuple(batch), 1, 0)
+
+
+def test_log_lines_that_differ_only_in_values_are_one_feature():
+    line = '{"ts":"2026-01-0%sT10:00","msg":"sent snapshot","to":"%s"}'
+    assert generalize(line % (1, "e1")) == generalize(line % (2, "8e9f")) != generalize("applied snapshot")
+
+
+def test_rejected_stress_setting_is_dropped():
+    variants, rejected = Variants(Spec(workload="produce"), varies_nodes=False), ("request.timeout.ms", 1_500)
+    failures = 0
+    for number in range(25):
+        spec, unproven = variants.choose(number)
+        has_started = rejected not in spec.settings.items()
+        variants.record_start(unproven, has_started=has_started)
+        failures += not has_started
+    assert 1 <= failures <= 2
+
+
+def test_repertoire_stays_within_the_guarantees():
+    def list_names(**settings):
+        plan = resolve_plan(Spec(system="quorum", workload="register", settings=settings))
+        return {step.name for step in find_repertoire(plan, "any").primitives}
+
+    assert list_names() - list_names(**{"commitlog.sync": "periodic"}) == {"power"}
+
+
+@pytest.mark.parametrize(
+    ("given", "strategy"),
+    [({}, "branch"), ({"on": "local"}, "enumerate"), ({"on": "local", "nemesis": "kill"}, "mutate")],
+)
+def test_default_strategy(given, strategy):
+    assert _choose_strategy(given, None, None) == strategy
+
+
+@pytest.mark.long
+def test_search_finds_reduces_and_resumes(tmp_path):
+    def explore():
+        options = (
+            "--strategy enumerate --workload produce --set acks=1 --nemesis partition --rate 20 --clients 2"
+        )
+        paths = ["--out", str(tmp_path / "runs"), "--journal", str(tmp_path / "journal")]
+        result = CliRunner().invoke(chaos, ["explore", *options.split(), "--runs", "1", "--json", *paths])
+        assert result.exit_code == 1, result.output
+        return json.loads(result.stdout)
+
+    first = explore()
+    (reproduction,) = first["reproductions"]
+    ((step,),) = reproduction["sequences"]
+    assert (reproduction["anomaly"], reproduction["runs"], "the leader" in step) == ("lost-write", 3, True)
+    runs = sorted((tmp_path / "runs").rglob("result.json"))
+    assert [str(path.parent) for path in runs] == [first["found"][0][1]]
+    assert explore()["found"] == first["found"]
+    assert sorted((tmp_path / "runs").rglob("result.json")) == runs
