@@ -15,6 +15,7 @@ from markupsafe import Markup
 
 from ..harness.files.atomic_write import write_atomically
 from .html import HERE, get_jinja_environment
+from .markdown import LINE_BREAKS, escape_markdown
 
 Answers = Sequence[Mapping[str, Any]]
 MARKS = {"passed": "✅", "failed": "❌", "unknown": "❔"}
@@ -23,8 +24,6 @@ SIGNS = {"passed": "✓", "failed": "✕", "unknown": "?"}
 _NOT_IN_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 _IN_MESSAGES = str.maketrans({"%": "%25", "\r": "%0D", "\n": "%0A"})
 _IN_PROPERTIES = {**_IN_MESSAGES, ord(":"): "%3A", ord(","): "%2C"}
-_MARKDOWN_SYNTAX = re.compile(r"[\\|`*\[\]~$]|(?<![^\W_])_|_(?![^\W_])|#(?=#*\s*$)")
-_LINE_BREAKS = re.compile(r"[\r\n]+")
 MAX_ANNOTATIONS = 10
 """The number of annotations of each severity that GitHub keeps per step."""
 SUMMARY_BYTES = 1 << 20
@@ -63,18 +62,18 @@ def render_markdown_summary(answers: Answers, seconds: float) -> str:
     for answer in answers:
         told = "; ".join([answer["reason"], *answer["notes"]])
         lines.append(
-            f"| {MARKS[answer['outcome']]} | {_escape_markdown_table_cell(answer['name'])} | {answer['runs']} | {_escape_markdown_table_cell(told)} |"
+            f"| {MARKS[answer['outcome']]} | {escape_markdown(answer['name'])} | {answer['runs']} | {escape_markdown(told)} |"
         )
     for answer in answers:
         if answer["failures"]:
             lines += [
                 "",
-                f"### {_escape_markdown_table_cell(answer['name'])}",
+                f"### {escape_markdown(answer['name'])}",
                 "",
                 *(
                     f"- {line}"
                     for line in _describe_failed_runs_of_test(
-                        answer, _escape_markdown_table_cell, _format_markdown_inline_code
+                        answer, escape_markdown, _format_markdown_inline_code
                     )
                 ),
             ]
@@ -166,12 +165,6 @@ def _describe_failed_runs_of_test(
     return lines
 
 
-def _escape_markdown_table_cell(text: str) -> str:
-    """Return Markdown that shows `text` literally, on one line."""
-    escaped = _MARKDOWN_SYNTAX.sub(r"\\\g<0>", _LINE_BREAKS.sub(" ", text))
-    return escaped.replace("&", "&amp;").replace("<", "&lt;")
-
-
 def _format_markdown_inline_code(text: str) -> str:
     fence = "`" * (1 + max(map(len, re.findall("`+", text)), default=0))
-    return f"{fence} {_LINE_BREAKS.sub(' ', text)} {fence}"
+    return f"{fence} {LINE_BREAKS.sub(' ', text)} {fence}"

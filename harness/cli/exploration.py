@@ -145,7 +145,8 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
             click.echo(f"  hits   {reproduction.describe_hit_rate()}")
         if folder:
             path = shorten_path(folder)
-            click.echo(f"  kept   {path}\n  next   chaos shrink {shlex.quote(path)}")
+            command = "chaos report --markdown" if exploration.reproductions else "chaos shrink"
+            click.echo(f"  kept   {path}\n  next   {command} {shlex.quote(path)}")
 
 
 def _downsample_coverage_curve(curve: list[Step]) -> list[Step]:

@@ -1,4 +1,4 @@
-"""`chaos report RUN…`: write the HTML report of stored runs."""
+"""`chaos report RUN…`: write the HTML report or the bug report of stored runs."""
 
 from __future__ import annotations
 
@@ -15,9 +15,15 @@ from . import options
 @click.command("report")
 @click.argument("runs", metavar="RUN…", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--open", "show", is_flag=True, help="Open the report in a browser.")
+@click.option(
+    "--markdown",
+    is_flag=True,
+    help="Write bug-report.md instead: the most severe anomaly as a bug report for an issue tracker.",
+)
 @options.add_debug_option
-def command(runs: tuple[Path, ...], show: bool) -> int:
+def command(runs: tuple[Path, ...], show: bool, markdown: bool = False) -> int:
     """Write report.html into each run directory and print its path.  [default: chaos-runs/latest]"""
+    from ...reports.bug_report import write_bug_report
     from ...reports.html import write_report
     from ..run.execute import load_stored_run_outcome
     from ..run.setting_ablation import verify_stored_suspects
@@ -27,7 +33,7 @@ def command(runs: tuple[Path, ...], show: bool) -> int:
         if (run := load_stored_run_outcome(folder)) is not None:
             verify_stored_suspects(run)
         try:
-            path = write_report(folder)
+            path = write_bug_report(folder) if markdown else write_report(folder)
         except OSError as error:
             raise UserError(f"cannot write the report of {folder}: {error.strerror}") from None
         click.echo(str(path))

@@ -1,0 +1,180 @@
+"""A run's most severe anomaly as a Markdown bug report, for the issue tracker of the system under test."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from ..harness.api.anomalies import get_anomaly_definition
+from ..harness.api.errors import UserError
+from ..harness.api.formatting import format_seconds
+from ..harness.api.history.ops import Operation
+from ..harness.api.masking import mask_secrets_in_text
+from ..harness.api.results import Anomaly
+from ..harness.api.settings import format_setting_value
+from ..harness.files.atomic_write import write_atomically
+from ..harness.histories.fault_intervals import describe_fault_end, describe_fault_start, find_fault_intervals
+from ..harness.run.reproduction import Reproduction, read_reproduction
+from ..harness.run.verdict import RunResult
+from .blame import describe_blame
+from .consequences import severity_sort_key
+from .markdown import escape_markdown, format_code_block
+from .needs import describe_needed_faults
+from .operations import format_operation_on_one_line, operations_by_index
+from .run_directory import Run, read_run_directory
+from .server_logs import select_lines_near
+from .tested import describe_server_failures
+
+FILE = "bug-report.md"
+MAX_OPERATIONS = 20
+MAX_FAULT_EVENTS = 40
+
+
+def write_bug_report(folder: Path) -> Path:
+    """Write the bug report of a stored run, and return its path. Raises `UserError` if there is no anomaly."""
+    run = read_run_directory(folder)
+    try:
+        result = msgspec.convert(run.result, RunResult)
+    except msgspec.ValidationError:
+        raise UserError(f"{folder} has no readable result.json: run `chaos check {folder}` first") from None
+    if not result.anomalies:
+        raise UserError(
+            f"the verdict of {folder} is {result.verdict}, so it has no bug to report: remove --markdown"
+        )
+    write_atomically(folder / FILE, render_bug_report(run, result, read_reproduction(folder)).encode())
+    return folder / FILE
+
+
+def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | None) -> str:
+    confirmed = [each for each in result.anomalies if reproduction and each.name == reproduction.anomaly]
+    anomaly = min(
+        confirmed or result.anomalies,
+        key=lambda each: severity_sort_key(each.name, [msgspec.to_builtins(each)]),
+    )
+    reproduction = reproduction if confirmed else None
+    by_index = operations_by_index(run.history.operations)
+    found = {by_index[index].invoke.index: by_index[index] for index in anomaly.ops if index in by_index}
+    operations = [found[index] for index in sorted(found)]
+    system = " ".join([Path(str(run.spec.get("system", ""))).stem, *result.versions])
+    meaning = get_anomaly_definition(anomaly.name).meaning
+    sections = {
+        "Guarantee": [escape_markdown(result.promise or "The adapter states no guarantee.")],
+        "Versions and configuration": _format_list(_describe_configuration(run, result, system)),
+        "Steps": _describe_steps(run, reproduction),
+        "What happened": _format_list(
+            f"{format_seconds(entry.time)}: {entry.text}"
+            for entry in sorted(anomaly.story, key=lambda e: e.time)
+        ),
+        "Operations that violate the guarantee": _format_operations(operations),
+        "Server logs": _format_logs(run, operations),
+        "Hit rate": [escape_markdown(_describe_hit_rate(run, reproduction))],
+        "Reproduce": _describe_command(run, result),
+        "Incomplete data": _format_list(run.missing),
+    }
+    blocks = [
+        f"# {escape_markdown(f'{system}: {anomaly.name}')}",
+        f"**Summary:** {escape_markdown(anomaly.summary)}",
+        *_format_list(_describe_anomaly(anomaly, meaning, result)),
+    ]
+    for title, content in sections.items():
+        blocks += [f"## {title}", *content] if content else []
+    return mask_secrets_in_text("\n\n".join(blocks)) + "\n"
+
+
+def _format_list(items: Iterable[str]) -> list[str]:
+    lines = [f"- {escape_markdown(item)}" for item in items]
+    return ["\n".join(lines)] if lines else []
+
+
+def _describe_anomaly(anomaly: Anomaly, meaning: str, result: RunResult) -> Iterator[str]:
+    if meaning:
+        yield f"{anomaly.name}: {meaning}"
+    yield f"Attributed to: {anomaly.blame} ({describe_blame(msgspec.to_builtins(anomaly))})"
+    if others := sorted({each.name for each in result.anomalies} - {anomaly.name}):
+        yield f"The same run also shows: {', '.join(others)}"
+
+
+def _describe_configuration(run: Run, result: RunResult, system: str) -> Iterator[str]:
+    spec = run.spec
+    yield f"{system}, {spec.get('nodes')} nodes, backend {spec.get('backend')}"
+    yield f"chaos {result.chaos_version}, workload {spec.get('workload')}, {spec.get('concurrency')} clients"
+    if spec.get("profile"):
+        yield f"Profile: {spec['profile']}"
+    if isinstance(bugs := spec.get("bugs"), list) and bugs:
+        yield f"Injected bugs: {', '.join(map(str, bugs))}"
+    settings = spec.get("settings")
+    for name, value in settings.items() if isinstance(settings, Mapping) else ():
+        yield f"{name}={format_setting_value(value)}"
+    yield "All other settings have the defaults of chaos's adapter (config in spec.json)."
+
+
+def _describe_steps(run: Run, reproduction: Reproduction | None) -> list[str]:
+    events: list[tuple[int, str]] = []
+    for outage in find_fault_intervals(run.history):
+        events.append((outage.start, describe_fault_start(outage)))
+        events += [] if outage.end is None else [(outage.end, describe_fault_end(outage))]
+    lines = [f"{format_seconds(time)}: {text}" for time, text in sorted(events, key=lambda event: event[0])]
+    if len(lines) > MAX_FAULT_EVENTS:
+        lines[MAX_FAULT_EVENTS:] = [
+            f"and {len(lines) - MAX_FAULT_EVENTS} more; `chaos shrink` can reduce them"
+        ]
+    faults = ["The faults of this run were:", *_format_list(lines)] if lines else ["No fault was injected."]
+    if reproduction is None:
+        return faults
+    return ["While the clients are running:", *_format_list(reproduction.describe_steps()), *faults]
+
+
+def _format_operations(operations: list[Operation]) -> list[str]:
+    rows = ["| Start | End | Process | Operation | Outcome | Value |", "|---|---|---|---|---|---|"]
+    for each in operations[:MAX_OPERATIONS]:
+        end = "" if each.completion is None else format_seconds(each.completion.time)
+        name = each.f if each.invoke.key is None else f"{each.f} {each.invoke.key}"
+        cells = (
+            format_seconds(each.start),
+            end,
+            each.process,
+            name,
+            each.outcome,
+            format_operation_on_one_line(each),
+        )
+        rows.append(f"| {' | '.join(escape_markdown(str(cell)) for cell in cells)} |")
+    omitted = len(operations) - MAX_OPERATIONS
+    return (
+        ["\n".join(rows), *[f"{omitted} more are listed in result.json."] * (omitted > 0)]
+        if operations
+        else []
+    )
+
+
+def _format_logs(run: Run, operations: list[Operation]) -> list[str]:
+    moments_us = [time // 1_000 for each in operations for time in (each.start, each.end) if time is not None]
+    excerpt = select_lines_near(run.server_logs, moments_us[: 2 * MAX_OPERATIONS])
+    lines = describe_server_failures(run.result)
+    lines += [f"{time / 1e6:.1f} s {node}: {text}" for time, node, text in excerpt.lines]
+    return ["The lines nearest to these operations:", format_code_block("\n".join(lines))] if lines else []
+
+
+def _describe_hit_rate(run: Run, reproduction: Reproduction | None) -> str:
+    if reproduction is not None:
+        return f"{reproduction.describe_hit_rate().capitalize()}."
+    measured = "; ".join(describe_needed_faults(run.result))
+    return f"{measured}." if measured else "Not measured: this report is based on one run."
+
+
+def _describe_command(run: Run, result: RunResult) -> list[str]:
+    command, replaced = re.subn(
+        r"--schedule ('[^']*'|\S+)", "--schedule schedule.json", result.repro, count=1
+    )
+    faults: Any = run.schedule.get("faults")
+    if not replaced or not isinstance(faults, list):
+        return [format_code_block(command, "sh")] if command else []
+    schedule = '{"faults": [\n' + ",\n".join(f"  {json.dumps(fault)}" for fault in faults) + "\n]}"
+    return [
+        format_code_block(command, "sh"),
+        f"<details><summary>schedule.json</summary>\n\n{format_code_block(schedule, 'json')}\n\n</details>",
+    ]
