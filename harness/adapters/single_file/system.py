@@ -23,6 +23,7 @@ from ...api.settings import Scope
 from ...api.spec import Spec
 from ...api.system import Change, ClusterView, RoleUnknownError
 from ...api.topology import NodeInfo, Topology, make_client_host_names
+from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
 from . import containers, zero_token
 from .adapter import PROBE, Adapter, load_adapter
@@ -81,6 +82,8 @@ class SingleFileSystem(ExternalSystem):
         if declared is not None and not isinstance(declared, bool):
             raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
         self.explored_settings = self.adapter.stress_settings
+        if self.can_read_wall_clock:
+            self.settings += (FAKETIME,)
         self._learned = ClientObservations(declared)
         self._probes = itertools.count(1)
         self.lacking, self._at = "no node has been probed", ""
@@ -184,6 +187,25 @@ class SingleFileSystem(ExternalSystem):
 
     async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
         return await run_admin_action(self._create_operator_client(cluster, node), action)
+
+    @property
+    def can_read_wall_clock(self) -> bool:
+        return callable(self.adapter.get("wall_clock")) and not self.adapter.uses_containers
+
+    async def read_wall_clock(self, cluster: Cluster, node: str) -> float | None:
+        client = self._create_operator_client(cluster, node)
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                seconds = await client.call("wall_clock")
+        except Indeterminate as error:
+            raise OSError(str(error)) from error
+        finally:
+            await client.abort()
+        if not isinstance(seconds, int | float):
+            raise UserError(
+                f"{self.adapter.path}: wall_clock must return Unix time in seconds, got {seconds!r}"
+            )
+        return seconds
 
     def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
         kind = next(kind for kind in PROBED if kind in self.capabilities)

@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ...api.deadlines import await_with_timeout
 from ...api.schedule import Fault, ScenarioStep, Schedule
 from ...api.system import System
 from ...api.topology import PROGRAM
 from ...app.scenarios import SESSION_TIMEOUT, WARM_UP
+from ...faults.conditions import wait_until, wait_until_healthy
 from ...faults.injector import Injector
 from .app_monitor import INPUT_CYCLE_NS, SECOND_NS, AppMonitor
 from .results import INTERRUPTED, Execution
@@ -204,12 +204,11 @@ class ScenarioRunner:
         return self._cluster.now_ns()
 
     async def _wait_until(self, condition: Callable[[], bool], limit_s: float | None = None) -> None:
-        began_ns = self._now_ns()
-        while True:
+        def holds() -> bool:
             self._monitor.update(self._now_ns())
-            if condition() or (limit_s is not None and self._now_ns() - began_ns >= limit_s * SECOND_NS):
-                return
-            await asyncio.sleep(POLL_S)
+            return condition()
+
+        await wait_until(holds, limit_s, POLL_S)
 
     async def _run_warm_up(self) -> None:
         """Wait until the application has produced outputs and all instances have joined. After the first
@@ -353,6 +352,8 @@ class ScenarioRunner:
         the node that triggered the fault, if any.
         """
         fault, pacing, node = step.fault, step.pacing, None
+        if not await self._injector.pacer.wait_to_start(step.position, fault):
+            return None
         injected: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         try:
             if pacing.after:
@@ -403,16 +404,17 @@ class ScenarioRunner:
         return wanted
 
     async def _undo_when_due(self, step: _Step, successor: asyncio.Future[None]) -> None:
-        if step.fault.duration_ms is None:
+        if step.fault.duration_ms is None and not step.fault.end_conditions:
             return
-        began_ns = self._now_ns()
-        wait = f"the {step.fault.kind} fault to end", began_ns + step.fault.duration_ms * 1_000_000
+        began_ns, duration_ms = self._now_ns(), step.fault.duration_ms or 0
+        wait = f"the {step.fault.kind} fault to end", began_ns + duration_ms * 1_000_000
         with self._showing(lambda: wait):
-            await asyncio.sleep(step.fault.duration_ms / 1000)
+            await asyncio.sleep(duration_ms / 1000)
         if step.pacing.until == "next-fault":
             await asyncio.shield(successor)
         elif step.pacing.until == "takeover":
             await self._wait_for_takeover(began_ns)
+        await self._injector.pacer.wait_to_end(step.position, step.fault)
         await asyncio.shield(self._injector.end(step.position))
 
     async def _wait_for_takeover(self, since_ns: int) -> None:
@@ -436,13 +438,9 @@ class ScenarioRunner:
         """
         monitor, since_ns = self._monitor, self._now_ns()
         limit_s = self._config["recovery.timeout.ms"] / 1000
-        healthy = False
         wait = "the cluster to recover", since_ns + int(limit_s * SECOND_NS)
-        with contextlib.suppress(TimeoutError), self._showing(lambda: wait):
-            await await_with_timeout(
-                self._system.recovered(self._cluster), limit_s, simulated=self._injector.site.simulated
-            )
-            healthy = True
+        with self._showing(lambda: wait):
+            healthy = await wait_until_healthy(self._injector.site, limit_s)
         if not healthy:
             return f"the cluster had not recovered after {limit_s:g} s (--set recovery.timeout.ms)"
         if not await self._wait_until_app_works(since_ns):
