@@ -61,9 +61,8 @@ def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | 
     found = {by_index[index].invoke.index: by_index[index] for index in anomaly.ops if index in by_index}
     operations = [found[index] for index in sorted(found)]
     system = " ".join([Path(str(run.spec.get("system", ""))).stem, *result.versions])
-    meaning = get_anomaly_definition(anomaly.name).meaning
     sections = {
-        "Guarantee": [escape_markdown(result.promise or "The adapter states no guarantee.")],
+        "Guarantee": _format_list(_describe_guarantee(anomaly, result)),
         "Versions and configuration": _format_list(_describe_configuration(run, result, system)),
         "Steps": _describe_steps(run, reproduction),
         "What happened": _format_list(
@@ -71,7 +70,7 @@ def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | 
             for entry in sorted(anomaly.story, key=lambda e: e.time)
         ),
         "Operations that violate the guarantee": _format_operations(operations),
-        "Server logs": _format_logs(run, operations),
+        "Server logs": _format_logs(run, anomaly, operations),
         "Hit rate": [escape_markdown(_describe_hit_rate(run, reproduction))],
         "Reproduce": _describe_command(run, result),
         "Incomplete data": _format_list(run.missing),
@@ -79,7 +78,7 @@ def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | 
     blocks = [
         f"# {escape_markdown(f'{system}: {anomaly.name}')}",
         f"**Summary:** {escape_markdown(anomaly.summary)}",
-        *_format_list(_describe_anomaly(anomaly, meaning, result)),
+        *_format_list(_describe_anomaly(anomaly, result)),
     ]
     for title, content in sections.items():
         blocks += [f"## {title}", *content] if content else []
@@ -91,9 +90,14 @@ def _format_list(items: Iterable[str]) -> list[str]:
     return ["\n".join(lines)] if lines else []
 
 
-def _describe_anomaly(anomaly: Anomaly, meaning: str, result: RunResult) -> Iterator[str]:
-    if meaning:
-        yield f"{anomaly.name}: {meaning}"
+def _describe_guarantee(anomaly: Anomaly, result: RunResult) -> Iterator[str]:
+    if result.promise:
+        yield f"The system guarantees: {result.promise}"
+    if meaning := get_anomaly_definition(anomaly.name).meaning:
+        yield f"The violation ({anomaly.name}): {meaning}"
+
+
+def _describe_anomaly(anomaly: Anomaly, result: RunResult) -> Iterator[str]:
     yield f"Attributed to: {anomaly.blame} ({describe_blame(msgspec.to_builtins(anomaly))})"
     if others := sorted({each.name for each in result.anomalies} - {anomaly.name}):
         yield f"The same run also shows: {', '.join(others)}"
@@ -124,7 +128,7 @@ def _describe_steps(run: Run, reproduction: Reproduction | None) -> list[str]:
             f"and {len(lines) - MAX_FAULT_EVENTS} more; `chaos shrink` can reduce them"
         ]
     faults = ["The faults of this run were:", *_format_list(lines)] if lines else ["No fault was injected."]
-    if reproduction is None:
+    if reproduction is None or not lines:
         return faults
     return ["While the clients are running:", *_format_list(reproduction.describe_steps()), *faults]
 
@@ -151,12 +155,14 @@ def _format_operations(operations: list[Operation]) -> list[str]:
     )
 
 
-def _format_logs(run: Run, operations: list[Operation]) -> list[str]:
+def _format_logs(run: Run, anomaly: Anomaly, operations: list[Operation]) -> list[str]:
     moments_us = [time // 1_000 for each in operations for time in (each.start, each.end) if time is not None]
-    excerpt = select_lines_near(run.server_logs, moments_us[: 2 * MAX_OPERATIONS])
+    excerpt = select_lines_near(
+        run.server_logs, [entry.time // 1_000 for entry in anomaly.story] or moments_us[:MAX_OPERATIONS]
+    )
     lines = describe_server_failures(run.result)
     lines += [f"{time / 1e6:.1f} s {node}: {text}" for time, node, text in excerpt.lines]
-    return ["The lines nearest to these operations:", format_code_block("\n".join(lines))] if lines else []
+    return ["The lines nearest to these events:", format_code_block("\n".join(lines))] if lines else []
 
 
 def _describe_hit_rate(run: Run, reproduction: Reproduction | None) -> str:

@@ -58,7 +58,7 @@ def store(folder, *anomalies):
 
 @pytest.fixture
 def failed(tmp_path):
-    story = (TimelineEntry(0, "process 0 writes 1"),)
+    story = (TimelineEntry(2 * 10**9, "process 0 writes 1"),)
     store(tmp_path, Anomaly(name="stale-read", summary="<script>", ops=(0, 3), story=story))
     return tmp_path
 
@@ -68,7 +68,7 @@ def test_report_has_every_part(failed):
     text = write_bug_report(failed).read_text()
     assert text.startswith("# etcd 3.5.1: stale-read\n")
     for part in (
-        "## Guarantee\n\nlinearizable",
+        "guarantees: linearizable",
         "- snapshot-count=10",
         "- kill the leader, then wait",
         "e1 is killed",

@@ -154,7 +154,7 @@ class EnumeratingSearch:
             variant,
             schedule=batch.schedule,
             time_limit_ms=batch.time_limit_ms,
-            settings={OVERTIME.name: overtime_ms} | variant.settings,
+            settings=variant.settings | {OVERTIME.name: overtime_ms},
         )
         outcome = execute_spec(spec, root=self._root)
         self._exploration.interrupted |= outcome.result.interrupted

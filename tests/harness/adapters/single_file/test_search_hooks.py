@@ -17,12 +17,24 @@ from chaos_harness.harness.run.plan import resolve_plan
 
 PLUGINS = Path(__file__).parents[3] / "plugins" / "one_file"
 WALL_CLOCK = """
-def wall_clock(node):
-    from email.utils import parsedate_to_datetime
-    from urllib.request import urlopen
+from email.utils import parsedate_to_datetime
+from urllib.request import urlopen
 
-    with urlopen(f"http://{node.host}:{node.port}/shelf/clock", timeout=2) as response:
-        return parsedate_to_datetime(response.headers["Date"]).timestamp() + 0.5
+start = "python -m http.server {port} --bind {host}"
+values = {}
+
+
+def get(node, key):
+    return values.get(key)
+
+
+def put(node, key, value):
+    values[key] = value
+
+
+def wall_clock(node):
+    with urlopen(f"http://{node.host}:{node.port}/", timeout=5) as response:
+        return parsedate_to_datetime(response.headers["Date"]).timestamp() + 0.9
 """
 
 
