@@ -15,8 +15,8 @@ import msgspec
 
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.registry import is_adapter_file_path
-from ...files.text import read_text
 from ...api.settings import Scope, Setting, Value
+from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
 from .toml_file import mask_secrets_in_description, read_description
 

@@ -58,6 +58,11 @@ def test_heal_undoes_the_oldest_fault_and_sequences_do_not_overlap():
     assert second.start_conditions[0].condition == "healthy"
 
 
+def test_isolation_outlasts_the_timeouts_even_if_writes_succeed():
+    (cut,) = build_batch([(Step("isolate", "any"),)], REPERTOIRE, TIMING, 0).schedule.faults
+    assert cut.duration_ms >= TIMING.failover_ms
+
+
 def test_frontier_tries_singles_first_and_never_repeats():
     frontier, rng, tried = Frontier(), random.Random(0), []
     for _ in range(6):

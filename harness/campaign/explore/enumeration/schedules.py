@@ -92,7 +92,8 @@ class _Builder:
             # The next fault should interrupt the action, at a point that varies with the seed.
             self.now_ms += self._rng.choice((1, 3, 10, 30))
             return
-        self.now_ms += GAP_MS
+        # A node that is unreachable, but running, shows what it does alone only after its timeouts have expired.
+        self.now_ms += self._timing.failover_ms if primitive.kind in ("partition", "pause") else GAP_MS
         if replaces_leader(step) or (step.target == "previous" and primitive.disables and self._has_leaders):
             self._pending.append(self._expect("leader-changed", 2 if replaces_leader(step) else 1))
         if step.target != "all" or not primitive.stops:
