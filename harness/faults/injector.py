@@ -171,7 +171,9 @@ class Injector:
     def _watch_recovery(self) -> contextlib.AbstractContextManager[None]:
         """Check in the background whether real nodes that lost data have caught up, if a later fault cares."""
         faults = self._schedule.faults
-        cares = sum(destroys_data(fault.kind) for fault in faults) > 1 or any(f.conditions for f in faults)
+        kinds = [fault.kind for fault in faults if destroys_data(fault.kind)]
+        is_limited = len(kinds) > 1 and self.tolerance is not None and self.tolerance.get_limit(kinds)
+        cares = is_limited or any(each.condition == "restored" for f in faults for each in f.conditions)
         if self._waiter is None or self.site.system is None or self.site.simulated or not cares:
             return contextlib.nullcontext()
         return self._waiter.watch_recovery()

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from scene import TOPOLOGY, Scene, View, fault
 
+from chaos_harness.harness.api.cluster import Evidence
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.faults.injector import validate_fault_schedule
@@ -113,6 +114,27 @@ def test_writes_counts_acknowledged_writes_since_the_last_fault():
         },
     )
     assert calls[1] == (5.0, "kill n1")
+
+
+def test_behind_counts_missed_writes_without_in_sync_sets():
+    def write(scene):
+        for type in ("invoke", "ok"):
+            scene.injector._writer.append(0, type, "write")
+
+    pause = when(fault("pause", "n1", 1000, 100), end=Condition("behind", count=2))
+    assert play(pause, at={0.5: write, 2: write, 2.99: write})[0] == [(1.0, "pause n1"), (3.0, "resume n1")]
+
+
+@pytest.mark.parametrize(("at_ms", "killed"), [(500, True), (1500, False)])
+def test_admin_running_holds_only_during_the_action(at_ms, killed):
+    class System:
+        async def run_admin_action(self, cluster, action, node):
+            await asyncio.sleep(1)
+            return Evidence(True)
+
+    kill = when(fault("kill", "previous", at_ms), Condition("admin-running", timeout_ms=1000))
+    calls, _ = play(fault("compact", "n2"), kill, scene=Scene(system=System(), timeout_s=5))
+    assert calls[:1] == [(0.5, "kill n2")] * killed
 
 
 def test_logged_matches_new_complete_lines(tmp_path):
