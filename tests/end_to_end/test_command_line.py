@@ -155,7 +155,7 @@ def test_replay_is_the_same_to_the_byte(out: Path) -> None:
     [old] = out.glob("2*")
     replay = call("replay", old, "--out", out)
     assert replay.exit_code == 0, replay.output
-    assert "the same run: identical history and event trace" in replay.stdout
+    assert replay.stdout.startswith("the same run: identical history and event trace")
     lines = (old / "history.jsonl").read_bytes().splitlines(keepends=True)
     (old / "history.jsonl").write_bytes(b"".join(lines[:40]) + lines[40][:9])
     replay = call("replay", old, "--out", out)

@@ -18,6 +18,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.credentials import Credentials, generate_secrets, require_login
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.nodes.external import check_required_executables
+from tests.command_line import invoke
 
 
 def exchange(node, request):
@@ -68,7 +69,7 @@ async def check_nats(node):
         ("postgres", 1, check_postgres),
         ("mariadb", 1, check_mariadb),
         ("rabbitmq", 1, check_rabbitmq),
-        ("nats", 3, check_nats),
+        pytest.param("nats", 3, check_nats, marks=pytest.mark.campaign),  # compiles the server
     ],
 )
 def test_login_required(system, nodes, check):
@@ -116,3 +117,10 @@ def test_password_that_needs_quoting(monkeypatch):
     monkeypatch.setenv("CHAOS_SERVER_PASSWORD", "it's a long password")
     with pytest.raises(UserError, match="letters, digits"):
         generate_secrets(object(), {"server.auth": "required"})
+
+
+def test_up_needs_a_chosen_password(monkeypatch):
+    monkeypatch.delenv("CHAOS_SERVER_PASSWORD", raising=False)
+    result = invoke("up", "redis", "--set", "server.auth=required")
+    assert result.exit_code == 2
+    assert "set CHAOS_SERVER_PASSWORD" in result.output

@@ -16,6 +16,8 @@ from chaos_harness.harness.api.permitted_anomalies import Strain
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.systems.etcd.node import EtcdMember
+from chaos_harness.systems.zookeeper.node import ZooKeeperServer
+from chaos_harness.systems.zookeeper.system import State
 
 
 @pytest.fixture
@@ -79,3 +81,9 @@ def test_kafka_without_eligible_leader_replicas(version, without_power, is_blame
     config = parse_settings_and_fill_defaults(system.settings, {setting: version})
     costs = system.get_permitted_anomalies(config, Strain(without_power=without_power))
     assert (setting in [cost.setting for cost in costs]) == is_blamed
+
+
+def test_new_zookeeper_leader_is_not_shown_in_the_previous_epoch():
+    server = object.__new__(ZooKeeperServer)
+    server._read_state = AsyncMock(side_effect=[State("leader", epoch) for epoch in (1, 2, 2)])
+    assert [asyncio.run(server.look()) for _ in range(3)] == [None, None, State("leader", 2)]

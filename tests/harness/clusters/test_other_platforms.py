@@ -18,6 +18,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.clusters.docker.cluster import DockerCluster
 from chaos_harness.harness.clusters.links.process_sockets import ProcessSockets
 from chaos_harness.harness.clusters.local import LocalBackend
 from chaos_harness.harness.clusters.open_files import raise_open_file_limit
@@ -167,3 +168,12 @@ def test_a_partition_stops_traffic_between_third_party_servers(tmp_path: Path) -
     cut, healed = (each["value"] for each in events if each["process"] == "nemesis" and each["type"] == "ok")
     # Only the links between nodes are cut, so nothing is felt unless their connections were identified.
     assert (cut["verified"], healed["felt"]) == (True, True)
+
+
+@pytest.mark.usefixtures("_macos")
+def test_fetched_server_is_not_mounted_into_a_container(tmp_path):
+    plan = resolve_plan(
+        Spec(system="redis", workload="set", backend="docker", settings={"redis.version": "7"})
+    )
+    with pytest.raises(UserError, match="fetched for macOS"):
+        DockerCluster(None, "", plan.system, plan.topology, plan.spec.config, frozenset(), 0, tmp_path)

@@ -8,6 +8,7 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.nodes.distributions import CondaPackage, Distribution, GoModule, cache
+from chaos_harness.harness.nodes.distributions.cache import InstallError
 
 STORE = Distribution(
     "store", "stored", (CondaPackage("store"), GoModule("example.org/store", since="3.5")), oldest="3.4"
@@ -119,3 +120,9 @@ def test_root_caches_an_unprivileged_server_outside_its_private_home(calls, tmp_
     monkeypatch.setattr(cache, "SYSTEM_CACHE", tmp_path / "system")
     server = Distribution("store", "stored", (CondaPackage("store"),), unprivileged=True)
     assert server.locate_directory({"store.version": "1"}) == tmp_path / "system/packages/store-1"
+
+
+def test_old_go_is_named_as_the_cause(calls, tmp_path):
+    write_executable(tmp_path / "tools" / "go", '#!/bin/sh\necho go version go1.19.8\n[ "$1" = version ]\n')
+    with pytest.raises(InstallError, match=r"Go 1\.19 cannot build recent servers"):
+        GoModule("example.org/store").install("3.5.0", tmp_path / "store", "stored")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -20,3 +21,17 @@ def test_a_version_that_is_not_there_is_told_in_mavens_words(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     with pytest.raises(UserError, match=r"from Maven Central: ledger 9\.9 was not found$"):
         Jars("ledger", "1.0", ("org:ledger:{}",)).locate_directory({"ledger.version": "9.9"})
+
+
+def test_checksums_are_strict_and_the_timeout_is_the_setting(tmp_path, monkeypatch):
+    def run(command, *, timeout, **options):
+        assert "--strict-checksums" in command
+        raise subprocess.TimeoutExpired(command, timeout)
+
+    monkeypatch.setattr("shutil.which", lambda name: name)
+    monkeypatch.setattr("subprocess.run", run)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    with pytest.raises(UserError, match="timed out after 900 s"):
+        Jars("ledger", "1", ("org:ledger:{}",)).locate_directory(
+            {"ledger.version": "1", "start.timeout.ms": 900_000}
+        )
