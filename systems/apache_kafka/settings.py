@@ -4,6 +4,8 @@ where to get the Kafka JAR files.
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from ...harness.api.settings import Scope
 from ...harness.nodes.jars import Jars
 from ..broker.protocol.request_matching import API_KEYS
@@ -18,7 +20,12 @@ ROLES = Scope("broker")(
     "With `broker`, a single controller runs as a separate process and can elect any surviving broker",
     choices=("broker,controller", "broker"),
 )
-KAFKA = tuple(setting for setting in BROKER if setting.name not in AS_KAFKA)
+KAFKA = tuple(
+    # Apache Kafka 4 rejects the tiny segments that the bundled broker tries.
+    replace(setting, varies=(setting.default,)) if setting.name == "log.segment.bytes" else setting
+    for setting in BROKER
+    if setting.name not in AS_KAFKA
+)
 FEATURES: tuple[str, ...] = ("transaction.version", "eligible.leader.replicas.version")
 """The Kafka settings that are applied when a node's log directory is formatted."""
 LATE_REQUEST = Scope("harness")(

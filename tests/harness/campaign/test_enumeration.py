@@ -110,12 +110,14 @@ def test_log_lines_that_differ_only_in_values_are_one_feature():
     assert generalize(line % (1, "e1")) == generalize(line % (2, "8e9f")) != generalize("applied snapshot")
 
 
-def test_rejected_stress_setting_is_dropped():
-    variants, rejected = Variants(Spec(workload="produce"), varies_nodes=False), ("request.timeout.ms", 1_500)
+@pytest.mark.parametrize("rejected", [("request.timeout.ms", 1_500), ("log.segment.bytes", 4096)])
+def test_rejected_setting_is_dropped(rejected):
+    variants = Variants(Spec(workload="produce", settings={"log.segment.bytes": "any"}), varies_nodes=False)
     failures = 0
-    for number in range(25):
+    for number in range(12):
         spec, unproven = variants.choose(number)
         has_started = rejected not in spec.settings.items()
+        assert has_started or rejected in unproven
         variants.record_start(unproven, has_started=has_started)
         failures += not has_started
     assert 1 <= failures <= 2

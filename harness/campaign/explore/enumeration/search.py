@@ -11,7 +11,8 @@ import msgspec
 from ....api.errors import UserError
 from ....api.results import Anomaly, Blame, Verdict
 from ....api.spec import Spec
-from ....run.execute import Outcome, execute_spec
+from ....run import store
+from ....run.execute import Outcome, execute_and_check_planned_run
 from ....run.overtime import OVERTIME
 from ....run.plan import resolve_plan
 from ....run.reproduction import Reproduction, write_reproduction
@@ -104,12 +105,17 @@ class EnumeratingSearch:
         batch = self._frontier.choose(repertoire, self._batch_size, rng)
         if not batch:
             return
+        folders: list[Path] = []
         try:
-            outcome, times = self._execute(variant, repertoire, batch, self._get_overtime_ms())
+            outcome, times = self._execute(
+                variant, repertoire, batch, self._get_overtime_ms(), folders.append
+            )
         except UserError:
             if not unproven:
                 raise
             self._variants.record_start(unproven, has_started=False)
+            for each in filter(Path.exists, folders):
+                store.remove_run_directory(each)
             return
         self._variants.record_start(unproven, has_started=True)
         result, history, folder = outcome.result, outcome.history, outcome.folder
@@ -146,7 +152,12 @@ class EnumeratingSearch:
         return max(1, min(MAX_OVERTIME_MS, int(left_s * 1000)))
 
     def _execute(
-        self, variant: Spec, repertoire: Repertoire, sequences: Sequence[Steps], overtime_ms: int
+        self,
+        variant: Spec,
+        repertoire: Repertoire,
+        sequences: Sequence[Steps],
+        overtime_ms: int,
+        begun: Callable[[Path], None] | None = None,
     ) -> tuple[Outcome, list[int]]:
         """Run sequences on a fresh cluster. Return the outcome, and the start time of each that started."""
         batch = build_batch(sequences, repertoire, get_timing(resolve_plan(variant)), variant.seed)
@@ -156,7 +167,7 @@ class EnumeratingSearch:
             time_limit_ms=batch.time_limit_ms,
             settings=variant.settings | {OVERTIME.name: overtime_ms},
         )
-        outcome = execute_spec(spec, root=self._root)
+        outcome = execute_and_check_planned_run(resolve_plan(spec), asked=spec, root=self._root, begun=begun)
         self._exploration.interrupted |= outcome.result.interrupted
         assert outcome.history is not None
         return outcome, find_start_times(outcome.history, batch.starts)

@@ -54,13 +54,18 @@ class Variants:
         """Return the specification of a run without its schedule, and the choices that have yet to work."""
         rng, base = random.Random(f"{self._spec.seed}:variant:{number}"), self.plan.spec
         spec = msgspec.structs.replace(self._spec, seed=self._spec.seed + number)
-        spec = msgspec.structs.replace(spec, settings=spec.settings | dict(resolve_plan(spec).drawn))
+        drawn = resolve_plan(spec).drawn
+        spec = msgspec.structs.replace(
+            spec, settings={k: v for k, v in spec.settings.items() if k not in drawn}
+        )
+        defaults = resolve_plan(spec).spec.config
+        choices = [(name, value) for name, value in drawn.items() if value != defaults[name]]
         spec = self._change_if_safe(spec, rate=spec.rate or base.rate * rng.choice(RATE_FACTORS))
         spec = self._change_if_safe(
             spec, concurrency=spec.concurrency or base.concurrency * rng.choice(CLIENT_FACTORS)
         )
         unproven: list[Choice] = []
-        for choice in self._draw_choices(number, rng):
+        for choice in (*self._draw_choices(number, rng), *choices):
             is_new = choice not in self._working
             if choice in self._rejected or (is_new and unproven and self._is_cautious):
                 continue
