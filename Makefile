@@ -7,7 +7,7 @@ PYTEST := $(BIN)/pytest $(TEST_FLAGS)
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: kafka-clients install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
-	check-properties check-audit check-published-bugs check-sanitizers docs screenshots site clean
+	check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -86,6 +86,10 @@ check-properties: $(VENV)/installed
 # Audit the twelve sample configurations and their fixes, and compare four of them with Apache Kafka.
 check-audit: $(VENV)/installed
 	$(PYTEST) -m campaign tests/end_to_end/test_audit.py
+
+# Corrupt 200 observations in runs of each workload, and verify that the checkers report every one.
+check-mutants: $(VENV)/installed
+	PYTHONHASHSEED=0 $(BIN)/pytest -s -m campaign tests/checkers/mutation
 
 # Reproduce every entry of docs/reference/published-bugs.md. Run it as root, for the disk faults.
 check-published-bugs: $(VENV)/installed

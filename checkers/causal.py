@@ -38,6 +38,7 @@ from .violations import (
     find_nullable_keys,
     quote_value,
     result_from_violations,
+    succeeded_before,
 )
 
 FUNCTIONS = frozenset({"write", "read", "final-read", "txn"})
@@ -74,6 +75,8 @@ class CausalChecker(Checker):
         }
         events = [event for event in events if event.key not in emptied]
         found, events = _link_reads_to_writes(events, _index_failed_writes(every))
+        # Only the history of a run is known to be in order of time. Others may list each session separately.
+        found += _find_premature_reads(events) if context.workload and not context.foreign else []
         clocks, cyclic = _compute_vector_clocks(events, sessions)
         if cyclic:
             found += _report_shortest_cycle(events, cyclic)
@@ -159,6 +162,23 @@ def _index_failed_writes(every: list[Operation]) -> dict[tuple[Any, Any], Operat
         for writes, key, value in _iter_accesses(operation)
         if writes
     }
+
+
+def _find_premature_reads(events: list[_Event]) -> list[Violation]:
+    """Find reads that ended before the write of their value began."""
+    return [
+        Violation(
+            name="ThinAirRead",
+            where=describe_key(read.key, "register"),
+            sentence=f"process {read.operation.process} read {quote_value(read.value)}{_key_suffix(read.key)}, whose write had not begun yet",
+            operations=(read.operation, events[read.source].operation),
+            value=read.value,
+        )
+        for read in events
+        if read.source >= 0
+        and read.operation.process != events[read.source].operation.process  # That is a causal cycle.
+        and succeeded_before(read.operation, events[read.source].operation)
+    ]
 
 
 def _link_reads_to_writes(

@@ -11,7 +11,7 @@ indeterminate delete has since removed.
 
 This verifies the log cleaner, which must keep the last committed record of each key, and must keep a
 tombstone until all readers have had time to see it. A value that was put once must also have the same offset
-in all views.
+in its acknowledgement and in all views. A view during the run must reflect the writes below its own end offsets.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from ..harness.api.results import Result
 from .log.operations import OPERATIONS
 from .violations import (
     Violation,
+    deduplicate_operations,
     describe_key,
     quote_value,
     result_from_violations,
@@ -71,16 +72,10 @@ class CompactionChecker(Checker):
                 if operation.invoke.value is not None:
                     of_key.by_value.setdefault(str(operation.invoke.value), []).append(operation)
         views = [o for o in history.operations if o.f == "view" and o.outcome == "ok"]
-        judged = [
-            v
-            for v in views
-            if _get_extra_field_of_completion(v, "final")
-            and _get_extra_field_of_completion(v, "reached")
-            and not _get_extra_field_of_completion(v, "hidden")
-        ]
+        judged = [view for view in views if _is_complete(view)]
         found = [violation for view in views for violation in _find_unwritten_values(view, keys)]
         kept_ms = float(context.config.get("log.cleaner.delete.retention.ms", DELETE_RETENTION_MS))
-        for view in judged:
+        for view in views:
             found += _find_outdated_reads(view, keys, _ViewReader(view, views, kept_ms))
         found += _find_moved_records(views, keys)
         acknowledged = sum(o.outcome == "ok" for of_key in keys.values() for o in of_key.every)
@@ -115,10 +110,6 @@ class CompactionChecker(Checker):
         )
 
 
-def _get_extra_field_of_completion(view: Operation, name: str) -> object:
-    return None if view.completion is None else view.completion.extra.get(name)
-
-
 def _get_acknowledged_offset(operation: Operation) -> int | None:
     offset = None if operation.completion is None else operation.completion.extra.get("offset")
     return None if offset is None or int(offset) < 0 else int(offset)
@@ -150,6 +141,23 @@ class _ViewReader:
         return False
 
 
+def _is_complete(view: Operation) -> bool:
+    """Return True if `view` was read to the end of the topic after the faults had ended."""
+    extra = {} if view.completion is None else view.completion.extra
+    return bool(extra.get("final") and extra.get("reached") and not extra.get("hidden"))
+
+
+def _has_passed(view: Operation, write: Operation) -> bool:
+    """Return True if the reader of `view` has read past the offset of `write`."""
+    assert view.completion is not None
+    if _is_complete(view):
+        return True
+    # During faults, a deposed leader may report an old end offset, so only that offset is binding.
+    offset, ends = _get_acknowledged_offset(write), view.completion.extra.get("ends", {})
+    end = int(ends.get(write.invoke.extra.get("partition"), 0))
+    return bool(view.completion.extra.get("reached")) and offset is not None and offset < end
+
+
 def _find_outdated_reads(
     view: Operation, keys: Mapping[str, KeyWrites], reader: _ViewReader
 ) -> list[Violation]:
@@ -160,7 +168,11 @@ def _find_outdated_reads(
     shown: Mapping[str, tuple[int, str]] = view.completion.value
     found: list[Violation] = []
     for key, writes in keys.items():
-        known = [o for o in writes.every if o.outcome == "ok" and succeeded_before(o, view)]
+        # The cleaner may have removed a record in favour of a later one that the reader has not reached yet.
+        begun = (o for o in writes.every if o.outcome != "fail" and o.invoke.index < view.completion.index)
+        if not all(_has_passed(view, o) for o in begun):
+            continue
+        known = [o for o in writes.every if succeeded_before(o, view)]
         if key not in shown:
             lost = _find_undeleted_write(writes, known, view)
             if lost is not None:
@@ -258,15 +270,23 @@ def _find_moved_records(views: list[Operation], keys: Mapping[str, KeyWrites]) -
                 continue
             record = key, str(value)
             at, earlier = first.setdefault(record, (offset, view))
+            acknowledged = _get_acknowledged_offset(write) if write.outcome == "ok" else None
+            if at == offset and acknowledged is not None:
+                at, earlier = acknowledged, write
+            shown = (
+                "it was acknowledged at"
+                if earlier is write
+                else f"the view of process {earlier.process} shows it from"
+            )
             if at != offset and record not in found:
                 found[record] = Violation(
                     name="duplicate",
                     where=describe_key(key, "table"),
                     sentence=(
-                        f"process {write.process} put {quote_value(value)} once, but the view of process {earlier.process} shows "
-                        f"it from offset {at} and the view of process {view.process} from offset {offset}"
+                        f"process {write.process} put {quote_value(value)} once, but {shown} offset {at} and "
+                        f"the view of process {view.process} {'shows it ' * (earlier is write)}from offset {offset}"
                     ),
-                    operations=(write, earlier, view),
+                    operations=deduplicate_operations((write, earlier, view)),
                     value=value,
                 )
     return list(found.values())
@@ -277,11 +297,13 @@ def _find_unwritten_values(view: Operation, keys: Mapping[str, KeyWrites]) -> li
     found: list[Violation] = []
     for key, (offset, value) in view.completion.value.items():
         write = keys[key].find_operation_that_wrote_value(str(value)) if key in keys else None
+        if write is not None and write.invoke.index > view.completion.index:
+            write = None
         if write is not None and write.outcome != "fail":
             continue
         name = "phantom-read" if write is None else "aborted-read"
         why = (
-            "which was never written to this key"
+            "which had not been written to this key"
             if write is None
             else f"whose write by process {write.process} had failed"
         )

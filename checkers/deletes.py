@@ -8,8 +8,9 @@ A delete removes every write that completed before the delete began. A `final-re
 has healed and quiesced, must not return such a write. During the run, such a read may just be stale, so it is
 an anomaly only if an earlier read had already seen the deletion.
 
-A write is lost if no other update followed or overlapped it and no `final-read` returns it. It is then
-shadowed by an older update, such as a tombstone from a node whose clock was ahead.
+A write is lost if each `final-read` returns the result of an update that had completed before the write began.
+It is then shadowed by an older update, such as a tombstone from a node whose clock was ahead. An element is lost
+if it was never removed and no `final-read` has it. No read may return what was not written.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
+from .elements import SetHistory
+from .unwritten_reads import find_reads_of_unwritten_values
 from .violations import (
     Violation,
     describe_key,
@@ -46,8 +49,10 @@ class DeletesChecker(Checker):
     description = "deleted keys and removed elements do not come back, and writes after a delete survive"
     operations: Mapping[str, str] = {name: name for name in FUNCTIONS}
     anomalies: Mapping[str, str] = {
-        **get_anomaly_descriptions("resurrected-delete", "resurrected-element"),
-        "lost-write": "the last write of a key is hidden by an older update, although no update was concurrent with the write",
+        **get_anomaly_descriptions(
+            "resurrected-delete", "resurrected-element", "phantom-read", "aborted-read", "duplicate"
+        ),
+        "lost-write": "an acknowledged write is hidden by an older update, or an element that was never removed is missing",
     }
 
     def check(self, history: History, context: CheckContext) -> Result:
@@ -65,11 +70,19 @@ class DeletesChecker(Checker):
                 found += _find_read_of_deleted_value(
                     "resurrected-delete", describe_key(key, "key"), value, writes, deletes, reads, having
                 )
-            found += _find_missing_write(
-                describe_key(key, "key"),
-                select_operations_not_failed(operations, "write", "delete"),
-                select_successful_operations(reads, "final-read"),
-            )
+            names = {o.f for o in operations}
+            if names & {"add", "remove"}:
+                found += _check_elements(key, operations) if names.isdisjoint({"write", "delete"}) else []
+            else:
+                found += _find_missing_write(
+                    describe_key(key, "key"),
+                    select_operations_not_failed(operations, "write", "delete"),
+                    select_successful_operations(reads, "final-read"),
+                )
+                # A set that was only read looks like a key.
+                found += find_reads_of_unwritten_values(
+                    o for o in operations if o.f == "write" or o.value != []
+                )
             removes = _group_operations_by_value(select_successful_operations(operations, "remove"))
             having = _index_reads_by_value(reads, elements=True)
             for element, adds in _group_operations_by_value(
@@ -149,27 +162,38 @@ def _find_read_of_deleted_value(
     return []
 
 
+def _check_elements(key: Any, operations: Sequence[Operation]) -> list[Violation]:
+    elements = SetHistory(key, operations)
+    return [
+        *elements.find_lost_elements("lost-write"),
+        *elements.find_unexpected_elements(),
+        *elements.find_duplicate_elements_in_reads(),
+    ]
+
+
 def _find_missing_write(
     place: str, changes: Sequence[Operation], finals: Sequence[Operation]
 ) -> list[Violation]:
-    """Return a `lost-write` violation if the key's last write is missing from all final reads, or from all
-    final reads at one replica.
-
-    The write must have begun after all other updates of the key had completed.
+    """Return a `lost-write` violation if all final reads, or all at one replica, return something older than the
+    key's last acknowledged write. A value that was deleted since is left to `_find_read_of_deleted_value`, unless
+    that write came after the delete.
     """
-    if not changes:
+    last = max(select_successful_operations(changes, "write"), key=lambda o: o.invoke.index, default=None)
+    if last is None:
         return []
-    last = max(changes, key=lambda change: change.invoke.index)
+    older = [change for change in changes if succeeded_before(change, last)]
+    possible = {
+        make_hashable(change.invoke.value) if change.f == "write" else None
+        for change in changes
+        if not succeeded_before(change, last)
+    }
+    if any(succeeded_before(last, delete) for delete in select_successful_operations(changes, "delete")):
+        possible |= {make_hashable(change.invoke.value) for change in older}
     later = [read for read in finals if succeeded_before(last, read)]
-    others = [change for change in changes if change is not last]
-    if last.f != "write" or not later or not all(succeeded_before(change, last) for change in others):
-        return []
-    read = find_proving_read(
-        later, lambda final: make_hashable(final.value) == make_hashable(last.invoke.value)
-    )
+    read = find_proving_read(later, lambda final: make_hashable(final.value) in possible) if later else None
     if read is None:
         return []
-    earlier = max(others, key=lambda change: change.invoke.index, default=None)
+    earlier = max(older, key=lambda change: change.invoke.index, default=None)
     after = "" if earlier is None else f", after the previous {earlier.f} had completed"
     return [
         Violation(

@@ -14,6 +14,7 @@ retention removed before a consumer reached them count as lost, and are attribut
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -44,6 +45,8 @@ class Processor:
     given: dict[tuple[str, Any], list[Operation]] = field(default_factory=dict)
     unsure: int = 0
     """The number of polls with an unknown outcome."""
+    unsure_until: float = -1
+    """The history index at which the last of those polls ended. None of them returned a record sent later."""
     offsets: dict[tuple[str, Any], list[int]] = field(default_factory=dict)
     """The offsets at which each record was received. A log may contain a record twice."""
     looked: bool = True
@@ -135,6 +138,8 @@ def collect_destinations(operations: Iterable[Operation]) -> list[Processor]:
         own = groups_of.get(operation.process)
         for reader in [own] if own is not None else groups.values():
             reader.unsure += 1
+            ended = math.inf if operation.completion is None else operation.completion.index
+            reader.unsure_until = max(reader.unsure_until, ended)
     used = [database] if database.position or database.given else []
     return [*(groups[name] for name in sorted(groups)), *used]
 
@@ -170,6 +175,14 @@ def _find_lost_records(seen: Observations, processor: Processor) -> tuple[list[V
                     )
             found += _find_records_lost_to_retention(seen, processor, partition, operation)
     if found and processor.unsure:
+        # The first operation of a violation is the record's send, if the history has one.
+        certain = [
+            one
+            for one in found
+            if len(one.operations) > 1 and one.operations[0].invoke.index > processor.unsure_until
+        ]
+        if certain:
+            return certain, doubt
         return [], (
             f"{processor.name} has no recorded delivery of {len(found)} records, but {processor.unsure} of its polls with "
             "unknown outcome may have returned them"

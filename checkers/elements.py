@@ -10,7 +10,7 @@ read is treated as final, as in Jepsen's set checker.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from ..harness.api.history.ops import Operation
@@ -41,10 +41,16 @@ class SetHistory:
     """The operations on the set stored under one key, indexed by element."""
 
     def __init__(
-        self, key: Any, operations: Sequence[Operation], *, last_is_final: bool = False, excerpt: bool = False
+        self,
+        key: Any,
+        operations: Sequence[Operation],
+        *,
+        last_is_final: bool = False,
+        excerpt: bool = False,
+        strays: Iterable[Any] = (),
     ) -> None:
         """Index the set's operations by element. If `excerpt` is set, the operations cover only some
-        elements, and all other elements in reads are ignored.
+        elements, and all other elements in reads are ignored, except the `strays`.
         """
         self.where = describe_key(key, "set")
         self.adds = _group_operations_by_set_element(select_operations_not_failed(operations, "add"))
@@ -54,7 +60,7 @@ class SetHistory:
         self.removes = _group_operations_by_set_element(select_operations_not_failed(operations, "remove"))
         self.reads = select_successful_operations(operations, "read", "final-read")
         self.finals = self.reads[-1:] if last_is_final else [o for o in self.reads if o.f == "final-read"]
-        keep = frozenset(self.adds).intersection if excerpt else frozenset
+        keep = frozenset((*self.adds, *strays)).intersection if excerpt else frozenset
         self.contents = {o.invoke.index: keep(make_hashable([*get_returned_list(o)])) for o in self.reads}
         self.acknowledged = {
             element: next(o for o in adds if o.outcome == "ok")
@@ -193,8 +199,9 @@ class SetHistory:
         found: list[Violation] = []
         told: set[Any] = set()
         for read in self.reads:
-            elements = [make_hashable(e) for e in read.value or ()]
-            if len(elements) == len(self.contents[read.invoke.index]):
+            contents = self.contents[read.invoke.index]
+            elements = [*filter(contents.__contains__, make_hashable([*(read.value or ())]))]
+            if len(elements) == len(contents):
                 continue
             seen: set[Any] = set()
             for element in elements:

@@ -8,7 +8,8 @@ A consumer must not resume below any commit that was acknowledged before its fet
 commit: a stalled consumer can wake up and commit an old offset, and nothing fences it. Such a commit explains
 a regression only if it has exactly the fetched offset and had not completed when the acknowledged commit
 began. A commit that timed out may take effect at any time after it was sent, and a consumer that disappeared
-may have made unreported commits.
+may have made an unreported commit in its own partitions, beyond the position that it had reached and up to the
+last record that was sent by then.
 """
 
 from __future__ import annotations
@@ -18,8 +19,11 @@ from collections.abc import Iterable
 import msgspec
 
 from ..harness.api.anomalies import Cause
-from ..harness.api.history.ops import Operation
+from ..harness.api.history.ops import Operation, Process
 from .violations import Violation
+
+_Unreported = tuple[Operation, dict[str, int]]
+"""An operation that never reported its result, with the positions that its process had reported before."""
 
 
 class _Commit(msgspec.Struct, frozen=True):
@@ -40,30 +44,53 @@ def find_offset_regressions(operations: Iterable[Operation]) -> list[Violation]:
     """Return a violation for each partition in which a consumer resumed below an acknowledged commit."""
     commits: dict[str, list[_Commit]] = {}
     fetches: list[tuple[str, int, Operation]] = []
-    untold: list[Operation] = []
+    untold: list[_Unreported] = []
+    positions: dict[Process, dict[str, int]] = {}
+    sent_at: dict[tuple[str, int], int] = {}
     for operation in operations:
+        extra = {} if operation.completion is None else operation.completion.extra
+        if operation.f == "send" and extra.get("offset") is not None:
+            sent_at.setdefault((str(operation.invoke.key), int(extra["offset"])), operation.invoke.index)
         if operation.f != "sink":
             continue
-        extra = {} if operation.completion is None else operation.completion.extra
         lost_sight_of = operation.outcome == "info" and "commits" not in extra and "resumed" not in extra
-        untold += [operation] if lost_sight_of else []
+        own = positions.setdefault(operation.process, {})
+        untold += [(operation, dict(own))] if lost_sight_of else []
         fetches += [(str(p), int(offset), operation) for p, offset in extra.get("resumed", ())]
+        own.update((str(p), int(offset)) for p, offset in extra.get("resumed", ()))
         for commit in extra.get("commits", ()):
             for partition, offset in commit["offsets"]:
+                own[str(partition)] = int(offset)
                 commits.setdefault(str(partition), []).append(
                     _Commit(int(offset), str(commit["outcome"]), operation)
                 )
     return [
         violation
         for partition, offset, operation in fetches
-        if (violation := _check_fetch(partition, offset, operation, commits.get(partition, ()), untold))
+        if (
+            violation := _check_fetch(
+                partition,
+                offset,
+                operation,
+                commits.get(partition, ()),
+                untold,
+                sent_at.get((partition, offset - 1), -1),
+            )
+        )
     ]
 
 
 def _check_fetch(
-    partition: str, offset: int, fetch: Operation, commits: Iterable[_Commit], untold: Iterable[Operation]
+    partition: str,
+    offset: int,
+    fetch: Operation,
+    commits: Iterable[_Commit],
+    untold: Iterable[_Unreported],
+    sent_at: int,
 ) -> Violation | None:
-    asked = fetch.invoke.index
+    """Check one fetch. `sent_at` is the history index at which the record before `offset` was sent, or -1."""
+    assert fetch.completion is not None, "only a completion reports a fetched offset"
+    asked, answered = fetch.invoke.index, fetch.completion.index
     before = [
         c
         for c in commits
@@ -77,11 +104,18 @@ def _check_fetch(
     begun = highest.operation.invoke.index
     set_back = any(
         c.offset == offset
+        and c.operation.invoke.index < answered
         and (c.history_index_of_completion is None or c.history_index_of_completion > begun)
         for c in commits
     )
-    # An unreported commit can explain any offset except 0, which means that nothing was committed.
-    if set_back or (offset > 0 and any(o.invoke.index < asked for o in untold)):
+    # A process that has reported no position yet may have resumed anywhere in the partitions of its pipeline.
+    unreported = any(
+        o.invoke.index < answered
+        and (o.completion is None or o.completion.index > sent_at)
+        and (offset > own.get(partition, offset) if own else offset > 0 and o.invoke.key == fetch.invoke.key)
+        for o, own in untold
+    )
+    if set_back or unreported:
         return None
     had = "no committed offset" if offset == 0 else f"committed offset {offset}"
     return Violation(

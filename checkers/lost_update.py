@@ -25,7 +25,9 @@ from .violations import result_from_violations, select_operations_not_failed
 class LostUpdateChecker(Checker):
     description = "the final value reflects every acknowledged read-modify-write operation"
     operations = OPERATIONS
-    anomalies: Mapping[str, str] = get_anomaly_descriptions("lost-update", "phantom-read", "aborted-read")
+    anomalies: Mapping[str, str] = get_anomaly_descriptions(
+        "lost-update", "phantom-read", "aborted-read", "duplicate"
+    )
 
     def check(self, history: History, context: CheckContext) -> Result:
         every = [o for o in history.operations if o.f in OPERATIONS.values()]
@@ -33,7 +35,11 @@ class LostUpdateChecker(Checker):
         found = [
             v
             for one in sets
-            for v in (*one.find_lost_elements("lost-update"), *one.find_unexpected_elements())
+            for v in (
+                *one.find_lost_elements("lost-update"),
+                *one.find_unexpected_elements(),
+                *one.find_duplicate_elements_in_reads(),
+            )
         ]
         acknowledged = sum(len(one.acknowledged) for one in sets)
         return result_from_violations(

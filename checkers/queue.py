@@ -21,6 +21,7 @@ imported history has no `drain`, its last dequeue counts as one if it found the 
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
@@ -361,10 +362,12 @@ class _QueueHistory:
         `element`, because it began after the element's enqueue and all its deliveries.
         """
         there = [*self.given.get(element, ()), *([put] if put.outcome == "ok" else [])]
-        return next(
-            (d for d in self.drains if there and all(succeeded_before(o, d) for o in there)),
-            None,
-        )
+        if not there:
+            return None
+        # The drains are in order of invocation.
+        ended = max(map(_get_history_index_of_completion, there))
+        place = bisect_right(self.drains, ended, key=lambda drain: drain.invoke.index)
+        return self.drains[place] if place < len(self.drains) else None
 
     def _make_lost_element_violation(self, element: Any, put: Operation, drain: Operation) -> Violation:
         given, takes = self.given.get(element), self.takes.get(element, ())

@@ -53,14 +53,16 @@ class RowsChecker(Checker):
 
 def _find_invalid_row_reads(key: Any, operations: list[Operation]) -> list[Violation]:
     writes = select_operations_not_failed(operations, "write")
-    rows = {make_hashable(o.invoke.value) for o in writes}
+    rows = {make_hashable(o.invoke.value): o for o in reversed(writes)}
     by_column: dict[Any, Operation] = {}
     for write in writes:
         for column in list_column_names_and_values(write.invoke.value):
             by_column.setdefault(column, write)
     found: list[Violation] = []
     for read in select_successful_operations(operations, "read", "final-read"):
-        if read.value is None or make_hashable(read.value) in rows:
+        assert read.completion is not None
+        whole = rows.get(make_hashable(read.value))
+        if read.value is None or (whole is not None and whole.invoke.index < read.completion.index):
             continue
         sources = [by_column.get(column) for column in list_column_names_and_values(read.value)]
         known = deduplicate_operations(source for source in sources if source is not None)
@@ -73,6 +75,8 @@ def _find_invalid_row_reads(key: Any, operations: list[Operation]) -> list[Viola
         )
         if mixed and len(known) == 1:
             what = f"which is not the whole row that {writers} wrote"
+        if whole is not None:
+            mixed, what = False, "whose write had not begun yet"
         found.append(
             Violation(
                 name="mixed-row" if mixed else "phantom-read",

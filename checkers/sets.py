@@ -20,7 +20,7 @@ from ..harness.api.checker import CheckContext
 from ..harness.api.history.history import History
 from ..harness.api.history.integers import Flags
 from ..harness.api.history.ops import Operation
-from ..harness.api.history.tables import TableHistory
+from ..harness.api.history.tables import TableHistory, decode_scalars_to_python_values
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
 from .elements import (
@@ -78,8 +78,8 @@ class SetChecker(TableChecker):
         if whole is None or late is None:
             return None
         missed, _ = whole.mask_missed(whole.acknowledged_at, whole.is_final)
-        sets = _load_suspects(history, whole, missed | whole.mask_resurrected())
-        found = [v for s in sets for v in (*s.find_lost_elements("lost-write"), *s.find_resurrected())]
+        sets = _load_suspects(history, whole, missed | whole.is_irregular | whole.mask_resurrected())
+        found = [v for s in sets for v in (*s.find_lost_elements("lost-write"), *_find_extra_elements(s))]
         doubt = describe_adds_after_final_read(late) or next(
             filter(None, (s.describe_disagreement() for s in sets)), None
         )
@@ -128,7 +128,7 @@ class SetFullChecker(TableChecker):
             v
             for s in sets
             for v in (
-                *s.find_resurrected(),
+                *_find_extra_elements(s),
                 *_classify_outcomes(s, outcomes),
             )
         ]
@@ -169,8 +169,18 @@ def _load_suspects(history: TableHistory, whole: SetTable, suspects: Flags) -> l
     """
     table = history.table
     by_key = group_operations_by_key(history.load_operations(whole.select_suspect_rows(suspects)))
+    strays: dict[Any, set[Any]] = {}
+    keys, cells = whole.strays
+    for key, value in zip(keys.tolist(), decode_scalars_to_python_values(cells, table.tokens), strict=True):
+        strays.setdefault(table.keys[key], set()).add(value)
     return [
-        SetHistory(key, by_key[key], last_is_final=not has_final_reads(table), excerpt=True)
+        SetHistory(
+            key,
+            by_key[key],
+            last_is_final=not has_final_reads(table),
+            excerpt=True,
+            strays=strays.get(key, ()),
+        )
         for key in (table.list_keys_of_operations(*OPERATIONS.values()) if by_key else ())
         if key in by_key
     ]

@@ -74,7 +74,7 @@ def _check_continuity(
 ) -> list[Violation]:
     got = frozenset(polled)
     operations = (before, turn.operation) if before is not turn.operation else (turn.operation,)
-    if polled[0] < position or polled != sorted(polled):
+    if polled[0] < position or polled != sorted(got):
         return [
             Violation(
                 name="nonmonotonic-poll",

@@ -29,7 +29,7 @@ from .lost import (
 )
 from .observations import Observations, collect_observations
 from .operations import OPERATIONS
-from .poll_order import find_position_jumps
+from .poll_order import find_disordered_batches, find_position_jumps
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
 from .version_order import values_by_offset
@@ -138,6 +138,7 @@ def find_anomalies(
         findings += find_duplicate_records(seen, partition, orders[name])
         findings += find_conflicting_offsets(seen, partition)
         findings += find_vanished_reads(seen, partition)
+        findings += find_disordered_batches(seen, partition)
         findings += find_aborted_reads(seen, partition)
         findings += find_phantom_reads(seen, partition)
         findings += find_reordered_sends(seen, partition, orders[name], lost.get(name, ()))

@@ -1,8 +1,8 @@
 """A columnar index of a log history: the writes, reads and final read of each partition.
 
 It is built from `send`, `poll`, `end-offset` and `final-read` operations, from the inputs (reads) and outputs
-(writes) of `transfer`, and from the sends and polls within `txn`. Other operations are ignored. An
-operation's key names its partition. Jepsen's Kafka workload records `send` and `poll` in the `txn` format,
+(writes) of `transfer`, from the sends and polls within `txn`, and from the records that `consume` and `sink`
+received. Other operations are ignored. An operation's key names its partition. Jepsen's Kafka workload records `send` and `poll` in the `txn` format,
 and uses `assign` and `subscribe` to record which partitions a process reads.
 """
 
@@ -258,6 +258,8 @@ def _add_log_operation_to_index(
                 _record_log_start_offset(seen.get_or_add_partition(str(name)), position, int(begins))
             if records or started is not None:
                 seen.polls.append(Poll(position, started, records))
+        case "consume" | "sink" if completion is not None:
+            _add_read_records_to_index(seen, position, _parse_records(completion.value or []))
         case "end-offset" if completion is not None and completion.type == "ok":
             for name, end in completion.value:
                 seen.get_or_add_partition(str(name)).ends.append((position, int(end), False))

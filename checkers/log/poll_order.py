@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ...harness.api.history.ops import Process
 from ..findings import Finding
-from .observations import Observations, Poll, Value
+from .observations import Observations, Partition, Poll, Value
 from .version_order import did_every_send_of_value_fail
 
 
@@ -43,8 +43,7 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
       histories.
     - A jump in a partition that was reassigned at an unknown point between the polls of one transaction.
 
-    Transfers are not checked here. They rewind on purpose, and the `exactly-once` checker detects their
-    skips.
+    Other readers rewind on purpose between operations; see `find_disordered_batches`.
     """
     known = {name: _visible_offsets(seen, name, order) for name, order in orders.items()}
     stood: dict[tuple[Process, str], _ConsumerPosition] = {}
@@ -58,6 +57,31 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
                 unsure.add(name)
             stood[process, name] = _ConsumerPosition(start, None, start)
         findings += _check_continuity(seen, poll, process, orders, known, stood, unsure)
+    return findings
+
+
+def find_disordered_batches(seen: Observations, partition: Partition) -> list[Finding]:
+    """Find batches of records in which the offsets do not increase, or begin before the requested offset.
+
+    This covers final reads and the inputs of pipelines. Polls and the turns of group members have stricter checks.
+    """
+    findings: list[Finding] = []
+    reads, current, expected = partition.reads, None, 0
+    for offset, value, position in zip(reads.offset, reads.value, reads.operation, strict=True):
+        operation = seen.operations[position]
+        # An imported final read may list its records in any order.
+        if operation.f not in ("transfer", "sink") and (operation.f != "final-read" or seen.foreign):
+            continue
+        if position != current:
+            current, expected = position, int(operation.invoke.extra.get("from", 0))
+        if offset < expected:
+            batch = Poll(position, None, [])
+            findings.append(
+                _jump_finding(
+                    seen, "nonmonotonic-poll", batch, partition.name, (offset, value), expected, None
+                )
+            )
+        expected = offset + 1
     return findings
 
 

@@ -1,5 +1,5 @@
 """An array-based filter that finds the set elements needing a detailed check: those that may have been
-lost, appeared late or reappeared after removal.
+lost, appeared late or early, were repeated, were never added, or reappeared after removal.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _BATCH: Final = 1 << 19
 
 @dataclass(frozen=True, slots=True)
 class SetTable:
-    """The operations on all sets of a history in which no read has an unexpected or repeated element."""
+    """The operations on all sets of a history."""
 
     table: Table
     index: ElementIndex
@@ -37,6 +37,10 @@ class SetTable:
     """The elements that the reads returned."""
     seen_by: Ints
     """For each entry of `seen`, its read's position in `reads`."""
+    is_irregular: Flags
+    """For each element, whether a read returned it twice or before its add began."""
+    strays: tuple[Ints, Ints]
+    """The keys and encoded values of the elements that reads returned although no add can have added them."""
 
     @property
     def mask_acknowledged(self) -> Flags:
@@ -81,13 +85,19 @@ class SetTable:
 
     def select_suspect_rows(self, suspects: Flags) -> Ints:
         """Return the table rows needed to check the set elements in `suspects`: their adds and removes,
-        and all reads of their sets.
+        and all reads of their sets. The same goes for the `strays`.
         """
-        reads = self.reads[np.isin(self.table.key[self.reads], self.index.key[suspects])]
-        return np.sort(np.concatenate((self.changes[suspects[self.changed]], reads)))
+        table, (keys, cells) = self.table, self.strays
+        reads = self.reads[np.isin(table.key[self.reads], np.append(self.index.key[suspects], keys))]
+        failed = np.flatnonzero(table.mask_operations("add") & (table.outcome == FAIL))
+        element = self.index.find_element_ids(table.key[failed], table.asked[failed])
+        failed = failed[
+            np.where(element < 0, np.isin(table.asked[failed], cells), self.is_irregular[element])
+        ]
+        return np.sort(np.concatenate((self.changes[suspects[self.changed]], reads, failed)))
 
     def classify_elements(self) -> tuple[Flags, dict[str, int]]:
-        """Return a boolean mask of the set elements that a read missed after they were known to exist.
+        """Return a boolean mask of the set elements that are irregular, or that a read missed after they existed.
         Also return the `set-full` checker's outcomes for all other elements.
         """
         first_seen = find_minimum_per_group(
@@ -95,6 +105,7 @@ class SetTable:
         )
         known_at = np.minimum(self.acknowledged_at, first_seen)
         missed, later = self.mask_missed(known_at, np.ones(len(self.reads), dtype=np.bool_))
+        missed |= self.is_irregular
         rest, acknowledged = ~missed & ~self.is_removed, self.mask_acknowledged
         unread = (later == 0) & (first_seen == NEVER)
         outcomes = {
@@ -108,7 +119,7 @@ class SetTable:
 
 def build_set_table(table: Table) -> SetTable | None:
     """Index a history's set operations by element. Return None if the history is unsupported: no add
-    succeeded, an element is not a scalar, or a read has a duplicate or unexpected element.
+    succeeded, or an element is not a scalar.
     """
     changes = np.flatnonzero(table.mask_operations("add", "remove") & (table.outcome != FAIL))
     is_add = table.mask_operations("add")[changes]
@@ -122,13 +133,14 @@ def build_set_table(table: Table) -> SetTable | None:
         return None
     index = ElementIndex(table.key[adds], table.asked[adds])
     changed = index.find_element_ids(table.key[changes], table.asked[changes])
-    seen, seen_by = _find_ids_of_elements_in_reads(table, index, reads[nonempty], results[nonempty])
+    seen, seen_by, strays = _find_ids_of_elements_in_reads(table, index, reads[nonempty], results[nonempty])
     seen_by = nonempty[seen_by]
     begun_at = find_minimum_per_group(len(index), changed[is_add], table.start[adds])
-    if (seen < 0).any() or (begun_at[seen] > table.end[reads][seen_by]).any():
-        return None
+    is_irregular = np.zeros(len(index), dtype=np.bool_)
+    is_irregular[seen[begun_at[seen] > table.end[reads][seen_by]]] = True
     if len(sort_and_deduplicate(seen_by * len(index) + seen)) < len(seen):
-        return None
+        pairs, counts = np.unique(seen_by * len(index) + seen, return_counts=True)
+        is_irregular[pairs[counts > 1] % len(index)] = True
     succeeded = table.outcome[adds] == OK
     first = find_minimum_per_group(len(index), changed[is_add][succeeded], adds[succeeded])
     is_removed = np.zeros(len(index), dtype=np.bool_)
@@ -147,6 +159,8 @@ def build_set_table(table: Table) -> SetTable | None:
         is_final=is_final,
         seen=seen,
         seen_by=seen_by,
+        is_irregular=is_irregular,
+        strays=strays,
     )
 
 
@@ -157,14 +171,21 @@ def has_final_reads(table: Table) -> bool:
 
 def _find_ids_of_elements_in_reads(
     table: Table, index: ElementIndex, reads: Ints, lists: Ints
-) -> tuple[Ints, Ints]:
+) -> tuple[Ints, Ints, tuple[Ints, Ints]]:
     """Return the id of each set element in the read results (`lists`), and the index of the read that
-    returned it.
+    returned it. Elements without an id are returned separately, as keys and encoded values.
     """
     places, owner = table.groups.locate_elements(lists)
     keys = table.key[reads]
+    strays = [np.zeros(0, dtype=np.int64)]
     # Each batch overwrites its part of `places`, which bounds the memory for intermediate arrays.
     for start in range(0, len(places), _BATCH):
         part = slice(start, start + _BATCH)
-        places[part] = index.find_element_ids(keys[owner[part]], table.groups.elements[places[part]])
-    return places, owner
+        cells = table.groups.elements[places[part]]
+        places[part] = index.find_element_ids(keys[owner[part]], cells)
+        strays.append(cells[places[part] < 0])
+    is_stray = places < 0
+    stray_keys = keys[owner[is_stray]]
+    if len(stray_keys):
+        places, owner = places[~is_stray], owner[~is_stray]
+    return places, owner, (stray_keys, np.concatenate(strays))

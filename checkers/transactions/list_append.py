@@ -22,6 +22,7 @@ from .anomalies.lists import (
     report_future_reads,
     report_intermediate_reads,
     report_lost_updates,
+    report_repeated_own_appends,
 )
 from .graph import RW, WR, WW, OperationEdges, build_graph_from_operations
 from .micro_operations import INFO, OK, WRITE, Flags, Ints, Transactions, format_list
@@ -54,6 +55,7 @@ def infer_list_dependencies(txns: Transactions) -> Inference:
         reads, orders = remove_rolled_back(txns, reads, orders, written_by, directs)
     usable = mask_possible_appends(txns, orders)
     report_bad_elements(txns, reads, orders, directs)
+    report_repeated_own_appends(txns, own, reads, orders, directs)
     report_aborted_reads(txns, reads, orders, directs)
     report_dirty_updates(txns, orders, directs)
     committed = txns.outcome == OK

@@ -268,7 +268,8 @@ def _load_translation(path: Path, judge: Checker, context: CheckContext) -> Read
     if type(judge).read is Checker.read or not translation.is_worth_translating(path):
         return None
     report = sampling.inspect_first_records(path, ("edn", "csv"))
-    translated = report and translation.translate_to_json_lines(path, str(report.applied.format))
+    sets = "add" in judge.operations  # Checkers of lists must be able to reject a set.
+    translated = report and translation.translate_to_json_lines(path, str(report.applied.format), sets=sets)
     json_report = translated and sampling.inspect_first_records(translated)
     if not (report and translated and json_report):
         return None

@@ -21,7 +21,7 @@ def violations(history: History) -> set[Violation]:
     for name in partitions:
         log = Naive(operations, name)
         found |= log.absent() | log.duplicates() | log.disputed() | log.vanished() | log.dirty()
-        found |= log.reordered() | log.jumps() | log.shrunk()
+        found |= log.reordered() | log.jumps() | log.disordered() | log.shrunk()
     return found
 
 
@@ -253,6 +253,17 @@ class Naive:
                     if skipped:
                         found.add(("int-poll-skip" if inside else "poll-skip", name, value, offset))
                 due, inside = offset + 1, True
+        return found
+
+    def disordered(self) -> set[Violation]:
+        found: set[Violation] = set()
+        for read in (o for o in self.operations if o.f == "final-read"):
+            own = [record for record in records(read) if record[0] == self.name]
+            previous = [read.invoke.extra.get("from", 0) - 1, *(offset for _, offset, _ in own)]
+            pairs = zip(own, previous, strict=False)
+            found |= {
+                ("nonmonotonic-poll", name, value, at) for (name, at, value), last in pairs if at <= last
+            }
         return found
 
     def shrunk(self) -> set[Violation]:

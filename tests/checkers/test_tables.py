@@ -124,3 +124,25 @@ def test_shortcuts_for_large_arrays_agree_with_numpy(width: int, ascending: bool
     codes, distinct = integers.ids_by_first_appearance(values)
     assert distinct.tolist() == list(dict.fromkeys(values.tolist()))
     assert np.array_equal(distinct[codes], values)
+
+
+@pytest.mark.parametrize("checker", ["set", "set-full"])
+@pytest.mark.parametrize(
+    ("result", "anomaly"), [([1, 7], "phantom-read"), ([1, 2], "aborted-read"), ([1, 1], "duplicate")]
+)
+def test_an_unexpected_element_does_not_load_the_whole_history(
+    checker, result, anomaly, tmp_path, monkeypatch
+):
+    calls = [("add", 1, "ok", 1), ("add", 2, "fail", 2), ("read", None, "ok", result)]
+    events = [(f, *event) for f, argument, *end in calls for event in (("invoke", argument), end)]
+    path = tmp_path / "events.jsonl"
+    path.write_bytes(
+        b"".join(
+            msgspec.json.encode({"index": n, "time": n, "process": 0, "type": kind, "f": f, "value": value})
+            + b"\n"
+            for n, (f, kind, value) in enumerate(events)
+        )
+    )
+    monkeypatch.setattr(tables, "read_history", None)
+    [found] = check_file(path, checker, CheckContext(foreign=True))["results"]
+    assert [one["name"] for one in found["anomalies"]] == [anomaly]

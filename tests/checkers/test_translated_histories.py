@@ -149,3 +149,21 @@ def test_the_temporary_file_lasts_as_long_as_the_history(tmp_path, monkeypatch):
     del checked
     gc.collect()
     assert not list(tmp_path.glob("chaos-history-*"))
+
+
+@pytest.mark.parametrize("elements", ["3 1 2", "9 3 1", ':b "a}" 2', "2 1 2", "2 1", "[2] 1"])
+def test_a_set_that_is_read_takes_the_fast_path(elements, tmp_path, monkeypatch):
+    calls = [*((":add", n, n) for n in (1, 2, 3)), (":read", "nil", f"#{{{elements}}}")]
+    events = [
+        (kind, f, value) for f, *values in calls for kind, value in zip(("invoke", "ok"), values, strict=True)
+    ]
+    path = tmp_path / "history.edn"
+    path.write_text(
+        "".join(
+            f"{{:index {n}, :time {n}, :process 0, :type :{kind}, :f {f}, :value {value}}}\n"
+            for n, (kind, f, value) in enumerate(events)
+        )
+    )
+    expected, _ = check_file(path, "set")
+    monkeypatch.setattr(translation, "MIN_FILE_BYTES", 0)
+    assert check_file(path, "set") == (expected, "[" not in elements)

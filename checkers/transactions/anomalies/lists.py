@@ -31,6 +31,44 @@ def report_bad_elements(
         )
 
 
+def report_repeated_own_appends(
+    txns: Transactions, own: OwnWrites, reads: ListReads, orders: ListVersionOrders, directs: DirectAnomalies
+) -> None:
+    """Report each read that ends with its transaction's appends and also has one of them further up.
+
+    The version order sees only the first copy, because it is built from reads without their own appends.
+    """
+    rows = np.flatnonzero(own.before[reads.op] > 0)
+    rows = rows[
+        orders.agrees[rows] & (txns.length[reads.op[rows]] - reads.length[rows] == own.before[reads.op[rows]])
+    ]
+    place = np.full(len(txns.kind), len(orders.write), dtype=np.int64)
+    known = np.flatnonzero(orders.write >= 0)
+    place[orders.write[known]] = known
+    read = reads.op[rows]
+    end, write = orders.begin[txns.key[read]] + reads.length[rows], own.previous_write[read]
+    found: list[tuple[int, int]] = []
+    while len(read):
+        twice = place[write] < end
+        found += zip(read[twice].tolist(), write[twice].tolist(), strict=True)
+        more = ~twice & (own.previous_write[write] >= 0)
+        read, end, write = read[more], end[more], own.previous_write[write[more]]
+    directs.record_anomaly_occurrences(
+        "duplicate-elements", len(found), (_describe_repeated_append(txns, *pair) for pair in found)
+    )
+
+
+def _describe_repeated_append(txns: Transactions, op: int, write: int) -> DirectAnomaly:
+    txn = int(txns.txn[op])
+    key, value = format_key(txns.keys[int(txns.key[op])]), txns.decode_value(int(txns.value[write]))
+    return DirectAnomaly(
+        "duplicate-elements",
+        (txn,),
+        (op, write),
+        f"{txns.format_transaction_name(txn)} read {key} = {format_list(txns.get_list_returned_by_read(op))} with {value!r} in it, twice",
+    )
+
+
 def key_at_position(orders: ListVersionOrders, place: int) -> int:
     return int(np.searchsorted(orders.begin, place, side="right")) - 1
 

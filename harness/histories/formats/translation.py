@@ -1,7 +1,7 @@
 """Translates a large EDN or CSV file of standard events to JSON lines, which the checkers' fast loaders read.
 
 C code translates the common lines, and the format's Python parser the others. A file with anything that JSON cannot
-express, such as a set or a decimal cell, is left to the general reader.
+express, such as a decimal cell or a nested set, is left to the general reader.
 """
 
 from __future__ import annotations
@@ -9,8 +9,10 @@ from __future__ import annotations
 import csv
 import ctypes
 import os
+import re
 import tempfile
 import weakref
+from collections.abc import Callable
 from pathlib import Path, PosixPath
 from typing import Any, BinaryIO, Final
 
@@ -21,6 +23,7 @@ from ...api.errors import UserError
 from ...api.history.history import FIELDS
 from ...api.history.limits import MAX_IN_MEMORY_FILE_BYTES, MAX_LINE_BYTES, MEGABYTE
 from ...api.history.ops import NEMESIS
+from ...api.history.pairs import convert_set_to_sorted_list
 from . import edn, table
 
 SOURCE: Final = Path(__file__).with_name("translation.c")
@@ -29,6 +32,7 @@ MIN_FILE_BYTES = MEGABYTE
 CHUNK_BYTES: Final = MEGABYTE
 _GROWTH: Final = 8
 """The room for the translation of a chunk, as a multiple of its size. Lines that do not fit go to Python."""
+_SET_VALUE: Final = re.compile(rb':value #\{((?:[^"{}]++|"[^"]*+")*+)\}')
 
 
 class _Untranslatable(Exception):
@@ -43,16 +47,16 @@ def is_worth_translating(path: Path) -> bool:
     return path.is_file() and MIN_FILE_BYTES <= path.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES
 
 
-def translate_to_json_lines(path: Path, format: str) -> Path | None:
+def translate_to_json_lines(path: Path, format: str, *, sets: bool = False) -> Path | None:
     """Return a temporary file with the events of an `edn` or `csv` file, or None if they cannot be translated.
-    The file is deleted when the returned object is.
+    The file is deleted when the returned object is. With `sets`, a value that is a set becomes a sorted list.
     """
     try:
         descriptor, name = tempfile.mkstemp(prefix="chaos-history-", suffix=".jsonl")
         translated = _TemporaryPath(name)
         weakref.finalize(translated, Path(name).unlink, missing_ok=True)
         with os.fdopen(descriptor, "wb") as target, path.open("rb") as source:
-            _translate_file(source, target, _read_header(source) if format == "csv" else None)
+            _translate_file(source, target, _read_header(source) if format == "csv" else None, sets)
     except (_Untranslatable, OSError, UserError, ValueError, TypeError, OverflowError, csv.Error):
         return None
     return translated
@@ -65,7 +69,7 @@ def _read_header(source: BinaryIO) -> list[str]:
     return names
 
 
-def _translate_file(source: BinaryIO, target: BinaryIO, columns: list[str] | None) -> None:
+def _translate_file(source: BinaryIO, target: BinaryIO, columns: list[str] | None, sets: bool) -> None:
     library = native.library(SOURCE)
     if library is None:
         raise _Untranslatable
@@ -90,7 +94,23 @@ def _translate_file(source: BinaryIO, target: BinaryIO, columns: list[str] | Non
             if start < len(text):
                 line = text[start : text.index(b"\n", start) + 1]
                 start += len(line)
-                target.write(_translate_uncommon_line(line.decode(), columns))
+                event = _translate_set_line(line, translate) if sets and columns is None else None
+                target.write(event or _translate_uncommon_line(line.decode(), columns))
+
+
+def _translate_set_line(line: bytes, translate: Callable[..., int]) -> bytes | None:
+    """Translate an EDN event whose value is a set. The C code reads it as a vector, which is then sorted."""
+    match = _SET_VALUE.search(line)
+    if match is None or line.count(b":value") > 1:
+        return None
+    line = b"".join((line[: match.start()], b":value [", match[1], b"]", line[match.end() :]))
+    output, written = ctypes.create_string_buffer(_GROWTH * len(line)), ctypes.c_int64()
+    if translate(line, 0, len(line), None, output, len(output), ctypes.byref(written)) < len(line):
+        return None
+    event = msgspec.json.decode(memoryview(output)[: written.value])
+    if "value" not in event:
+        return None
+    return msgspec.json.encode(event | {"value": list(convert_set_to_sorted_list(event["value"]))}) + b"\n"
 
 
 def _translate_uncommon_line(line: str, columns: list[str] | None) -> bytes:

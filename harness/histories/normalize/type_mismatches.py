@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from ...api.errors import UserError
+from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ...api.history.pairs import Fields, make_hashable, restore_from_hashable
 from .booleans import Truth
@@ -22,6 +23,8 @@ def check_read_types(history: History, initial: Any) -> None:
     written values. Values of failed writes count as written, so that reading one is reported as an
     anomaly.
     """
+    if isinstance(history, FileHistory) and _is_plain_set_table(history):
+        return
     given = [o for o in history.operations if o.f in _GIVE]
     written = [make_hashable(o.invoke.value) for o in given]
     sets = any(o.f == "add" for o in given)
@@ -33,6 +36,24 @@ def check_read_types(history: History, initial: Any) -> None:
                 (o.invoke.index, o.f, make_hashable(one)) for one in (o.value if several else (o.value,))
             ]
     check_matching_types(written, read, initial)
+
+
+def _is_plain_set_table(history: History) -> bool:
+    """Return True if the arrays of a large history show that `check_matching_types` would accept it: it adds
+    numbers and strings to sets, and no result has a value that may stand for a missing one.
+    """
+    from ...api.history.tables import GROUP, TableHistory  # Imported here because it needs NumPy.
+
+    if not isinstance(history, TableHistory) or "add" not in history.table.fs:
+        return False
+    table = history.table
+    return not (
+        (table.asked >= GROUP).any()
+        or table.groups.is_map.any()
+        or (table.answered == -1).any()
+        or (table.groups.elements == -1).any()
+        or any(isinstance(token, str) and token.strip().lower() in _NOTHING for token in table.tokens)
+    )
 
 
 def check_matching_types(written: Iterable[Any], read: Iterable[tuple[int, str, Any]], initial: Any) -> None:

@@ -1,0 +1,74 @@
+"""Every workload's checkers report each corruption of a valid run that no correct system could produce.
+
+`make check-mutants` runs the whole campaign and prints a line for each workload.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from itertools import chain, islice, zip_longest
+
+import pytest
+
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.history.history import History
+from tests.checkers.mutation.legality import Legality
+from tests.checkers.mutation.mutants import Mutant, generate_mutants
+from tests.checkers.mutation.recordings import EXAMPLES, Recording, record
+
+WORKLOADS = [
+    name
+    for name, workload in registry.load_available("workloads")
+    if type(workload).__module__.startswith("chaos_harness.")
+]
+
+
+def choose_mutants(
+    recordings: Iterable[Recording], count: int, seed: int
+) -> tuple[list[tuple[Recording, Mutant]], Counter[str]]:
+    """Return `count` illegal mutants, spread evenly over their kinds, and how often each reason set one aside."""
+    rng, by_kind, set_aside = random.Random(seed), defaultdict(dict), Counter()
+    for number, recording in enumerate(recordings):
+        history = History(recording.ops)
+        legality = Legality(recording, history)
+        for mutant in generate_mutants(history, rng):
+            if reason := legality.explain(mutant):
+                set_aside[reason] += 1
+            else:
+                place = number, mutant.observation.operation.invoke.index, mutant.observation.path
+                by_kind[mutant.kind][place, repr(mutant.value)] = recording, mutant
+    kinds = [rng.sample(list(own.values()), len(own)) for _, own in sorted(by_kind.items())]
+    return list(islice(filter(None, chain.from_iterable(zip_longest(*kinds))), count)), set_aside
+
+
+def find_survivors(workload: str, runs: int, count: int) -> list[str]:
+    recordings = [record(workload, seed) for seed in range(runs)]
+    for recording in recordings:
+        result = recording.check(recording.ops)
+        assert (result.anomalies, result.problems) == ([], ())
+    mutants, set_aside = choose_mutants(recordings, count, seed=0)
+    assert len(mutants) == count
+    survivors = [
+        f"{mutant.kind} at index {mutant.observation.operation.completion.index}: {mutant.value!r:.200}"
+        for recording, mutant in mutants
+        if recording.check(mutant.apply(recording.ops)).verdict != "invalid"
+    ]
+    print(f"\n{workload}: {count - len(survivors)} of {count} detected; set aside: {dict(set_aside)}")
+    return survivors
+
+
+@pytest.mark.usefixtures("toy")
+@pytest.mark.parametrize("workload", ["cart", "causal", "kv-delete", "log"])
+def test_a_few_mutants_are_detected(workload: str) -> None:
+    assert find_survivors(workload, runs=1, count=20) == []
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(900)
+@pytest.mark.usefixtures("toy")
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_all_mutants_are_detected(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(EXAMPLES)
+    assert find_survivors(workload, runs=3, count=200) == []
