@@ -8,7 +8,7 @@ PACKAGES = ("harness", "systems", "nemeses", "checkers", "workloads", "reports")
 TOKEN = re.compile(r'(?s:""".*?""")|#[^\n]*')
 REFERENCE = re.compile(r"`(?:[A-Za-z_]\w*\.)*(_*[a-z][a-z0-9]*(?:_[a-z0-9]+)+)(?:\([^`]*\))?`")
 EXTERNAL = {
-    *("io_uring", "map_lookup_elem", "sk_assign", "sk_lookup", "sk_release"),  # Linux
+    *("auto_da_alloc", "io_uring", "map_lookup_elem", "sk_assign", "sk_lookup", "sk_release"),  # Linux
     *("allow_broadcast", "reuse_port"),  # asyncio
     *("galera_recovery", "pg_ctl", "pg_rewind"),  # servers' tools
     *("delete_min", "finished_at", "response_time", "started_at", "ts_ms"),  # examples of users' fields
