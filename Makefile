@@ -85,7 +85,7 @@ check-properties: $(VENV)/installed
 
 # Audit the twelve sample configurations and their fixes, and compare four of them with Apache Kafka.
 check-audit: $(VENV)/installed
-	$(PYTEST) -m campaign tests/end_to_end/test_audit.py
+	$(PYTEST) -m campaign tests/end_to_end/test_audit.py tests/harness/audit
 
 # Corrupt 200 observations in runs of each workload, and verify that the checkers report every one.
 check-mutants: $(VENV)/installed

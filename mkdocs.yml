@@ -87,6 +87,7 @@ nav:
       - Anomalies and checkers: reference/anomalies.md
       - Settings: reference/settings.md
       - Audited files: reference/audit-files.md
+      - The result of an audit: reference/audit-result.md
       - Published bugs: reference/published-bugs.md
       - Kafka clients: reference/kafka-clients.md
       - Bug catalogue: reference/bugs.md

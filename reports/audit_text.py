@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from ..harness.api.results import Verdict
-from ..harness.audit.config import Configuration, Setting
+from ..harness.audit.config import Configuration, Setting, Unresolved
+from ..harness.audit.experiments.assessment import RiskResult, TopicResult
 from ..harness.audit.experiments.audit import AuditResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
 from ..harness.audit.experiments.table import Cell, Row
@@ -27,7 +29,14 @@ SYSTEMS = {
     "quorum": "the quorum store",
 }
 LEGEND = "Each table cell shows how many runs had the problem named in its column, out of the runs that tested for that problem. Faults are timed for the worst moment, so these counts are not probabilities."
-WIDTH = 110
+RISK_STATES = {
+    "found": "data was lost",
+    "inconclusive": "inconclusive",
+    "not-tested": "not tested",
+    "not-found": "no data was lost",
+    "accepted": "accepted",
+}
+WIDTH, MAX_NAMED_TOPICS, MAX_LISTED_TOPICS = 110, 3, 50
 
 
 def format_audit_inputs(configuration: Configuration | None, assumptions: Sequence[str]) -> str:
@@ -36,33 +45,51 @@ def format_audit_inputs(configuration: Configuration | None, assumptions: Sequen
     """
     lines: list[str] = []
     if configuration is not None:
-        lines += [
-            "Files",
-            *_align_table_columns(
-                (file.path, f"{file.format}: {', '.join(file.roles)}", f"({file.reason})")
-                for file in configuration.files
+        lines += _format_section("Unresolved", map(describe_unresolved, configuration.unresolved))
+        lines += _format_section(
+            "Risks",
+            (
+                f"{risk.name}{' (accepted)' * risk.accepted}, {risk.origin}: {risk.problem}."
+                for risk in configuration.risks
             ),
-        ]
-        for status, settings in group_settings(configuration):
-            lines += ["", f"Settings: {status}"]
-            if status == STATUSES["irrelevant"]:
-                lines += _wrap_text(
-                    ", ".join(dict.fromkeys(setting.spelling or setting.name for setting in settings))
-                )
-            else:
-                lines += _align_table_columns(
-                    (f"{s.name}={s.value}", s.role, f"{s.origin}{f'; {s.note}' if s.note else ''}")
-                    for s in settings
-                )
-        lines.append("")
-    lines += ["Assumptions", *(line for text in assumptions for line in _wrap_text(text, "- "))]
-    return _join_lines_for_terminal(lines)
+        )
+        lines += _format_section(
+            "Topics with equal safety settings",
+            (_name_topics(group, MAX_LISTED_TOPICS) for group in configuration.topic_groups),
+        )
+        lines += _format_settings(configuration)
+    return _join_lines_for_terminal([*lines, *_format_section("Assumptions", assumptions)][1:])
 
 
-def format_audit_result_for_terminal(result: AuditResult, page: Path, *, colour: bool = False) -> str:
-    """Return the terminal text of an audit: the table of results, the data losses found, the suggested
-    fixes and the verdict.
-    """
+def _format_settings(configuration: Configuration) -> list[str]:
+    files = (
+        (file.path, f"{file.format}: {', '.join(file.roles)}", f"({file.reason})")
+        for file in configuration.files
+    )
+    lines = ["", "Files", *_align_table_columns(files)]
+    for status, settings in group_settings(configuration):
+        lines += ["", f"Settings: {status}"]
+        if status == STATUSES["irrelevant"]:
+            lines += _wrap_text(
+                ", ".join(dict.fromkeys(setting.spelling or setting.name for setting in settings))
+            )
+        else:
+            lines += _align_table_columns(
+                (f"{s.name}={s.value}", s.role, f"{s.origin}{f'; {s.note}' if s.note else ''}")
+                for s in settings
+            )
+    return lines
+
+
+def _format_section(title: str, items: Iterable[str]) -> list[str]:
+    lines = [line for text in items for line in _wrap_text(text, "- ")]
+    return ["", title, *lines] if lines else []
+
+
+def format_audit_result_for_terminal(
+    result: AuditResult, page: Path, *, colour: bool = False, show_settings: bool = False
+) -> str:
+    """Return the terminal text of an audit: the verdict, the table and the fixes, followed by the details."""
     header = ("failure", *HEADINGS.values())
     rows = [
         (
@@ -71,7 +98,9 @@ def format_audit_result_for_terminal(result: AuditResult, page: Path, *, colour:
         )
         for row in result.rows
     ]
-    lines = [describe_runs(result), *_align_table_columns([header, *rows]), *_wrap_text(LEGEND)]
+    lines = _format_section("Unresolved", map(describe_unresolved, result.unresolved))
+    lines += _format_section("Topics", (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics))
+    lines += ["", describe_runs(result), *_align_table_columns([header, *rows]), *_wrap_text(LEGEND)]
     if any(row.failure not in result.tolerated for row in result.rows):
         lines += _wrap_text(
             "A loss under this failure does not fail the audit unless you name it in --tolerate.", "* "
@@ -83,13 +112,11 @@ def format_audit_result_for_terminal(result: AuditResult, page: Path, *, colour:
         if column != "lost" and cell.state == "inconclusive"
     )
     lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
-    for row in result.rows:
-        if details := list(_describe_scenario(row)):
-            lines += ["", f"{row.failure}: {row.title}", *details]
+    lines += _format_section("Risks", map(describe_risk, result.risks))
     for fix in result.fixes:
         lines += [
             "",
-            describe_fix(fix),
+            *_wrap_text(describe_fix(fix), indent=""),
             *(line for text in list_fix_facts(fix, result) for line in _wrap_text(text, "- ")),
         ]
         for patch in fix.patches:
@@ -101,9 +128,19 @@ def format_audit_result_for_terminal(result: AuditResult, page: Path, *, colour:
             ]
     if result.unfixed:
         lines += ["", *_wrap_text(describe_unfixed(result), indent="")]
+    for row in result.rows:
+        if details := list(_describe_scenario(row)):
+            lines += ["", f"{row.failure}: {row.title}", *details]
+    if show_settings and result.configuration:
+        lines += _format_settings(result.configuration)
+    lines += [*_format_section("Assumptions", result.assumptions), "", f"report  {_shorten_path(page)}"]
     verdict = result.verdict.value
     label = f"{COLOURS[verdict]}{verdict}{RESET}" if colour else verdict
-    return f"{_join_lines_for_terminal(lines)}\n\n{label}: {describe_verdict(result)}\n  report  {_replace_control_characters(str(page))}"
+    return f"{label}: {_join_lines_for_terminal([describe_verdict(result), *lines])}"
+
+
+def _shorten_path(path: Path) -> str:
+    return os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)
 
 
 def group_settings(configuration: Configuration) -> list[tuple[str, list[Setting]]]:
@@ -130,29 +167,92 @@ def format_cell(cell: Cell) -> str:
 def describe_runs(result: AuditResult) -> str:
     where = "in simulation" if result.backend == "sim" else f"on {result.backend}"
     seeds = f"{result.seeds} seed{'s' * (result.seeds != 1)} per scenario from seed {result.seed}"
-    return f"{result.runs} run{'s' * (result.runs != 1)} of {SYSTEMS[result.system]} {where}, {seeds}"
+    return f"{result.runs} run{'s' * (result.runs != 1)} of {SYSTEMS[result.system]} {where}, {seeds}" + (
+        f", for {_name_topics(result.topics[0].topics)}" if result.topics[1:] else ""
+    )
 
 
 def describe_verdict(result: AuditResult) -> str:
     """Return one or two sentences that state whether the audited configuration can lose acknowledged data."""
     tolerated = [row for row in result.rows if row.failure in result.tolerated]
     if result.verdict is Verdict.INVALID:
-        answer = f"this configuration loses acknowledged data under {_join_failure_scenario_names(row for row in tolerated if row.loses_data)}"
+        answer = _describe_losses(result)
     elif result.verdict is Verdict.UNKNOWN:
-        answer = f"the runs were inconclusive for {_join_failure_scenario_names(row for row in tolerated if not row.conclusively_shows_no_data_loss)}"
+        answer = "; ".join(_list_doubts(result, tolerated))
+    elif tolerated:
+        answer = "no acknowledged data was lost under the failures that must be tolerated"
+        if result.configuration and not result.configuration.has_producer:
+            answer += f", if the producers use acks={result.configuration.chaos_settings['acks']}"
     else:
-        answer = (
-            "no acknowledged data was lost under the failures that must be tolerated"
-            if tolerated
-            else "no failure that must be tolerated was tested"
-        )
-    if others := [row for row in result.rows if row.loses_data and row not in tolerated]:
+        answer = "no failure that must be tolerated was tested"
+    if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:
+        answer += f" (accepted risks: {', '.join(accepted)})"
+    if not result.unresolved and (
+        others := [row for row in result.rows if row.loses_data and row not in tolerated]
+    ):
         answer += f"; it is {'also ' * (result.verdict is Verdict.INVALID)}lost under {_join_failure_scenario_names(others)}, which need not be tolerated"
     return answer + (f" (not run: {', '.join(result.omitted)})" if result.omitted else "")
 
 
+def _describe_losses(result: AuditResult) -> str:
+    in_rows = (row.failure for row in result.rows if row.loses_data and row.failure in result.tolerated)
+    lossy = dict.fromkeys([*in_rows, *(name for group in result.topics for name in group.lost)])
+    answer = "this configuration loses acknowledged data" + (f" under {', '.join(lossy)}" if lossy else "")
+    if at_risk := [name for group in result.topics if group.lost for name in group.topics]:
+        answer += f"; topics at risk: {_name_topics(at_risk)}"
+    if risks := [risk.name for risk in result.risks if risk.state == "found"]:
+        answer += f"; risks that lost data: {', '.join(risks)}"
+    return answer + ("; the audit was interrupted" if result.interrupted else "")
+
+
+def _list_doubts(result: AuditResult, tolerated: Sequence[Row]) -> list[str]:
+    if result.interrupted:
+        return ["the audit was interrupted"]
+    doubts = []
+    if result.unresolved:
+        first, more = result.unresolved[0], len(result.unresolved) - 1
+        doubts.append(
+            f"the answer depends on settings that were not resolved ({first.origin}{f' and {more} more' if more else ''})"
+        )
+    if untested := [risk.name for risk in result.risks if risk.state in ("inconclusive", "not-tested")]:
+        doubts.append(f"known risks were not tested: {', '.join(untested)}")
+    if open_rows := [row for row in tolerated if row.cells["lost"].state == "inconclusive"]:
+        doubts.append(f"the runs were inconclusive for {_join_failure_scenario_names(open_rows)}")
+    return doubts or ["the runs were inconclusive for some topics"]
+
+
+def describe_unresolved(item: Unresolved) -> str:
+    place = f"{item.origin}: " if item.origin.file else ""
+    return f"{place}{item.problem}: {item.option}"
+
+
+def describe_risk(risk: RiskResult) -> str:
+    heading = f"{risk.name} ({RISK_STATES[risk.state]})"
+    if risk.state == "accepted":
+        return heading
+    accept = "" if risk.state == "not-found" else f" To accept the risk, pass --accept {risk.name}."
+    return f"{heading}, {risk.origin}: {risk.problem}. {risk.advice}.{accept}"
+
+
+def describe_topics(group: TopicResult, limit: int | None = None) -> str:
+    """Return the result for a group of topics. At most `limit` of them are named, and fewer if they are safe."""
+    if group.verdict is Verdict.VALID:
+        outcome, limit = "safe", limit and MAX_NAMED_TOPICS
+    elif group.verdict is Verdict.INVALID:
+        outcome = f"AT RISK under {', '.join(group.lost)}"
+    else:
+        outcome = f"unknown ({', '.join(group.risks)})" if group.risks else "unknown"
+    return f"{_name_topics(group.topics, limit)}: {outcome}; {format_settings_change(dict(group.settings))}"
+
+
+def _name_topics(topics: Sequence[str], limit: int | None = MAX_NAMED_TOPICS) -> str:
+    shown = topics[:limit]
+    return ", ".join(shown) + (f" and {len(topics) - len(shown):,} more" if topics[len(shown) :] else "")
+
+
 def describe_fix(fix: Fix) -> str:
-    return f"{'Fix' if fix.required else 'Optional fix'} for {', '.join(fix.prevents)}: {format_settings_change(fix.change)}"
+    topics = f" ({_name_topics(fix.topics)})" if fix.topics else ""
+    return f"{'Fix' if fix.required else 'Optional fix'} for {', '.join(fix.prevents)}{topics}: {format_settings_change(fix.change)}"
 
 
 def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
@@ -160,22 +260,28 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
     needs, and what it costs.
     """
     safe = [row for row in fix.rows if row.cells["lost"].state == "not-found"]
+    runs = sum(row.cells["lost"].runs for row in safe)
     facts = [
-        f"Verified: with this change, {sum(row.cells['lost'].runs for row in safe)} runs lost no data under {_join_failure_scenario_names(safe)}.",
-        *fix.requirements,
+        f"Verified: with this change, {runs} run{'s' * (runs != 1)} lost no data under {_join_failure_scenario_names(safe)}."
     ]
+    for text in fix.requirements:
+        # A risk that the result already describes is not described again.
+        described = next((risk.problem for risk in result.risks if risk.problem in text), None)
+        facts.append(text.partition(described)[0].rstrip() if described else text)
     by_part: dict[str, list[str]] = {}
     for name, part in fix.parts.items():
         if part != fix.change:
             by_part.setdefault(format_settings_change(part), []).append(name)
     facts += [f"For {', '.join(names)} alone, {part} is enough." for part, names in by_part.items()]
-    stops = (
-        f"writes now stop during {', '.join(fix.cost.unavailable)}"
-        if fix.cost.unavailable
-        else "no further failure stops writes"
-    )
-    continues = f"; writes now continue during {', '.join(fix.cost.available)}" if fix.cost.available else ""
-    facts.append(f"Cost in availability: {stops}{continues}.")
+    cost = fix.cost
+    if cost.unavailable or cost.measured:
+        stops = (
+            f"writes now stop during {', '.join(cost.unavailable)}"
+            if cost.unavailable
+            else f"none (measured for {', '.join(cost.measured)})"
+        )
+        continues = f"; writes now continue during {', '.join(cost.available)}" if cost.available else ""
+        facts.append(f"Cost in availability: {stops}{continues}.")
     if fix.cost.latency_ms is not None:
         simulated = " in simulation" if result.backend == "sim" else ""
         facts.append(
@@ -195,7 +301,8 @@ def _describe_scenario(row: Row) -> Iterator[str]:
             f"{'Data is lost' if row.loses_data else 'Inconclusive'} when {lost.scenario}: {lost.detail}",
             "- ",
         )
-        yield f"    {Path(lost.run or '') / REPORT}"
+        if lost.run:
+            yield f"    {_shorten_path(Path(lost.run) / REPORT)}"
     for note in row.notes:
         yield from _wrap_text(note, "- ")
 

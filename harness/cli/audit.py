@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import os
 import sys
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import click
+from msgspec.structs import replace
 
 from ...reports import audit_html, audit_text
 from ..api.errors import UserError
 from ..api.results import Verdict
-from ..audit.config import ReadOptions
+from ..audit.config import ReadOptions, RiskName
+from ..audit.config.live_cluster import take_snapshot, write_snapshot
 from ..audit.experiments.audit import (
     BACKENDS,
     DEFAULT_ROOT,
@@ -27,7 +27,7 @@ from ..audit.experiments.audit import (
     AuditResult,
 )
 from ..audit.experiments.runner import AuditProgress
-from ..campaign.exit_codes import INVALID, UNKNOWN, VALID
+from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
 from ..run import store
 from . import options
@@ -36,19 +36,52 @@ from .progress import Progress
 from .unused_options import print_warning
 
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
-LOG_INTERVAL_S = 10.0
-"""The time between progress lines if standard error is not a terminal."""
 
 
 @click.command(
     "audit",
     cls=SectionedCommand,
     sections={
-        "Files": "--role --format --client --topic --brokers --service --profile --var --set",
-        "Experiments": "--tolerate --only --no-fixes --system --on --seeds --seed --cores",
+        "Running cluster": "--bootstrap --login --snapshot",
+        "Files": "--dry-run --role --format --client --topic --brokers --kafka-version --service --profile --var --set --ignore",
+        "Experiments": "--tolerate --accept --only --no-fixes --system --on --seeds --seed --cores",
     },
 )
 @click.argument("files", nargs=-1)
+@click.option(
+    "--bootstrap",
+    metavar="HOST:PORT",
+    help="Read the brokers and topics of a running cluster. chaos changes nothing in it.",
+)
+@click.option(
+    "--login",
+    default="",
+    metavar="FILE",
+    help="Kafka client properties for authentication and TLS, such as sasl.username.",
+)
+@click.option(
+    "--snapshot",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Save what --bootstrap has read, without secrets, as a file that can be audited later.",
+)
+@click.option("--dry-run", is_flag=True, help="Show how the inputs are interpreted, and run nothing.")
+@click.option("--kafka-version", metavar="X.Y", help="Version of Apache Kafka on the brokers.")
+@click.option(
+    "--ignore",
+    multiple=True,
+    metavar="FILE:LINE",
+    help="An unresolved line that does not affect the audited data. Can be repeated.",
+)
+@click.option(
+    "--accept",
+    multiple=True,
+    metavar="RISK",
+    help=f"A risk that must not decide the verdict: {', '.join(RiskName)}. Can be repeated.",
+)
+@click.option(
+    "--show-settings", is_flag=True, help="Also print the files and every setting, with its origin."
+)
 @click.option(
     "--role",
     multiple=True,
@@ -59,16 +92,16 @@ LOG_INTERVAL_S = 10.0
     "--format",
     multiple=True,
     metavar="FILE=FORMAT",
-    help="Read FILE as properties, spring, describe, env, compose or strimzi.",
+    help="Read FILE as properties, spring, describe, env, compose, strimzi, log or snapshot.",
 )
 @click.option(
     "--client",
     metavar="NAME",
     help="Client library whose defaults apply: java, librdkafka, kafka-python or aiokafka.",
 )
-@click.option("--topic", metavar="NAME", help="Topic to audit, if the files describe several.")
+@click.option("--topic", metavar="NAME", help="Audit only this topic.  [default: all]")
 @click.option("--brokers", type=click.IntRange(min=1), metavar="N", help="Number of brokers in the cluster.")
-@click.option("--service", metavar="NAME", help="Compose service that is the broker.")
+@click.option("--service", metavar="NAME", help="Compose service, or client.id in a log, to audit.")
 @click.option("--profile", multiple=True, metavar="NAME", help="Active Spring profile. Can be repeated.")
 @click.option(
     "--var", multiple=True, metavar="NAME=VALUE", help="Value of a ${NAME} placeholder. Can be repeated."
@@ -124,31 +157,53 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
     """Test whether the Kafka configuration in FILES can lose acknowledged data, and print the smallest change
     that prevents each loss.
 
-    FILES are broker, topic, producer and consumer settings: Java properties, Spring configuration, librdkafka
-    settings, the output of kafka-topics or kafka-configs --describe, Compose or env files, or Strimzi resources.
-    chaos runs its own cluster with these settings and never connects to an address in the files.
+    FILES are startup logs of brokers and clients, snapshots of a cluster, or configuration files: Java properties,
+    Spring configuration, librdkafka settings, the output of kafka-topics or kafka-configs --describe, Compose or env
+    files, or Strimzi resources. chaos runs its own cluster with these settings and never connects to an address in the files.
 
-    Example: chaos audit server.properties producer.properties consumer.properties
+    Example: chaos audit --bootstrap kafka:9092 application.log
 
-    The exit code is 1 if data is lost under a failure that must be tolerated, and 3 if such a failure could not
-    be tested conclusively.
+    The exit code is 1 if data is lost under a failure that must be tolerated, and 3 if something relevant could not
+    be read or tested.
     """
-    audit = Audit(_request_from_options(files, given))
+    request = _request_from_options(files, given)
+    if given["bootstrap"] is not None:
+        with Progress(quiet=as_json, activity="describing the cluster"):
+            snapshot = take_snapshot(given["bootstrap"], given["login"], given["topic"])
+        if given["snapshot"]:
+            write_snapshot(snapshot, given["snapshot"])
+        request = replace(request, snapshot=snapshot)
+    elif given["login"] or given["snapshot"]:
+        raise UserError(
+            "--login and --snapshot need --bootstrap HOST:PORT; to audit a saved snapshot, pass it as a file"
+        )
+    audit = Audit(request)
     configuration = audit.subject.configuration
     for warning in configuration.warnings if configuration else ():
         print_warning(warning)
-    if not as_json:
-        click.echo(audit_text.format_audit_inputs(configuration, audit.subject.list_assumptions()) + "\n")
+    if given["dry_run"]:
+        assumptions = audit.subject.list_assumptions()
+        if as_json:
+            click.echo(
+                store.encode_pretty_json(
+                    {"configuration": configuration, "assumptions": assumptions}
+                ).decode(),
+                nl=False,
+            )
+        else:
+            click.echo(audit_text.format_audit_inputs(configuration, assumptions))
+        return VALID
     result, page = run_audit(audit, out, cores, quiet=as_json)
     if as_json:
         click.echo(store.encode_pretty_json(result).decode(), nl=False)
     else:
+        colour = sys.stdout.isatty() and not os.environ.get("NO_COLOR")
         click.echo(
             audit_text.format_audit_result_for_terminal(
-                result, page, colour=sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+                result, page, colour=colour, show_settings=given["show_settings"]
             )
         )
-    return EXIT_CODES[result.verdict]
+    return INTERRUPTED if result.interrupted else EXIT_CODES[result.verdict]
 
 
 def run_audit(audit: Audit, out: Path, cores: int | None, *, quiet: bool) -> tuple[AuditResult, Path]:
@@ -157,9 +212,7 @@ def run_audit(audit: Audit, out: Path, cores: int | None, *, quiet: bool) -> tup
     """
     with Progress(quiet=quiet) as progress:
         with ProcessPool(cores or (None if audit.backend == "sim" else 1), of_command=True) as pool:
-            result = audit.run(
-                out, pool, (lambda state: None) if quiet else _create_progress_display(progress)
-            )
+            result = audit.run(out, pool, lambda state: progress.draw_progress_line(_format_progress(state)))
         progress.draw_progress_line("writing the reports")
         try:
             return result, audit_html.write_audit_page_and_run_reports(result)
@@ -167,19 +220,8 @@ def run_audit(audit: Audit, out: Path, cores: int | None, *, quiet: bool) -> tup
             raise UserError(f"cannot write the reports in {result.dir}: {error.strerror}") from None
 
 
-def _create_progress_display(progress: Progress) -> Callable[[AuditProgress], None]:
-    """Return a callback that redraws the progress line on a terminal, and otherwise logs a line now and then."""
-    next_s = 0.0
-
-    def show_progress(state: AuditProgress) -> None:
-        nonlocal next_s
-        text = f"{state.total} runs done  {state.done}/{state.planned} {state.step}"
-        progress.draw_progress_line(text)
-        if not progress.on and time.monotonic() >= next_s:
-            next_s = time.monotonic() + LOG_INTERVAL_S
-            click.echo(text, err=True)
-
-    return show_progress
+def _format_progress(state: AuditProgress) -> str:
+    return f"{state.step}: {state.done} of {state.planned} runs done, {state.total} in all"
 
 
 def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> AuditRequest:
@@ -195,6 +237,9 @@ def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> Audi
             profiles=given["profile"],
             variables=_parse_name_value_pairs(given["var"], "--var", "MIN_ISR=2"),
             overrides=options.parse_key_value_settings(given["settings"]),
+            kafka_version=given["kafka_version"],
+            accepted=tuple(name.strip() for each in given["accept"] for name in each.split(",")),
+            ignored=given["ignore"],
         ),
         system=given["system"],
         backend=given["backend"],

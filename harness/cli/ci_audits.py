@@ -62,11 +62,13 @@ def run_suite_audits(
 
 
 def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bool) -> SuiteTestResult:
-    from ...reports.audit_text import describe_fix, describe_verdict
+    from ...reports.audit_text import describe_fix, describe_risk, describe_unresolved, describe_verdict
     from .audit import run_audit
 
     started = time.monotonic()
     result, page = run_audit(audit, root / "audits", cores, quiet=quiet)
+    if result.interrupted:
+        raise KeyboardInterrupt
     warnings = result.configuration.warnings if result.configuration else ()
     return SuiteTestResult(
         name=name,
@@ -78,6 +80,8 @@ def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bo
         failures=(),
         seconds=round(time.monotonic() - started, 3),
         notes=(
+            *map(describe_unresolved, result.unresolved),
+            *map(describe_risk, result.risks),
             *(describe_fix(fix) for fix in result.fixes if fix.required),
             *(f"warning: {text}" for text in warnings),
             f"report: {page}",

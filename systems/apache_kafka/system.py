@@ -62,6 +62,19 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         ):
             yield Cost(setting, config[setting], 1, REPLICATED_DATA_LOSS)
 
+    def describe_cluster(
+        self,
+        bootstrap: str,
+        login: str,
+        topic: str | None,
+        broker_keys: Sequence[str],
+        topic_keys: Sequence[str],
+    ) -> dict[str, Any]:
+        """Describe a running cluster for `chaos audit --bootstrap`."""
+        from ..clients.kafka.cluster_description import describe_cluster
+
+        return describe_cluster(bootstrap, login, topic, broker_keys, topic_keys)
+
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if every broker reports that all brokers are in service and all replicas are in
         sync.

@@ -351,7 +351,20 @@ BROKER: tuple[Setting, ...] = (
     ),
 )
 
-SETTINGS: tuple[Setting, ...] = (*BROKER, *CLIENT_SETTINGS)
+_INTERNAL_REPLICAS = tuple(
+    broker(
+        f"{prefix}.replication.factor",
+        0,
+        f"Replicas of each partition of the {name} topic. 0 means the value of `replication.factor`.",
+        minimum=0,
+    )
+    for prefix, name in (
+        ("offsets.topic", "__consumer_offsets"),
+        ("transaction.state.log", "__transaction_state"),
+    )
+)
+
+SETTINGS: tuple[Setting, ...] = (*BROKER, *_INTERNAL_REPLICAS, *CLIENT_SETTINGS)
 
 AS_KAFKA: Mapping[str, Value] = {
     "unclean.recovery.strategy": "balanced",

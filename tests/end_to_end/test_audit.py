@@ -92,7 +92,7 @@ def test_a_suite_gates_on_its_audits(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_each_sample_gets_the_documented_answer_and_fixes_that_hold(name: str, tmp_path: Path) -> None:
     expected = copy_sample(name, tmp_path / "before")
-    code, result = run_chaos(tmp_path / "before", "audit", *expected["files"])
+    code, result = run_chaos(tmp_path / "before", "audit", *expected["files"], *expected.get("options", ()))
     states = get_states(result)
     assert code == int(expected["loses_data"])
     assert {row: states[row] for row in expected["lost"]} == dict.fromkeys(expected["lost"], "found")
@@ -101,7 +101,8 @@ def test_each_sample_gets_the_documented_answer_and_fixes_that_hold(name: str, t
     )
     assert result["unfixed"] == []
     for number, fix in enumerate(result["fixes"]):
-        assert audit_patched(name, tmp_path / f"fix-{number}", fix, "--seed", "100", "--seeds", "1")[0] == 0
+        options = ("--seed", "100", "--seeds", "1", *expected.get("options", ()))
+        assert audit_patched(name, tmp_path / f"fix-{number}", fix, *options)[0] == 0
 
 
 @pytest.mark.campaign

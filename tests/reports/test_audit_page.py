@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.audit.config import Patch
 from chaos_harness.harness.audit.experiments.audit import AuditResult
@@ -71,3 +73,14 @@ def test_the_terminal_shows_cells_diff_cost_and_what_was_left_out() -> None:
         "not run: power",
     ):
         assert expected in text
+
+
+def test_a_cost_is_stated_only_for_the_failures_that_were_measured() -> None:
+    def render(*measured: str) -> str:
+        fix = replace(
+            RESULT.fixes[0], cost=Cost(unavailable=(), available=(), latency_ms=None, measured=measured)
+        )
+        return format_audit_result_for_terminal(replace(RESULT, fixes=(fix,)), Path("/audit/audit.html"))
+
+    assert "Cost in availability: none (measured for crash)." in render("crash")
+    assert "Cost" not in render()

@@ -5,7 +5,19 @@ from __future__ import annotations
 from .changes import apply_to_copies
 from .diffs import format_changed_files_as_diffs
 from .files import read_and_parse_config_files
-from .model import Change, ConfigFile, Configuration, Origin, Patch, ReadOptions, ScaledTimeout, Setting
+from .model import (
+    Change,
+    ConfigFile,
+    Configuration,
+    Origin,
+    Patch,
+    ReadOptions,
+    Risk,
+    RiskName,
+    ScaledTimeout,
+    Setting,
+    Unresolved,
+)
 from .reading import build_configuration
 
 __all__ = [
@@ -15,10 +27,15 @@ __all__ = [
     "Origin",
     "Patch",
     "ReadOptions",
+    "Risk",
+    "RiskName",
     "ScaledTimeout",
     "Setting",
+    "Unresolved",
+    "build_config_file_diffs",
+    "read_configuration",
+    "read_with_changes",
 ]
-__all__ += ["build_patches", "read_changed_configuration", "read_configuration"]
 
 
 def read_configuration(options: ReadOptions) -> Configuration:
@@ -29,6 +46,8 @@ def read_configuration(options: ReadOptions) -> Configuration:
     brokers: the broker count (`--brokers`). service: the Compose service that is the broker (`--service`).
     profiles: active Spring profiles (`--profile`). variables: values of `${NAME}` placeholders (`--var NAME=VALUE`).
     overrides: Kafka or chaos settings that take precedence over all files (`--set`).
+    kafka_version: the version of the brokers (`--kafka-version`). accepted: the names of accepted risks (`--accept`).
+    ignored: lines, as `FILE:LINE`, that do not affect the audited data (`--ignore`).
     """
     return build_configuration(read_and_parse_config_files(options, {}))
 

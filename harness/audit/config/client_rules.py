@@ -54,7 +54,7 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
     _set_implied_default(resolution, "acks", "all", "required by idempotence")
     if int(values[IN_FLIGHT]) > MAX_IDEMPOTENT_IN_FLIGHT:
         _set_implied_default(resolution, IN_FLIGHT, str(MAX_IDEMPOTENT_IN_FLIGHT), "required by idempotence")
-    # The number of requests comes first: the Java client rejects it even if another setting turns idempotence off.
+    is_logged = "producer" in resolution.files.effective
     limit = MAX_IDEMPOTENT_IN_FLIGHT
     requirements = (
         (IN_FLIGHT, int(values[IN_FLIGHT]) <= limit, f"{limit} or less"),
@@ -64,7 +64,16 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
     for name, is_met, required in requirements:
         if is_met:
             continue
-        if is_transactional or values[IDEMPOTENCE].entry or (name == IN_FLIGHT and client == "java"):
+        if is_logged and not is_transactional:
+            # The client has started, so it has turned idempotence off. Some versions log the value from before.
+            values[IDEMPOTENCE] = replace(values[IDEMPOTENCE], text="false", note=f"turned off by {name}")
+            return
+        if name == IN_FLIGHT and client == "java" and not is_transactional and not values[IDEMPOTENCE].entry:
+            resolution.warnings.append(
+                f"{values[name].origin}: with more than {limit} requests in flight, Java client 3 turns idempotence off, as "
+                f"the audit does, and Java client 4 does not start: set {name} to {required}"
+            )
+        elif is_transactional or values[IDEMPOTENCE].entry:
             cause = "transactional.id" if is_transactional else IDEMPOTENCE
             raise _conflict_error(resolution, name, cause, required)
         _set_implied_default(

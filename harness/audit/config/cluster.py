@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from ...api.errors import UserError
 from .defaults import REPLICATION
 from .document import NodeGroup
+from .model import Origin
 from .precedence import Resolution
 
 USUAL_BROKERS = 3
-FIRST_VERSION_WITH_ELR = (4, 1)
 
 
 @dataclass(frozen=True)
@@ -22,6 +22,8 @@ class Cluster:
     combined: bool
     without_elr: str | None
     """Why the cluster has no eligible leader replicas (KIP-966), or None if it has them."""
+    supports_elr: bool = True
+    controllers_origin: Origin = field(default_factory=Origin)
 
 
 def infer_cluster(resolution: Resolution) -> Cluster:
@@ -33,15 +35,35 @@ def infer_cluster(resolution: Resolution) -> Cluster:
     combined = any(group.is_broker and group.is_controller for group in groups) or (
         "broker" in roles and "controller" in roles
     )
-    controllers = len(voters) or sum(group.count for group in groups if group.is_controller) or None
-    brokers, evidence = _count_brokers(resolution, groups, len(voters) if combined else 0)
+    declared = [group for group in groups if group.is_controller]
+    controllers = len(voters) or sum(group.count for group in declared) or None
+    # A dynamic quorum has no list of voters, only the addresses through which a node finds them.
+    seeds = [
+        entry.value
+        for entry in resolution.files.list_setting_assignments()
+        if entry.name == "controller.quorum.bootstrap.servers"
+    ]
+    is_standalone = combined and (
+        len(voters) == 1 or (not voters and any(_is_one_local_address(each) for each in seeds))
+    )
+    brokers, evidence = _count_brokers(resolution, groups, len(voters) if combined else 0, is_standalone)
+    files = resolution.files
+    without_elr, version = files.explain_missing_elr(), files.find_version()
     return Cluster(
         brokers,
         evidence,
-        controllers,
+        controllers or (1 if is_standalone else None),
         combined,
-        _explain_missing_elr(resolution),
+        without_elr,
+        not without_elr or not (files.find_zookeeper() or (version and version[0] < (4, 0))),
+        declared[0].origin
+        if declared and not voters
+        else resolution.values["controller.quorum.voters" if voters else "process.roles"].origin,
     )
+
+
+def _is_one_local_address(addresses: str) -> bool:
+    return "," not in addresses and addresses.strip().startswith(("localhost:", "127."))
 
 
 def _list_declared_kafka_node_groups(resolution: Resolution) -> list[NodeGroup]:
@@ -60,7 +82,9 @@ def _list_declared_kafka_node_groups(resolution: Resolution) -> list[NodeGroup]:
     return [group for group in resources if group.is_pool] or resources or list(by_name.values())
 
 
-def _count_brokers(resolution: Resolution, groups: list[NodeGroup], combined_voters: int) -> tuple[int, str]:
+def _count_brokers(
+    resolution: Resolution, groups: list[NodeGroup], combined_voters: int, is_standalone: bool
+) -> tuple[int, str]:
     files = resolution.files
     if files.options.brokers is not None:
         if files.options.brokers < 1:
@@ -72,21 +96,12 @@ def _count_brokers(resolution: Resolution, groups: list[NodeGroup], combined_vot
     lower_bounds = (
         (len(ids), "the broker IDs in the files"),
         (combined_voters, f"the voters in {resolution.values['controller.quorum.voters'].origin}"),
-        (
+        (1, "the only controller runs in this broker")
+        if is_standalone
+        else (
             USUAL_BROKERS,
             "the audit assumes the smallest usual number of brokers, because the files do not list all brokers",
         ),
         (int(resolution.values[REPLICATION]), "the replication factor"),
     )
     return max(lower_bounds, key=lambda bound: bound[0])
-
-
-def _explain_missing_elr(resolution: Resolution) -> str | None:
-    for document in resolution.files.documents:
-        if document.version is not None and document.version[0] < FIRST_VERSION_WITH_ELR:
-            (major, minor), origin = document.version
-            return f"{origin} names Kafka {major}.{minor}"
-        for entry in document.entries:
-            if entry.name == "zookeeper.connect":
-                return f"{entry.origin} uses ZooKeeper"
-    return None

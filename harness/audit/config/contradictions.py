@@ -10,7 +10,7 @@ from .defaults import MIN_ISR, REPLICATION
 from .document import Level
 from .precedence import Resolution
 
-SHORT_RETENTION_MS = 3_600_000
+FIRST_WITH_CAPPED_MIN_ISR = (3, 7)
 
 
 def check_for_contradictory_settings(resolution: Resolution, cluster: Cluster) -> None:
@@ -18,13 +18,9 @@ def check_for_contradictory_settings(resolution: Resolution, cluster: Cluster) -
     about risky settings to `resolution`.
     """
     _check_replication_settings(resolution, cluster)
-    _check_timeout_settings(resolution)
-    retention = resolution.values["log.retention.ms"]
-    if 0 <= int(retention) < SHORT_RETENTION_MS:
-        resolution.warnings.append(
-            f"{retention.origin}: records are deleted after {int(retention) / 1000:g} s, even if no consumer has read "
-            "them. The audit does not test retention"
-        )
+    # A program that has reported its settings has also accepted them.
+    if not resolution.files.effective:
+        _check_timeout_settings(resolution)
 
 
 def _check_replication_settings(resolution: Resolution, cluster: Cluster) -> None:
@@ -37,8 +33,14 @@ def _check_replication_settings(resolution: Resolution, cluster: Cluster) -> Non
     if int(min_isr) > int(replicas):
         problem = f"{min_isr.origin}: {MIN_ISR}={min_isr.text} exceeds {resolution.describe_setting_with_origin(REPLICATION)}"
         # A topic with few replicas, on brokers with a higher default, is common and can be audited.
-        is_inherited = replicas.entry is None or (
-            min_isr.entry and min_isr.entry.level < Level.TOPIC <= replicas.entry.level
+        is_reported = resolution.files.effective or any(
+            each.partitions for each in resolution.files.documents
+        )
+        is_inherited = (
+            is_reported
+            or replicas.entry is None
+            or replicas.entry.note
+            or (min_isr.entry and min_isr.entry.level < Level.TOPIC <= replicas.entry.level)
         )
         if resolution.values["acks"].text == "all" and not is_inherited:
             raise UserError(
@@ -54,10 +56,19 @@ def _check_replication_settings(resolution: Resolution, cluster: Cluster) -> Non
             f"{resolution.describe_setting_with_origin('offsets.topic.replication.factor')} exceeds the number of brokers, "
             f"{cluster.brokers}, so Kafka cannot create the topic that consumer groups need"
         )
-    elif int(offsets) == 1:
+    elif cluster.brokers == 1:
         resolution.warnings.append(
-            f"{offsets.origin}: committed offsets have one replica, so one lost disk resets consumer groups. The audit "
-            "does not test this: set offsets.topic.replication.factor=3"
+            f"{offsets.origin}: committed offsets have one replica, because there is one broker: add brokers first, and "
+            "then raise offsets.topic.replication.factor"
+        )
+    version = resolution.files.find_version()
+    is_old = (
+        version[0] < FIRST_WITH_CAPPED_MIN_ISR if version else resolution.files.find_zookeeper() is not None
+    )
+    if is_old and int(offsets) < int(min_isr) and min_isr.entry and min_isr.entry.level < Level.TOPIC:
+        resolution.warnings.append(
+            f"{offsets.origin}: before Kafka 3.7, offset commits fail if offsets.topic.replication.factor={offsets.text} is "
+            f"below {resolution.describe_setting_with_origin(MIN_ISR)}: raise the replication factor"
         )
 
 

@@ -23,7 +23,7 @@ CLIENT_LABELS: Mapping[Client, str] = {
 }
 Use = Literal["safety", "timeout", "tuning", "context"]
 """How an audit uses a setting. safety and tuning: runs use the value; an unresolved value is an error only for
-safety. timeout: runs use the value or a shorter one. context: only for assumptions and for finding contradictions.
+safety. timeout: runs use the value or a shorter one. context: only for assumptions, risks and contradictions.
 """
 
 
@@ -53,7 +53,22 @@ class Rule:
 BOOLEAN = ("true", "false")
 UNCLEAN, MIN_ISR = "unclean.leader.election.enable", "min.insync.replicas"
 REPLICATION, IN_FLIGHT = "default.replication.factor", "max.in.flight.requests.per.connection"
-ELR = "eligible.leader.replicas.version"
+ELR, FLUSH = "eligible.leader.replicas.version", "log.flush.interval.messages"
+AUTO_COMMIT, OFFSET_STORE, OFFSET_RESET = (
+    "enable.auto.commit",
+    "enable.auto.offset.store",
+    "auto.offset.reset",
+)
+OFFSETS_REPLICATION = "offsets.topic.replication.factor"
+TRANSACTIONS_REPLICATION = "transaction.state.log.replication.factor"
+RETENTION_MS, RETENTION_BYTES, LOG_DIRS = "log.retention.ms", "log.retention.bytes", "log.dirs"
+GROUP_TIMEOUTS_MS = {
+    "session.timeout.ms": 1_500,
+    "heartbeat.interval.ms": 300,
+    "group.consumer.session.timeout.ms": 1_500,
+    "group.consumer.heartbeat.interval.ms": 300,
+}
+"""The timeouts of a consumer group in the test runs."""
 _RULES = (
     Rule("broker", REPLICATION, "1", "safety", minimum=1, topic_name="replication.factor"),
     Rule("broker", MIN_ISR, "1", "safety", minimum=1, topic_name=MIN_ISR),
@@ -73,6 +88,10 @@ _RULES = (
     Rule("broker", "group.max.session.timeout.ms", "1800000", "context"),
     Rule("broker", "transaction.max.timeout.ms", "900000", "context"),
     Rule("broker", "log.retention.ms", "604800000", "context", minimum=-(2**63), topic_name="retention.ms"),
+    Rule("broker", RETENTION_BYTES, "-1", "context", minimum=-(2**63), topic_name="retention.bytes"),
+    Rule("broker", "log.cleanup.policy", "delete", "context", minimum=None, topic_name="cleanup.policy"),
+    Rule("broker", TRANSACTIONS_REPLICATION, "3", "context", minimum=1),
+    Rule("broker", LOG_DIRS, "", "context", minimum=None),
     Rule("broker", "process.roles", "", "context", minimum=None),
     Rule("broker", "controller.quorum.voters", "", "context", minimum=None),
     Rule("producer", "acks", "all", "safety", ("0", "1", "all")),
@@ -156,7 +175,9 @@ def find_setting_definition(role: Role, name: str, client: Client) -> Rule | Non
     if role == "topic":
         return _BY_TOPIC_NAME.get(name)
     if role == "broker":
-        rule = RULES.get(UNIT_ALIASES[name][0] if name in UNIT_ALIASES else name)
+        rule = RULES.get(
+            UNIT_ALIASES[name][0] if name in UNIT_ALIASES else LOG_DIRS if name == "log.dir" else name
+        )
     else:
         rule = None if name in UNSUPPORTED[client] else RULES.get(CLIENT_ALIASES[client].get(name, name))
     return rule if rule is not None and rule.component == role else None

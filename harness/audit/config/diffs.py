@@ -28,7 +28,13 @@ def format_changed_files_as_diffs(changed: ChangedFiles) -> tuple[Patch, ...]:
         if before is None or before.text != after.text:
             diff, notes = _format_diff(changed, before or Source(path, ""), after)
             note = " ".join(dict.fromkeys([*changed.notes[path], *notes]))
-            patches.append(Patch(path, diff, tuple(changed.commands[path]), note, new_file=before is None))
+            patches.append(
+                Patch(path, diff, tuple(dict.fromkeys(changed.commands[path])), note, new_file=before is None)
+            )
+        elif changed.commands[path] or changed.notes[path]:
+            patches.append(
+                Patch(path, "", tuple(changed.commands[path]), " ".join(dict.fromkeys(changed.notes[path])))
+            )
     if changed.notes[OPTIONS]:
         patches.append(Patch(OPTIONS, "", tuple(changed.commands[OPTIONS]), " ".join(changed.notes[OPTIONS])))
     return tuple(patches)

@@ -5,15 +5,35 @@ These values contain the text of the files, including secrets, and never leave t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
-from typing import Literal
+from typing import Literal, NamedTuple
 
-from .model import Client, Format, Origin, Role
+from .model import Client, Format, Origin, Risk, Role
 from .source import Edit
 
 Component = Literal["broker", "producer", "consumer"]
+Plausible = Mapping[str, tuple[str, ...]]
+"""The values that each setting could have. An empty tuple stands for any value."""
+BROKER_SETTINGS: Plausible = dict.fromkeys(
+    (
+        "default.replication.factor",
+        "min.insync.replicas",
+        "unclean.leader.election.enable",
+        "log.flush.interval.messages",
+        "offsets.topic.replication.factor",
+    ),
+    (),
+)
+CLIENT_SETTINGS: Plausible = {"acks": (), "auto.offset.reset": ()}
+BROKER_ROUTE = "pass the broker's startup log, or --bootstrap HOST:PORT"
+TRANSACTIONS_TOPIC = "__transaction_state"
+INTERNAL_TOPICS = {
+    "__consumer_offsets": "offsets.topic.replication.factor",
+    TRANSACTIONS_TOPIC: "transaction.state.log.replication.factor",
+}
+"""Each internal topic, with the broker setting for its replication factor."""
 
 
 def component_of_role(role: Role) -> Component:
@@ -61,6 +81,12 @@ class Entry:
     """Why the entry has no effect, if it has none."""
     is_mistake: bool = False
     """Whether `ignored` deserves a warning."""
+    is_conditional: bool = False
+    """Whether it is meant to override an earlier assignment, as that of a Spring profile is."""
+    key_line: int = 0
+    """The line of the key, which is outside `lines` if the value is a YAML alias."""
+    note: str = ""
+    """Why the entry exists, if it stands for a default that is not Kafka's usual one."""
 
     @property
     def is_spring_boot_property(self) -> bool:
@@ -92,6 +118,65 @@ class NodeGroup:
     is_pool: bool = False
 
 
+@dataclass(frozen=True)
+class Gap:
+    """A place in a file that could change safety settings in a way that its reader cannot follow."""
+
+    origin: Origin
+    problem: str
+    option: str
+    values: Plausible
+    is_beyond_broker: bool = False
+    """Whether it can change what a broker's log does not show."""
+    may_override_topic: bool = False
+    """Whether it can concern another topic than those that the files describe."""
+    only_weakens: bool = False
+
+
+@dataclass(frozen=True)
+class Controller:
+    """The settings of a node that is only a controller."""
+
+    origin: Origin
+    entries: Sequence[Entry]
+    add: Callable[[str, str], Edit] | None
+
+
+class PartitionState(NamedTuple):
+    number: int
+    replicas: tuple[int, ...]
+    isr: tuple[int, ...]
+    origin: Origin
+
+    @property
+    def is_shrunk(self) -> bool:
+        return len(self.isr) < min(2, len(self.replicas))
+
+
+class LoggedClient(NamedTuple):
+    component: Component
+    name: str
+    library: Client
+    version: str
+    origin: Origin
+    entries: list[Entry]
+
+
+class Property(NamedTuple):
+    value: str
+    origin: Origin
+
+
+class SpringSection(NamedTuple):
+    """A part of a Spring file between `---` lines. `condition` is the expression of the profiles that activate it."""
+
+    origin: Origin
+    condition: str
+    properties: Mapping[str, Property]
+    entries: list[Entry]
+    make_slots: Callable[[int], list[Slot]]
+
+
 @dataclass
 class Document:
     """The parsed content of one configuration file."""
@@ -109,6 +194,31 @@ class Document:
     warnings: list[str] = field(default_factory=list)
     client: Client | None = None
     """The client library, if the format implies one."""
+    gaps: list[Gap] = field(default_factory=list)
+    risks: list[Risk] = field(default_factory=list)
+    controllers: list[Controller] = field(default_factory=list)
+    partitions: dict[str, list[PartitionState]] = field(default_factory=dict)
+    clients: list[LoggedClient] = field(default_factory=list)
+    sections: list[SpringSection] = field(default_factory=list)
+    environment: list[tuple[str, str]] = field(default_factory=list)
+    """The variables of an application, which fill the placeholders of its other files."""
+    effective: set[Role] = field(default_factory=set)
+    """The roles whose settings a running program has reported here."""
+    zookeeper: Origin | None = None
+    needs_pools: Origin | None = None
+    """The place of a Strimzi cluster whose nodes and disks are declared by node pools."""
+    has_elr: bool | None = None
+    """Whether eligible leader replicas are on, if the cluster has reported it."""
+
+    def set_version(self, version: tuple[int, int], origin: Origin) -> None:
+        """Record a version of Kafka. The oldest one decides which features the cluster has."""
+        if self.version is None or version < self.version[0]:
+            self.version = version, origin
+
+    def add_version_gap(self, origin: Origin, problem: str) -> None:
+        self.gaps.append(
+            Gap(origin, problem, "pass --kafka-version X.Y", {"eligible.leader.replicas.version": ()})
+        )
 
     @property
     def roles(self) -> tuple[Role, ...]:

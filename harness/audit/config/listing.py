@@ -30,11 +30,16 @@ from .translation import Translation
 
 NEAR_MISS_SIMILARITY = 0.8
 _CONTEXT_NOTES = {
-    "log.retention.ms": "retention deletes old records by design, and runs are too short to reach it",
+    **dict.fromkeys(
+        ("log.retention.ms", "log.retention.bytes", "log.cleanup.policy"),
+        "runs are too short to reach the retention, and a very small one is the risk short-retention",
+    ),
+    "log.dirs": "a temporary directory is the risk temporary-log-directory",
     "process.roles": "the audit uses this setting only to count the nodes",
     "controller.quorum.voters": "the audit uses this setting only to count the nodes",
-    "transactional.id": "this setting turns on idempotence; the audit runs no transactions",
-    "offsets.topic.replication.factor": "the audit does not test the replication factor of the committed offsets topic",
+    "transactional.id": "this setting turns on idempotence",
+    "offsets.topic.replication.factor": "one replica is tested as the risk offsets-replication",
+    "transaction.state.log.replication.factor": "one replica is tested as the risk transaction-log-replication",
 }
 
 
@@ -75,7 +80,7 @@ def _topic_assignments(resolution: Resolution) -> list[Entry]:
     return [
         entry
         for entry in resolution.files.list_setting_assignments()
-        if entry.topic in (None, resolution.topic)
+        if entry.topic in (None, resolution.topic) and not (entry.note and entry.ignored)
     ]
 
 
@@ -172,7 +177,12 @@ def find_configuration_mistakes(precedence: Precedence, resolution: Resolution) 
                 and (mistake := _explain_no_effect(entry, resolution))
             ):
                 yield f"{entry.origin}: {entry.spelling} {mistake}"
-        elif rule.use == "safety":
+        elif (
+            rule.use == "safety"
+            and entry.rewrite
+            and entry.level != Level.CONTROLLER
+            and not entry.is_conditional
+        ):
             key = (rule, entry.level, entry.specificity, entry.layer, entry.node)
             earlier, previous[key] = previous.get(key), entry
             if earlier is not None and earlier.value.strip() != entry.value.strip():

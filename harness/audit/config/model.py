@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import StrEnum
 from typing import Literal
 
 import msgspec
 
-Format = Literal["properties", "spring", "describe", "env", "compose", "strimzi"]
+Format = Literal["properties", "spring", "describe", "env", "compose", "strimzi", "log", "snapshot"]
 Role = Literal["broker", "topic", "producer", "consumer"]
 Client = Literal["java", "librdkafka", "kafka-python", "aiokafka"]
 Status = Literal["tested", "irrelevant", "not-modelled"]
@@ -90,6 +91,45 @@ class Patch(msgspec.Struct, frozen=True):
     new_file: bool = False
 
 
+class Unresolved(msgspec.Struct, frozen=True):
+    """Something in the files that could change a safety setting, and that the audit did not resolve."""
+
+    origin: Origin
+    problem: str
+    option: str
+    """How the user can settle it."""
+    weaker: Mapping[str, str] = {}
+    """The weakest plausible value of each setting that could be weaker than it was read."""
+    safer: Mapping[str, str] = {}
+    """The safest plausible value of each setting that could be safer than it was read."""
+
+
+class RiskName(StrEnum):
+    """The risks that `--accept` takes."""
+
+    EPHEMERAL_STORAGE = "ephemeral-storage"
+    OFFSETS_REPLICATION = "offsets-replication"
+    TRANSACTION_LOG_REPLICATION = "transaction-log-replication"
+    SINGLE_CONTROLLER = "single-controller"
+    OFFSET_RESET = "offset-reset"
+    LAST_REPLICA = "last-replica"
+    TEMPORARY_LOG_DIRECTORY = "temporary-log-directory"
+    SHORT_RETENTION = "short-retention"
+    SHRUNK_ISR = "shrunk-isr"
+
+
+class Risk(msgspec.Struct, frozen=True):
+    """A known way in which the configuration can lose data."""
+
+    name: RiskName
+    origin: Origin
+    problem: str
+    advice: str
+    change: Change = {}
+    """The settings that remove the risk, if there are any."""
+    accepted: bool = False
+
+
 class ReadOptions(msgspec.Struct, frozen=True):
     """The user's options for reading the configuration files. See `read_configuration`."""
 
@@ -103,6 +143,9 @@ class ReadOptions(msgspec.Struct, frozen=True):
     profiles: tuple[str, ...] = ()
     variables: Mapping[str, str] = {}
     overrides: Mapping[str, str] = {}
+    kafka_version: str | None = None
+    accepted: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
 
 
 class Configuration(msgspec.Struct, frozen=True):
@@ -129,9 +172,22 @@ class Configuration(msgspec.Struct, frozen=True):
     commits_before_processing: bool = False
     """Whether the consumer can commit the offset of a record that the application has not finished (librdkafka's default)."""
     offsets_replication_factor: int = 3
-    """Replicas of `__consumer_offsets`. It has no chaos setting."""
+    """Replicas of `__consumer_offsets`."""
     transactional: bool = False
     """Whether the producer has a `transactional.id`."""
+    transactions_replication_factor: int = 3
+    """Replicas of `__transaction_state`."""
+    consumer_client: Client = "java"
+    kafka_version: str | None = None
+    """The major and minor version of the brokers, if it is known."""
+    supports_elr: bool = True
+    """Whether the cluster has, or can enable, eligible leader replicas."""
+    has_producer: bool = True
+    """False if no input configures a producer, so that the client's defaults are assumed."""
+    unresolved: tuple[Unresolved, ...] = ()
+    risks: tuple[Risk, ...] = ()
+    topic_groups: tuple[tuple[str, ...], ...] = ()
+    """The topics of the files, grouped by equal safety settings. The group of `topic` is the first."""
 
     def find_setting(self, name: str) -> Setting | None:
         """Return the effective setting with the given name, which may be the name in chaos or the name in

@@ -15,8 +15,8 @@ _IRRELEVANT = {
         r"|passwords?$|^allow\.everyone|^config\.providers"
     ),
     "addresses and identity": (
-        r"listener|^bootstrap\.|^metadata\.broker\.list$|^(node|broker|client|group|cluster)\.id$|^log\.dirs?$"
-        r"|^metadata\.log\.dir$|^client\.(dns|rack)|^(advertised\.)?(host\.name|port)$|^zookeeper\.connect$"
+        r"listener|^bootstrap\.|^metadata\.broker\.list$|^(node|broker|client|group|cluster)\.id$"
+        r"|^client\.(dns|rack)|^(advertised\.)?(host\.name|port)$|^zookeeper\.connect$"
         r"|^broker\.address|^controller\.quorum\.bootstrap"
     ),
     "monitoring": r"metric|jmx|^statistics\.|^debug$|^log[._]level$|^log\.(queue|thread|connection)|^telemetry",

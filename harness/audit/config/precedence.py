@@ -9,8 +9,11 @@ from dataclasses import dataclass, field, replace
 from ...api.errors import UserError, make_unknown_name_error
 from .defaults import (
     CLIENT_LABELS,
+    FLUSH,
     MIN_ISR,
     REPLICATION,
+    RETENTION_BYTES,
+    RETENTION_MS,
     RULES,
     UNCLEAN,
     UNIT_ALIASES,
@@ -19,12 +22,13 @@ from .defaults import (
     get_setting_default,
 )
 from .disclosure import quote_first_word_of_value
-from .document import Component, Entry, Level, component_of_role
+from .document import Component, Entry, Gap, Level, component_of_role
 from .files import Files
 from .formats.roles import CLIENT_ROLES
 from .formats.spring_names import convert_spring_value
 from .model import Origin
 from .placeholders import expand_placeholders, find_first_referenced_variable, has_placeholder
+from .strength import SCALES, rank
 from .values import describe_valid_values, is_untestable, parse_kafka_setting_value
 
 
@@ -54,6 +58,7 @@ class Resolution:
     """Deciding entries whose value could not be used, with the reason."""
     assumptions: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    gaps: list[Gap] = field(default_factory=list)
 
     def describe_setting_with_origin(self, name: str) -> str:
         """Return a setting with its value and origin, for a message."""
@@ -71,6 +76,7 @@ class Precedence:
         self.files = files
         self._entries: dict[tuple[Rule, str | None], list[Entry]] = defaultdict(list)
         self._position: dict[Entry, int] = {}
+        self._durability: dict[str, tuple[int, ...]] = {}
         self._nodes: dict[Component, list[str]] = defaultdict(list)
         configured: set[tuple[Component, str | None]] = set()
         for position, entry in enumerate(files.list_setting_assignments()):
@@ -90,6 +96,7 @@ class Precedence:
 
     def _keep_only_settings_of_service(self, service: str) -> None:
         known = {node for nodes in self._nodes.values() for node in nodes}
+        known |= {client.name for document in self.files.documents for client in document.clients}
         if service not in known:
             raise make_unknown_name_error("service", service, known)
         for nodes in self._nodes.values():
@@ -115,7 +122,8 @@ class Precedence:
         )
 
     def _get_precedence_sort_key(self, entry: Entry) -> tuple[int, ...]:
-        unit_ms = UNIT_ALIASES.get(entry.name, ("", 1))[1]
+        # `log.dir` yields to `log.dirs`, as a larger unit yields to a smaller one.
+        unit_ms = UNIT_ALIASES.get(entry.name, ("", 1 + (entry.name == "log.dir")))[1]
         is_above_broker = entry.level >= Level.TOPIC
         return (
             is_above_broker * entry.level,
@@ -145,18 +153,43 @@ class Precedence:
             raise make_unknown_name_error("topic", given, topics)
         return given
 
+    def group_topics(self, first: str | None) -> list[list[str]]:
+        """Group the topics whose safety settings are equal. The group of `first` leads, and the weaker ones follow."""
+        if first is None or self.files.options.topic is not None:
+            return [[first]] if first else []
+        groups: dict[tuple[int, ...], list[str]] = defaultdict(list)
+        for topic in self.list_topics():
+            groups[self._get_topic_durability_sort_key(topic)].append(topic)
+        return sorted((groups[key] for key in sorted(groups)), key=lambda group: first not in group)
+
     def _get_topic_durability_sort_key(self, topic: str) -> tuple[int, ...]:
-        resolution = Resolution(self.files, topic)
-        replicas, min_isr, unclean = (
-            self._resolve_effective_value(RULES[name], resolution) for name in (REPLICATION, MIN_ISR, UNCLEAN)
-        )
-        return (
-            int(replicas) > 1,
-            min(int(replicas), int(min_isr), 2),
-            unclean.text == "false",
-            int(replicas),
-            int(min_isr),
-        )
+        if topic not in self._durability:
+            resolution = Resolution(self.files, topic)
+
+            def resolve(name: str) -> str:
+                return self._resolve_effective_value(RULES[name], resolution).text
+
+            replicas, min_isr, clean, flushes, *retains = (
+                rank(name, resolve(name))
+                for name in (REPLICATION, MIN_ISR, UNCLEAN, FLUSH, RETENTION_MS, RETENTION_BYTES)
+            )
+            is_shrunk = any(
+                partition.is_shrunk
+                for document in self.files.documents
+                for partition in document.partitions.get(topic, ())
+            )
+            keeps_records = all(retains) or "delete" not in resolve("log.cleanup.policy")
+            self._durability[topic] = (
+                replicas > 1,
+                min(replicas, min_isr, 2),
+                clean,
+                replicas,
+                min(replicas, min_isr),
+                flushes,
+                keeps_records,
+                not is_shrunk,
+            )
+        return self._durability[topic]
 
     def resolve(self, topic: str | None) -> Resolution:
         resolution = Resolution(self.files, topic)
@@ -181,7 +214,9 @@ class Precedence:
                 if rule.use == "safety":
                     raise UserError(f"{problem}: make them equal, or choose one with --service '{node}'")
                 resolution.warnings.append(f"{problem}; the audit uses {values[0].text}")
-        return values[0]
+        return (
+            min(values, key=lambda value: rank(rule.name, value.text)) if rule.name in SCALES else values[0]
+        )
 
     def _parse_value_or_use_default(self, rule: Rule, entry: Entry | None, resolution: Resolution) -> Value:
         client = self.files.clients[rule.component]
@@ -197,11 +232,16 @@ class Precedence:
             text = convert_spring_value(replace(entry, value=text))
         value = parse_kafka_setting_value(rule, entry.name, text, client)
         if value is not None:
-            if defaulted and rule.minimum is not None:
+            if defaulted and rule.name in SCALES and entry.spelling.startswith("spring."):
+                # Spring's placeholders exist for the deployment to fill, whereas a Compose file is the deployment.
+                problem = f"the variable {defaulted[0]} can replace this default of {rule.name}"
+                option = f"pass --var {defaulted[0]}=VALUE, or the application's startup log"
+                resolution.gaps.append(Gap(entry.origin, problem, option, {rule.name: ()}, only_weakens=True))
+            elif defaulted and rule.minimum is not None:
                 resolution.assumptions.append(
                     f"{defaulted[0]} is not set, so {rule.name} is {value}, the default in {entry.origin} (pass --var to set the variable)."
                 )
-            return Value(value, entry.origin, entry)
+            return Value(value, entry.origin, entry, entry.note)
         if has_placeholder(text):
             variable = find_first_referenced_variable(text)
             option = (

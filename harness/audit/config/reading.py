@@ -8,14 +8,14 @@ from ...api.masking import mask_secrets_in_text
 from .client_rules import apply_implied_defaults
 from .cluster import Cluster, infer_cluster
 from .contradictions import check_for_contradictory_settings
-from .defaults import ELR, KAFKA_VERSION, REPLICATION
+from .defaults import ELR, KAFKA_VERSION, REPLICATION, TRANSACTIONS_REPLICATION
 from .files import Files
 from .listing import find_configuration_mistakes, list_settings_for_audit_report
 from .model import ConfigFile, Configuration
 from .precedence import Precedence, Resolution
+from .risks import list_current_values, list_risks
 from .translation import Translation, translate_settings
-
-MAX_LISTED_TOPICS = 5
+from .unresolved import list_unresolved
 
 
 def build_configuration(files: Files) -> Configuration:
@@ -35,8 +35,8 @@ def build_configuration(files: Files) -> Configuration:
         *(warning for document in files.documents for warning in document.warnings),
         *find_configuration_mistakes(precedence, resolution),
         *resolution.warnings,
-        *_warn_of_unaudited_topics(precedence, resolution),
     ]
+    current, version = list_current_values(resolution, cluster), files.find_version()
     return Configuration(
         files=tuple(
             ConfigFile(each.path, each.format, each.roles or ("broker",), each.reason)
@@ -57,17 +57,15 @@ def build_configuration(files: Files) -> Configuration:
         commits_before_processing=auto_commit and commits_in_background,
         offsets_replication_factor=int(values["offsets.topic.replication.factor"]),
         transactional=values["transactional.id"].text != "",
+        transactions_replication_factor=int(values[TRANSACTIONS_REPLICATION]),
+        consumer_client=consumer,
+        kafka_version=".".join(map(str, version[0])) if version else None,
+        supports_elr=cluster.supports_elr,
+        has_producer=any(entry.role == "producer" for entry in files.list_setting_assignments()),
+        unresolved=tuple(list_unresolved(resolution, current)),
+        risks=tuple(list_risks(resolution, cluster, current)),
+        topic_groups=tuple(map(tuple, precedence.group_topics(resolution.topic))),
     )
-
-
-def _warn_of_unaudited_topics(precedence: Precedence, resolution: Resolution) -> Iterator[str]:
-    others = [topic for topic in precedence.list_topics() if topic != resolution.topic]
-    if others and resolution.files.options.topic is None:
-        more = f" and {len(others) - MAX_LISTED_TOPICS} more" if others[MAX_LISTED_TOPICS:] else ""
-        yield (
-            f"only topic {resolution.topic} is audited, because no other topic has weaker replication settings: "
-            f"pass --topic for {', '.join(others[:MAX_LISTED_TOPICS])}{more}"
-        )
 
 
 def _list_audit_assumptions(
@@ -84,14 +82,26 @@ def _list_audit_assumptions(
             "(pass the output of kafka-topics --describe, or --set replication.factor)."
         )
     elif resolution.topic is not None:
-        yield f"The topic is {resolution.topic} (--topic)."
-    if missing := [role for role in ("broker", "producer", "consumer") if role not in roles]:
-        yield f"No file configures the {' or the '.join(missing)}, so the defaults apply (pass a file, or --set)."
-    if ELR not in files.options.overrides:
+        yield f"The table is for the topic {resolution.topic} (--topic selects another)."
+    if not any(entry.role == "producer" for entry in files.list_setting_assignments()):
+        yield f"No input configures a producer, so it has the default acks={resolution.values['acks'].text} (pass its file or its startup log)."
+    if not files.has_consumer():
         yield (
-            f"Eligible leader replicas are off: {cluster.without_elr} (--set {ELR}=1)."
-            if cluster.without_elr
-            else f"The brokers behave like a new cluster of Kafka {KAFKA_VERSION}, with eligible leader replicas (--set {ELR}=0)."
+            "No input configures a consumer, so it has the default settings, and its group already has committed offsets "
+            "(pass its file or its startup log)."
+        )
+    if cluster.without_elr:
+        yield f"Eligible leader replicas are off: {cluster.without_elr}. To test with them, pass --set {ELR}=1."
+    elif ELR not in files.options.overrides and "topic" not in files.effective:
+        version = files.find_version()
+        release = (
+            f"{version[0][0]}.{version[0][1]} ({version[1]})"
+            if version
+            else f"{KAFKA_VERSION} (for another version, pass --kafka-version)"
+        )
+        yield (
+            f"The cluster was created with Kafka {release}, so eligible leader replicas are on. If it was upgraded from an "
+            f"older version and still has them off, pass --set {ELR}=0."
         )
     for document in files.documents:
         yield from document.assumptions
@@ -100,4 +110,4 @@ def _list_audit_assumptions(
         scaled = ", ".join(
             f"{each.name} {each.configured_ms} to {each.tested_ms}" for each in translation.scaled
         )
-        yield f"The test runs shorten these timeouts so that faults of a few seconds exceed them: {scaled}."
+        yield f"The test runs change these timeouts so that faults of a few seconds exceed them: {scaled}."

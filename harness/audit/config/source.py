@@ -97,7 +97,7 @@ def read_config_file_text(path: str) -> Source:
         raise UserError(f"{path}: {error.strerror}: pass the path of a configuration file") from None
     if len(data) > MAX_FILE_BYTES:
         raise UserError(
-            f"{path}: the file is larger than the limit of {MAX_FILE_BYTES >> 20} MB: check the path, or run the Kafka --describe command for only one topic"
+            f"{path}: the file is larger than the limit of {MAX_FILE_BYTES >> 20} MB, and is not a log with Kafka's settings: check the path, or use --bootstrap HOST:PORT"
         )
     encoding = "utf-16" if data.startswith(UTF_16) else "utf-8"
     if data.startswith(codecs.BOM_UTF8):

@@ -12,6 +12,7 @@ from ...api.settings import format_setting_value
 from .cluster import Cluster
 from .defaults import (
     ELR,
+    GROUP_TIMEOUTS_MS,
     MAX_INT,
     MAX_LONG,
     MIN_ISR,
@@ -61,6 +62,7 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
             tested = int(
                 max(min(number, *(limit for limit in limits if limit is not None)), setting.minimum or 0)
             )
+            tested = GROUP_TIMEOUTS_MS.get(name, tested)
             if tested != number:
                 result.notes[name] = f"tested as {tested}"
                 if name.endswith(".ms"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
+from typing import get_args
 
 import msgspec
 
@@ -13,7 +14,19 @@ from ...api.results import Verdict
 from ...campaign.executors import Executor
 from ...files.atomic_write import write_atomically
 from ...run import store
-from ..config import Configuration, ReadOptions
+from ..config import Configuration, ReadOptions, Unresolved
+from ..config.live_cluster import write_snapshot
+from ..config.snapshot import Snapshot, SnapshotSource
+from .assessment import (
+    Assessment,
+    RiskResult,
+    RiskState,
+    TopicResult,
+    assess,
+    combine_verdicts,
+    select_failures,
+    summarize_topics,
+)
 from .failures import ALL, SINGLE_NODE, select_failure_types_by_name
 from .fixes import Fix, FixSearch
 from .kafka_subject import APACHE, BUNDLED, KafkaSubject
@@ -25,7 +38,7 @@ from .table import Row, run_scenarios
 SYSTEMS = (BUNDLED, APACHE, QUORUM)
 BACKENDS = ("sim", "local")
 DEFAULT_ROOT = Path("chaos-audits")
-RESULT, RUNS = "audit.json", "runs"
+RESULT, RUNS, SNAPSHOT = "audit.json", "runs", "cluster.json"
 SIMULATED_SEEDS, REAL_SEEDS = 2, 1
 MAX_SEEDS = 1_000
 KAFKA_VERSION = "kafka.version"
@@ -46,13 +59,17 @@ class AuditRequest(msgspec.Struct, frozen=True, kw_only=True):
     seeds: int | None = None
     seed: int = 0
     fixes: bool = True
+    snapshot: Snapshot | None = None
+    """The description of a running cluster, which is audited together with the files."""
 
 
 class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an audit. Stored as `audit.json`, and printed by `--json`."""
 
     verdict: Verdict
-    """`invalid` if a tolerated failure loses data, and `unknown` if one of them is inconclusive."""
+    """`invalid` if a tolerated failure loses data. `unknown` if one of them is inconclusive, if a risk was not tested,
+    or if the answer depends on an unresolved setting.
+    """
     system: str
     backend: str
     seed: int
@@ -69,6 +86,11 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     configuration: Configuration | None
     dir: str
     version: int = 1
+    risks: tuple[RiskResult, ...] = ()
+    unresolved: tuple[Unresolved, ...] = ()
+    """The unresolved settings on which the verdict depends."""
+    topics: tuple[TopicResult, ...] = ()
+    interrupted: bool = False
 
     def iter_run_directories(self) -> Iterator[str]:
         """Yield the directories of the runs that the audit's result table links to."""
@@ -86,6 +108,7 @@ class Audit:
         self._request = request
         self.backend = request.backend or ("local" if request.system == APACHE else "sim")
         self.subject = _load_configuration_to_audit(request, self.backend)
+        self._others = self.subject.list_other_groups() if isinstance(self.subject, KafkaSubject) else []
         self._every = self.subject.list_failures({})
         chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
         self._failures = [failure for failure in self._every if failure.name in chosen]
@@ -96,18 +119,50 @@ class Audit:
         )
 
     def run(self, root: Path, executor: Executor, observe: Callable[[AuditProgress], None]) -> AuditResult:
-        """Run the audit in a new directory under `root`. Only the runs that the result links to are kept."""
+        """Run the audit in a new directory under `root`. Only the runs that the result links to are kept.
+
+        After Ctrl-C, it stores and returns the result of the finished runs, with `interrupted` set.
+        """
         request, folder = self._request, _create_audit_directory(root)
         seeds = request.seeds or (SIMULATED_SEEDS if self.backend == "sim" else REAL_SEEDS)
         runner = Runner(executor, folder / RUNS, request.seed, observe)
-        runner.step = "testing the configuration"
-        rows = run_scenarios(runner, self._failures, seeds)
-        fixes = (
-            FixSearch(self.subject, runner, rows, seeds).find_fixes(self._tolerated) if request.fixes else []
-        )
+        if request.snapshot is not None:
+            write_snapshot(request.snapshot, folder / SNAPSHOT)
+        subjects = [self.subject, *self._others]
+        fixes: list[Fix] = []
+        try:
+            assessments, topics = self._assess_all(runner, seeds)
+            for subject, assessment in zip(subjects, assessments, strict=True):
+                # A fix for a configuration that was only guessed would mislead.
+                if request.fixes and not assessment.unresolved:
+                    fixes += self._find_fixes(subject, assessment, runner, seeds, fixes)
+        except KeyboardInterrupt:
+            runner.is_stopped = True
+            assessments, topics = self._assess_all(runner, seeds)
+        rows = assessments[0].rows
         fixed = {name for fix in fixes for name in fix.prevents}
+        has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
+        risks = sorted(
+            (risk for each in assessments for risk in each.risks),
+            key=lambda risk: get_args(RiskState).index(risk.state),
+        )
         result = AuditResult(
-            verdict=compute_audit_verdict([row for row in rows if row.failure in self._tolerated]),
+            verdict=combine_verdicts(
+                [
+                    Verdict.UNKNOWN if runner.is_stopped else Verdict.VALID,
+                    *(each.verdict for each in assessments),
+                ]
+            ),
+            risks=tuple(
+                risk for risk in risks if risk is next(each for each in risks if each.name == risk.name)
+            ),
+            unresolved=tuple(
+                {
+                    (item.origin, item.problem): item for each in assessments for item in each.unresolved
+                }.values()
+            ),
+            topics=tuple(topics),
+            interrupted=runner.is_stopped,
             system=request.system,
             backend=self.backend,
             seed=request.seed,
@@ -118,7 +173,7 @@ class Audit:
             rows=tuple(rows),
             fixes=tuple(fixes),
             unfixed=tuple(
-                row.failure for row in rows if request.fixes and row.loses_data and row.failure not in fixed
+                row.failure for row in rows if has_searched and row.loses_data and row.failure not in fixed
             ),
             assumptions=self.subject.list_assumptions(),
             configuration=self.subject.configuration,
@@ -131,12 +186,38 @@ class Audit:
             raise UserError(f"cannot write {folder / RESULT}: {error.strerror}") from None
         return result
 
+    def _assess_all(self, runner: Runner, seeds: int) -> tuple[list[Assessment], list[TopicResult]]:
+        """Test the weakest group of topics under all failures, and the other groups under those that decide the verdict."""
+        assessments, topics = [], []
+        for number, subject in enumerate([self.subject, *self._others], 1):
+            runner.step = (
+                f"testing group {number} of {len(self._others) + 1} of the topics"
+                if self._others
+                else "testing the configuration"
+            )
+            names = [failure.name for failure in self._failures] if number == 1 else self._tolerated
+            assessments.append(assess(subject, runner, names, self._tolerated, seeds))
+            if isinstance(subject, KafkaSubject) and subject.topics:
+                topics.append(summarize_topics(subject, runner, assessments[-1], self._tolerated, seeds))
+        return assessments, topics
 
-def compute_audit_verdict(tolerated: list[Row]) -> Verdict:
-    """Return the audit's verdict, given the results of the failures that the configuration must tolerate."""
-    if any(row.loses_data for row in tolerated):
-        return Verdict.INVALID
-    return Verdict.VALID if all(row.conclusively_shows_no_data_loss for row in tolerated) else Verdict.UNKNOWN
+    def _find_fixes(
+        self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int, earlier: list[Fix]
+    ) -> list[Fix]:
+        if not isinstance(subject, KafkaSubject):
+            return FixSearch(subject, runner, assessment.rows, seeds).find_fixes(self._tolerated)
+        # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.
+        subject = subject.without_risks(keep_fixable=True)
+        names = [row.failure for row in assessment.rows]
+        rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
+        base = subject.list_prerequisites([risk.name for risk in assessment.risks if risk.state == "found"])
+        fixes = FixSearch(subject, runner, rows, seeds).find_fixes(self._tolerated, base)
+        # A change to a client or to the cluster is the same for every group of topics.
+        return [
+            msgspec.structs.replace(fix, topics=subject.topics)
+            for fix in fixes
+            if not any(fix.patches == other.patches for other in earlier)
+        ]
 
 
 def _load_configuration_to_audit(request: AuditRequest, backend: str) -> Subject:
@@ -146,14 +227,18 @@ def _load_configuration_to_audit(request: AuditRequest, backend: str) -> Subject
     if backend not in BACKENDS:
         raise make_unknown_name_error("backend for an audit", backend, BACKENDS)
     if request.system == QUORUM:
-        if files != ReadOptions((), overrides=files.overrides):
+        if request.snapshot or files != ReadOptions((), overrides=files.overrides):
             raise UserError(
                 "the quorum store has no configuration files: pass its settings with --set, as in --set N=3 --set W=2"
             )
         return QuorumSubject(files.overrides, backend)
+    sources = {}
+    if (snapshot := request.snapshot) is not None:
+        sources[snapshot.bootstrap] = SnapshotSource(snapshot.bootstrap, "", snapshot=snapshot)
+        files = msgspec.structs.replace(files, paths=(*files.paths, snapshot.bootstrap))
     if not files.paths:
         raise UserError(
-            "no files to audit: pass them, as in `chaos audit server.properties producer.properties`, or use --system quorum"
+            "no files to audit: pass them, as in `chaos audit server.properties producer.properties`, or use --bootstrap HOST:PORT or --system quorum"
         )
     extra: Mapping[str, str] = {
         k: v for k, v in files.overrides.items() if request.system == APACHE and k == KAFKA_VERSION
@@ -163,7 +248,9 @@ def _load_configuration_to_audit(request: AuditRequest, backend: str) -> Subject
             "Apache Kafka cannot be simulated: pass --on local, or omit --system to simulate the bundled broker"
         )
     overrides = {key: value for key, value in files.overrides.items() if key not in extra}
-    return KafkaSubject(msgspec.structs.replace(files, overrides=overrides), request.system, backend, extra)
+    return KafkaSubject(
+        msgspec.structs.replace(files, overrides=overrides), request.system, backend, extra, sources
+    )
 
 
 def _create_audit_directory(root: Path) -> Path:

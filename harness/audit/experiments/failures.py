@@ -40,9 +40,11 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     client_crashes: bool = False
     """Whether the workload itself crashes clients, which then must have happened."""
     erases_only_copy: bool = False
-    """Whether the fault at `outage` destroys the only replica, so that data that cannot be read afterwards is lost and not just delayed."""
+    """Whether a fault destroys the only copy of something, so that data that cannot be read afterwards is lost and not just delayed."""
     distrusted: Mapping[str, str] = {}
     """Situations in which a run without a loss proves nothing, each with the reason."""
+    risk: str = ""
+    """The named risk that the scenario tests. The scenario is left out if the user accepts that risk."""
 
 
 class Failure(msgspec.Struct, frozen=True):

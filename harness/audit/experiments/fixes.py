@@ -13,7 +13,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ..config import Patch
-from .failures import Failure
+from .failures import Failure, Scenario
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row, run_scenarios
@@ -32,6 +32,8 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     """The failures that stop writes only before the change."""
     latency_ms: tuple[float, float] | None
     """The median duration of a write without faults, before and after the change."""
+    measured: tuple[str, ...] = ()
+    """The failures whose availability was measured both before and after the change."""
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,6 +54,8 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     rows: tuple[Row, ...]
     """The results with the change applied."""
     cost: Cost
+    topics: tuple[str, ...] = ()
+    """The topics that the fix is for, if the files name any."""
 
 
 class FixSearch:
@@ -64,27 +68,30 @@ class FixSearch:
         self._rows = {row.failure: row for row in rows}
         self._edits = subject.list_edits()
 
-    def find_fixes(self, tolerated: Collection[str]) -> list[Fix]:
+    def find_fixes(self, tolerated: Collection[str], base: Change | None = None) -> list[Fix]:
         """Return changes of settings that prevent data loss: one change that covers all failures that must
         be tolerated, and one for each other failure that loses data. A loss that cannot be fixed is
-        omitted.
+        omitted. Every change includes `base`.
         """
+        base = base or {}
         lossy = [name for name, row in self._rows.items() if row.loses_data]
         guarded = [name for name in self._rows if name in tolerated]
         fixes: list[Fix] = []
         if urgent := [name for name in lossy if name in tolerated]:
-            fix = self._smallest_fix(urgent, guarded, {}, required=True)
+            fix = self._smallest_fix(urgent, guarded, base, required=True)
             if fix is None and self._failures_for_change(self._edits):
                 # Some loss is beyond all settings, as that of the only disk is. The others still get their fix.
                 hopeless = [name for name in urgent if not self._safe_changes([self._edits], [name])]
                 urgent, guarded, lossy = (
                     [name for name in names if name not in hopeless] for names in (urgent, guarded, lossy)
                 )
-                fix = self._smallest_fix(urgent, guarded, {}, required=True) if hopeless and urgent else None
+                fix = (
+                    self._smallest_fix(urgent, guarded, base, required=True) if hopeless and urgent else None
+                )
             if fix is None:
                 return []
             fixes.append(fix)
-        base = fixes[0].change if fixes else {}
+        base = fixes[0].change if fixes else base
         for name in lossy:
             if not any(name in fix.prevents for fix in fixes) and (
                 fix := self._smallest_fix([name], guarded, base, required=False)
@@ -201,7 +208,7 @@ class FixSearch:
                 for change in survivors
                 for failure in self._failures_for_change(change)
                 if failure.name == name
-                for scenario in (failure.scenarios[-1:] if first_only else failure.scenarios)
+                for scenario in (_list_harshest(failure) if first_only else failure.scenarios)
             ]
             observed = self._runner.run_trials([trial for _, trial in trials], 1)
             lossy = [
@@ -220,6 +227,11 @@ class FixSearch:
             return self._subject.list_failures(change, simulated=True)
         except UserError:
             return ()
+
+
+def _list_harshest(failure: Failure) -> list[Scenario]:
+    """Return the last scenario that depends on the settings of the topic and its clients, if there is one."""
+    return [scenario for scenario in failure.scenarios if not scenario.risk or scenario.in_sync][-1:]
 
 
 def _without_run_links(row: Row, keep: str) -> Row:
@@ -250,6 +262,7 @@ def compute_availability_lost_by_fix(before: Sequence[Row], after: Sequence[Row]
         unavailable=tuple(name for name, old, new in states if (old, new) == ("not-found", "found")),
         available=tuple(name for name, old, new in states if (old, new) == ("found", "not-found")),
         latency_ms=latencies[0] if latencies else None,
+        measured=tuple(name for name, *both in states if set(both) <= {"found", "not-found"}),
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from ...api.schedule import Fault
+from ..config.defaults import GROUP_TIMEOUTS_MS
 from .failures import Failure, Harm, Scenario
 
 PARTITION = "orders/0"
@@ -56,10 +57,7 @@ GROUP_SETTINGS = {
     "group.record.ms": 20,
     "auto.commit.interval.ms": 500,
     "auto.offset.reset": "earliest",
-    "session.timeout.ms": 1_500,
-    "heartbeat.interval.ms": 300,
-    "group.consumer.session.timeout.ms": 1_500,
-    "group.consumer.heartbeat.interval.ms": 300,
+    **GROUP_TIMEOUTS_MS,
 }
 
 

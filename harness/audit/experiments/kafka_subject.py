@@ -4,7 +4,8 @@ safer.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import copy
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import msgspec
@@ -14,25 +15,32 @@ from ...api.errors import UserError
 from ...api.fault_kind import get_fault_kind
 from ...api.spec import Spec
 from ...run.plan import resolve_plan
-from ..config import (
-    Change,
-    Configuration,
-    Patch,
-    ReadOptions,
-    build_config_file_diffs,
-    read_configuration,
-    read_with_changes,
+from ..config import Change, Configuration, Patch, ReadOptions, RiskName
+from ..config.changes import ChangedFiles, apply_to_copies
+from ..config.defaults import AUTO_COMMIT, ELR, OFFSET_STORE, OFFSETS_REPLICATION
+from ..config.diffs import format_changed_files_as_diffs
+from ..config.files import read_and_parse_config_files
+from ..config.reading import build_configuration
+from ..config.source import Source
+from .bounds import apply_bound
+from .failures import MAX_REPLICAS, Failure, Harm, Scenario
+from .kafka_scenarios import (
+    GROUP_SETTINGS,
+    MAX_SHRINKABLE_REPLICAS,
+    PARTITION,
+    PRODUCE_SETTINGS,
+    KafkaScenarios,
 )
-from .failures import MAX_REPLICAS, Failure, Harm
-from .kafka_scenarios import GROUP_SETTINGS, MAX_SHRINKABLE_REPLICAS, PRODUCE_SETTINGS, KafkaScenarios
+from .risk_scenarios import list_risk_scenarios
 
 BUNDLED, APACHE = "broker", "kafka"
 SAFE_REPLICAS = 3
 REAL_SETTINGS = {"ready.timeout.ms": 240_000, "setup.timeout.ms": 120_000, "recovery.timeout.ms": 240_000}
 """Several JVMs on a small machine can take minutes to start."""
-AUTO_COMMIT, OFFSET_STORE = "enable.auto.commit", "enable.auto.offset.store"
+
 REQUIREMENTS = {
-    "eligible.leader.replicas.version": "Eligible leader replicas need Kafka 4.0 or later in KRaft mode.",
+    ELR: "Enabling eligible leader replicas replaces each broker's min.insync.replicas with the controller's, so set it there or on the topic first.",
+    "auto.offset.reset": "A new consumer group then starts with the oldest retained record.",
     AUTO_COMMIT: "The application must then commit each offset after it has processed the record.",
     OFFSET_STORE: "The application must then store each offset after it has processed the record.",
 }
@@ -40,26 +48,76 @@ REQUIREMENTS = {
 
 class KafkaSubject:
     """A Kafka configuration under audit, read from the user's files and tested on the given `system` and
-    `backend`. `extra` holds settings that only that system has.
+    `backend`. `extra` holds settings that only that system has, and `sources` holds inputs that are already loaded.
     """
 
-    def __init__(self, options: ReadOptions, system: str, backend: str, extra: Mapping[str, str]) -> None:
-        self._options, self._system, self._backend, self._extra = options, system, backend, extra
-        self.configuration = _annotate_overrides(read_configuration(options))
+    def __init__(
+        self,
+        options: ReadOptions,
+        system: str,
+        backend: str,
+        extra: Mapping[str, str],
+        sources: Mapping[str, Source] | None = None,
+    ) -> None:
+        self._system, self._backend, self._extra = system, backend, extra
+        # The files are loaded once, because a log can be very large.
+        self._files = read_and_parse_config_files(options, sources or {})
+        self.configuration = _annotate_overrides(build_configuration(self._files))
         if (replicas := self.configuration.replication_factor) > MAX_REPLICAS:
             raise UserError(
                 f"an audit tests at most {MAX_REPLICAS} replicas, not {replicas}: pass --set replication.factor={MAX_REPLICAS}"
             )
+        self.topics = next(iter(self.configuration.topic_groups), ())
+        """The audited topic, and the others that have the same safety settings."""
+        self._risks = {risk.name for risk in self.configuration.risks if not risk.accepted}
+        """The risks whose scenarios are run."""
+        if RiskName.LAST_REPLICA not in options.accepted:
+            self._risks.add(RiskName.LAST_REPLICA)
         self._failures: dict[tuple[bytes, bool], tuple[Failure, ...]] = {}
+
+    def list_other_groups(self) -> list[KafkaSubject]:
+        """Return a subject for each other group of topics with equal safety settings."""
+        subjects = []
+        for topics in self.configuration.topic_groups[1:]:
+            options = msgspec.structs.replace(self._files.options, topic=topics[0])
+            subjects.append(
+                KafkaSubject(options, self._system, self._backend, self._extra, self._files.sources)
+            )
+            subjects[-1].topics = topics
+        return subjects
+
+    def without_risks(self, *, keep_fixable: bool = False) -> KafkaSubject:
+        """Return a copy that tests no named risk, or only those that a change of settings removes."""
+        fixable = {risk.name for risk in self.configuration.risks if risk.change}
+        if self.configuration.supports_elr:
+            fixable.add(RiskName.LAST_REPLICA)
+        other = copy.copy(self)
+        other._risks, other._failures = self._risks & fixable if keep_fixable else set(), {}
+        return other
+
+    def list_prerequisites(self, found: Collection[str]) -> dict[str, str]:
+        """Return the settings that every fix includes: those that remove the risks in `found`, and those that keep a fix from
+        breaking something else.
+        """
+        edits = self.list_edits()
+        # Before Kafka 3.7, a min.insync.replicas above the replicas of the offsets topic makes every commit fail.
+        could_break_commits = (
+            not self.configuration.supports_elr and "min.insync.replicas" in edits and not self.topics
+        )
+        return {
+            key: value
+            for risk in self.configuration.risks
+            for key, value in risk.change.items()
+            if risk.name in found or (key == OFFSETS_REPLICATION and could_break_commits)
+        }
 
     def list_assumptions(self) -> tuple[str, ...]:
         configuration = self.configuration
         assumptions = [
             *configuration.assumptions,
-            "The test runs write to one partition, one record per batch, without transactions, retention or compaction.",
-            f"For the consumer crash, the session timeout is {GROUP_SETTINGS['session.timeout.ms']} ms, and automatic commits "
-            f"happen every {GROUP_SETTINGS['auto.commit.interval.ms']} ms.",
-            "In the test runs, the controllers are separate from the brokers, and fail only when all brokers lose power.",
+            f"The test runs write to one partition, which they call {PARTITION}, with one record per batch and without retention or compaction.",
+            f"In the test runs, automatic commits happen every {GROUP_SETTINGS['auto.commit.interval.ms']} ms.",
+            "In the test runs, the controllers are separate from the brokers.",
         ]
         if (nodes := _choose_test_cluster_size(configuration)) < configuration.brokers:
             assumptions.append(
@@ -81,27 +139,85 @@ class KafkaSubject:
             ("unclean.leader.election.enable", "false", config["unclean.leader.election.enable"]),
             ("replication.factor", str(replicas), config["replication.factor"] < replicas),
             ("min.insync.replicas", "2", config["min.insync.replicas"] < 2 <= replicas),
-            ("eligible.leader.replicas.version", "1", config["eligible.leader.replicas.version"] < 1),
+            ("eligible.leader.replicas.version", "1", config[ELR] < 1 and self.configuration.supports_elr),
             ("log.flush.interval.messages", "1", config["log.flush.interval.messages"] != 1),
         )
-        return {key: value for key, value, applies in candidates if applies}
+        for_risks = {
+            key: value
+            for risk in self.configuration.risks
+            for key, value in risk.change.items()
+            if key != ELR
+        }
+        return for_risks | {key: value for key, value, applies in candidates if applies}
 
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[Failure, ...]:
         key = msgspec.json.encode(change, order="sorted"), simulated
         if key not in self._failures:
-            configuration = read_with_changes(self._options, change) if change else self.configuration
-            failures = _build_failures_to_test(configuration, BUNDLED, "sim", {})
+            configuration = build_configuration(self._apply(change).after) if change else self.configuration
+            failures = self._add_risks(
+                _build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration
+            )
             if not simulated and self._backend != "sim":
                 real = _build_failures_to_test(configuration, self._system, self._backend, self._extra)
-                failures = tuple(map(_fall_back_to_simulation, real, failures))
+                failures = tuple(
+                    map(_fall_back_to_simulation, self._add_risks(real, configuration), failures)
+                )
             self._failures[key] = failures
         return self._failures[key]
 
+    def list_bound_failures(self, bound: dict[str, str]) -> tuple[Failure, ...]:
+        """Return the simulated failures with the unresolved settings at the values in `bound`."""
+        configuration = apply_bound(self.configuration, bound)
+        return self._add_risks(_build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration)
+
     def build_patches(self, change: Change) -> tuple[Patch, ...]:
-        return build_config_file_diffs(self._options, change)
+        return format_changed_files_as_diffs(self._apply(change))
 
     def list_requirements(self, change: Change) -> tuple[str, ...]:
-        return tuple(text for key, text in REQUIREMENTS.items() if key in change)
+        known = {risk.name for risk in self.configuration.risks}
+        remaining = (
+            f"The risk {risk.name} remains, and was left out of the verification."
+            + (
+                ""
+                if risk.name in known
+                else f" {risk.problem}. {risk.advice}. To accept the risk, pass --accept {risk.name}."
+            )
+            for risk in build_configuration(self._apply(change).after).risks
+            if not risk.accepted and risk.name not in self._risks
+        )
+        return (*(text for key, text in REQUIREMENTS.items() if key in change), *remaining)
+
+    def _apply(self, change: Change) -> ChangedFiles:
+        return apply_to_copies(self._files, change, self.topics)
+
+    def _add_risks(self, failures: tuple[Failure, ...], configuration: Configuration) -> tuple[Failure, ...]:
+        """Add the scenarios of the risks that are tested, and remove those of the others."""
+        settings = configuration.chaos_settings
+        is_at_limit = settings[ELR] == "0" and int(settings["min.insync.replicas"]) > 1
+        extra = list(list_risk_scenarios(configuration, _choose_commit_policy(configuration)))
+
+        def list_scenarios(failure: Failure) -> tuple[Scenario, ...]:
+            scenarios = [
+                msgspec.structs.replace(scenario, risk=RiskName.LAST_REPLICA)
+                if is_at_limit and scenario.in_sync and failure.name in ("power-loss-one-node", "lost-disk")
+                else scenario
+                for scenario in failure.scenarios
+            ]
+            if failure.cluster.backend == "sim":
+                scenarios += [scenario for name, scenario in extra if name == failure.name]
+            return tuple(
+                scenario for scenario in scenarios if not scenario.risk or scenario.risk in self._risks
+            )
+
+        return tuple(
+            msgspec.structs.replace(failure, scenarios=list_scenarios(failure)) for failure in failures
+        )
+
+
+def _choose_commit_policy(configuration: Configuration) -> str:
+    if configuration.commits_before_processing:
+        return "auto-commit-async"
+    return "auto-commit" if configuration.auto_commit else "commit-after"
 
 
 def _annotate_overrides(configuration: Configuration) -> Configuration:
@@ -109,6 +225,8 @@ def _annotate_overrides(configuration: Configuration) -> Configuration:
     value of their own.
     """
     replaced = {key: str(value) for key, value in {**PRODUCE_SETTINGS, **GROUP_SETTINGS}.items()}
+    if any(risk.name == RiskName.OFFSET_RESET and not risk.accepted for risk in configuration.risks):
+        del replaced["auto.offset.reset"]
     settings = tuple(
         msgspec.structs.replace(setting, note=f"tested as {replaced[setting.chaos_name]}")
         if setting.effective
@@ -151,8 +269,7 @@ def _build_failures_to_test(
 ) -> tuple[Failure, ...]:
     resolved = _resolve_test_cluster_spec(configuration, system, backend, extra)
     cluster = Spec(system=system, backend=backend, nodes=resolved.nodes, settings=resolved.settings)
-    policy = "auto-commit" if configuration.auto_commit else "commit-after"
-    policy = "auto-commit-async" if configuration.commits_before_processing else policy
+    policy = _choose_commit_policy(configuration)
     failures = KafkaScenarios(resolved.config, resolved.nodes, policy, backend == "sim").list_failures()
     doubts: dict[Harm, str] = {
         "lost": _explain_retention_risk(configuration),
@@ -223,7 +340,7 @@ def _list_untested_risks(
     failure: str, configuration: Configuration, config: Mapping[str, Any]
 ) -> tuple[str, ...]:
     """Return the risks that the scenarios of a failure do not cover for this configuration."""
-    resets_to_latest = config["auto.offset.reset"] == "latest"
+
     caveats = (
         (
             failure == "two-brokers-down" and config["log.flush.interval.messages"] != 1,
@@ -242,18 +359,7 @@ def _list_untested_risks(
         ),
         (
             failure == "lost-disk" and configuration.brokers == 1,
-            "No setting protects the disk of the only broker. Pass --brokers 3 to see what a larger cluster needs.",
-        ),
-        (
-            failure == "lost-disk" and configuration.offsets_replication_factor < 2,
-            "Committed offsets have one replica (offsets.topic.replication.factor). If they are lost, consumers "
-            + ("skip unread records" if resets_to_latest else "lose their position")
-            + ", which the runs do not test.",
-        ),
-        (
-            failure == "consumer-crash" and resets_to_latest,
-            "The runs start at the earliest offset. With auto.offset.reset=latest, a consumer skips records of a partition "
-            "for which its group has no committed offset, such as after a crash before the first commit.",
+            "No setting protects the disk of the only broker, so add brokers first. Pass --brokers 3 to see what a larger cluster needs.",
         ),
         (
             failure == "consumer-crash" and not configuration.commits_before_processing,

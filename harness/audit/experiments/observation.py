@@ -21,7 +21,7 @@ from ...run.verdict import RunResult
 from .failures import Harm, Scenario
 from .kafka_scenarios import PARTITION
 
-WRITES = frozenset({"send", "add", "write", "put", "delete"})
+WRITES = frozenset({"send", "add", "write", "put", "delete", "txn"})
 PROBED_FRACTION = 0.4
 """Writes count as unavailable if none is acknowledged in this last part of an outage. The part before it allows for a failover."""
 NS_PER_MS = 1_000_000
@@ -68,16 +68,18 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         operation for operation in history.operations if operation.f in WRITES and operation.outcome == "ok"
     ]
     outages = [window for window in windows if window.fault == scenario.outage]
-    first_fault_ns = min((window.start_ns for window in windows), default=history.end_ns)
+    # A fault at the very start only prepares the scenario.
+    first_fault_ns = min(
+        (window.start_ns for window in windows if scenario.faults[window.fault].at_ms), default=history.end_ns
+    )
     calm = [
         (write.end - write.start) / NS_PER_MS
         for write in writes
         if write.end is not None and write.end < first_fault_ns
     ]
-    if scenario.erases_only_copy and outages and calm and _unread_keys(history):
-        harms.setdefault(
-            "lost", "the partition could not be read again after the disk of its only replica was erased"
-        )
+    is_erased = len({window.fault for window in windows}) == len(scenario.faults)
+    if scenario.erases_only_copy and is_erased and calm and _unread_keys(history):
+        harms.setdefault("lost", "the partition could not be read again after the disk was erased")
     doubt = (
         _explain_unexercised(scenario, result, history, windows, len(victims))
         or ("" if calm else "no write was acknowledged before the first fault")

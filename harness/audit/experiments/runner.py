@@ -50,6 +50,8 @@ class Runner:
         self._known: dict[bytes, Observation] = {}
         self.step = ""
         """What the next runs are for, as shown in the progress line."""
+        self.is_stopped = False
+        """If set, nothing runs any more, and a run that has not finished is inconclusive."""
 
     @property
     def runs(self) -> int:
@@ -87,6 +89,11 @@ class Runner:
     def _run_uncached_scenarios(self, asked: Sequence[tuple[Scenario, Spec]]) -> list[Observation]:
         keys = [msgspec.json.encode(spec, order="sorted") for _, spec in asked]
         new = {key: each for key, each in zip(keys, asked, strict=True) if key not in self._known}
+        if self.is_stopped:
+            return [
+                self._known.get(key) or Observation(seed=spec.seed, dir="", doubt="the audit was interrupted")
+                for key, (_, spec) in zip(keys, asked, strict=True)
+            ]
         before = self.runs
 
         def show_progress() -> None:

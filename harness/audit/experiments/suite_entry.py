@@ -29,6 +29,9 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     profiles: Names = ()
     variables: dict[str, Any] = {}
     settings: dict[str, Any] = {}
+    kafka_version: str | None = msgspec.field(default=None, name="kafka-version")
+    accept: Names = ()
+    ignore: Names = ()
     tolerate: Names = ()
     only: Names = ()
     fixes: bool = True
@@ -53,6 +56,9 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
                 profiles=_convert_names_to_tuple(self.profiles),
                 variables=dict(_flatten_table(self.variables)),
                 overrides=dict(_flatten_table(self.settings)),
+                kafka_version=self.kafka_version,
+                accepted=_convert_names_to_tuple(self.accept),
+                ignored=tuple(str(folder / place) for place in _convert_names_to_tuple(self.ignore)),
             ),
             system=self.system,
             backend=self.on,

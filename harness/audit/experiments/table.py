@@ -127,7 +127,7 @@ def _summarize_anomalies(harm: Harm, runs: Runs, doubt: str) -> Cell:
                 "inconclusive",
                 0,
                 len(counted),
-                observed[0].dir,
+                observed[0].dir or None,
                 scenario.description,
                 doubt or observed[0].doubt,
             )
@@ -145,7 +145,7 @@ def _summarize_availability(runs: Runs) -> Cell:
     found = [(scenario, run) for scenario, run in counted if run.unavailable]
     scenario, run = (found or counted or planned)[0]
     if not counted:
-        return Cell("inconclusive", 0, 0, run.dir, scenario.description, run.doubt)
+        return Cell("inconclusive", 0, 0, run.dir or None, scenario.description, run.doubt)
     detail = "writes were still not acknowledged at the end of the outage" if found else ""
     return Cell(
         "found" if found else "not-found", len(found), len(counted), run.dir, scenario.description, detail

@@ -16,6 +16,10 @@ _PARTITIONS_KEY = {
     TRANSACTIONS: "transaction.state.log.num.partitions",
     OFFSETS: "offsets.topic.num.partitions",
 }
+_REPLICAS_KEY = {
+    TRANSACTIONS: "transaction.state.log.replication.factor",
+    OFFSETS: "offsets.topic.replication.factor",
+}
 _PARTITIONS_DEFAULT = 4
 
 
@@ -46,7 +50,9 @@ class InternalTopics:
                 {
                     "name": topic,
                     "num_partitions": int(config.get(_PARTITIONS_KEY[topic], _PARTITIONS_DEFAULT)),
-                    "replication_factor": int(config.get("replication.factor", 3)),
+                    "replication_factor": int(
+                        config.get(_REPLICAS_KEY[topic]) or config.get("replication.factor", 3)
+                    ),
                     "assignments": (),
                     # The log is the only copy of coordinator state, and only the latest record per key
                     # matters.

@@ -32,6 +32,7 @@ class Assignment:
     start: int
     end: int
     rewrite: Callable[[str], Edit]
+    key_line: int = 0
 
     @property
     def origin(self) -> Origin:
@@ -39,7 +40,9 @@ class Assignment:
 
     def to_kafka_setting_entry(self, role: Role, name: str) -> Entry:
         lines = self.source.find_line_numbers_in_span(self.start, self.end)
-        return Entry(role, name, self.key, self.value, self.origin, lines, self.rewrite)
+        return Entry(
+            role, name, self.key, self.value, self.origin, lines, self.rewrite, key_line=self.key_line
+        )
 
 
 def parse_properties(source: Source) -> list[Assignment]:

@@ -11,11 +11,19 @@ from pathlib import Path
 
 from ....api.errors import UserError
 from ..defaults import find_setting_definition
-from ..document import Document, Entry, NodeGroup
+from ..document import INTERNAL_TOPICS, Document, Entry, NodeGroup
 from ..model import ReadOptions, Role
 from ..placeholders import expand_placeholders
 from ..source import Edit, Source
+from ..strength import SCALES
 from .assignments import Assignment, parse_env_file
+from .containers import (
+    find_override_files,
+    read_image,
+    read_node_startup,
+    read_tool_scripts,
+    starts_from_stock_file,
+)
 from .environment import (
     BITNAMI_PREFIX,
     SPRING_PREFIX,
@@ -23,10 +31,9 @@ from .environment import (
     read_kafka_variables,
 )
 from .nodes import (
+    add_controller,
     find_last_assigned_value,
-    ignore_on_controller,
     is_dedicated_controller,
-    parse_kafka_version,
 )
 from .roles import get_file_roles_from_command_line, infer_roles_from_setting_names
 from .yaml_tree import Tree, parse_yaml
@@ -35,8 +42,6 @@ _BROKER_IMAGE = re.compile(
     r"(?:^|/)(?P<name>kafka|kafka-native|cp-kafka|cp-server|confluent-local)(?::(?P<tag>[^@]*))?(?:@|$)"
 )
 _NODE_SETTINGS = ("node.id", "broker.id", "listeners", "advertised.listeners", "advertised.host.name")
-_CONFLUENT_VERSION_OFFSET = 4
-"""Confluent Platform 7.x contains Kafka 3.x, and 8.x contains 4.x."""
 
 
 def read_docker_compose_file(source: Source, options: ReadOptions, load: Callable[[str], Source]) -> Document:
@@ -51,7 +56,8 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
         services = root.find_node_at_path("services")
         for name, service in dict(services.list_key_value_pairs()).items() if services else ():
             variables = _service_variables(service, load)
-            image = _BROKER_IMAGE.search(service.find_text_at_path("image"))
+            image_name = expand_placeholders(service.find_text_at_path("image"), interpolation)[0]
+            image = _BROKER_IMAGE.search(image_name)
             roles = infer_roles_from_setting_names(kafka_setting_names(variables))
             if (extends := service.find_node_at_path("extends")) is not None and (
                 roles or image or "kafka" in extends.text
@@ -65,8 +71,19 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
             for entry in entries:
                 entry.variables = interpolation
             if "broker" in roles:
-                _add_kafka_node_to_document(document, name, service, entries, image, interpolation)
-                document.warnings += _warn_wrong_prefix(service, entries)
+                _add_kafka_node_to_document(document, name, service, entries, interpolation)
+                read_image(document, service, image_name)
+                read_node_startup(document, service, entries, options)
+                _ignore_wrong_prefix(image_name, entries)
+                if starts_from_stock_file(image_name):
+                    _add_stock_settings(document, name, service, entries)
+            else:
+                document.environment += [
+                    (each.key, expand_placeholders(each.value, interpolation)[0]) for each in variables
+                ]
+                if image:
+                    read_tool_scripts(document, service, load)
+    document.gaps += find_override_files(document, options)
     return document
 
 
@@ -93,8 +110,7 @@ def _read_service_settings(
     if any(each.key.startswith(SPRING_PREFIX) for each in variables):
         document.client = "java"
     if is_dedicated_controller(entries):
-        ignore_on_controller(entries)
-        slots = [replace(slot, layer=-1) for slot in slots]
+        slots = add_controller(document, entries, slots)
     elif roles != ("topic",):
         slots = [replace(slot, node=name) for slot in slots]
         for entry in entries:
@@ -109,7 +125,6 @@ def _add_kafka_node_to_document(
     name: str,
     service: Tree,
     entries: list[Entry],
-    image: re.Match[str] | None,
     interpolation: Mapping[str, str],
 ) -> None:
     replicas = expand_placeholders(
@@ -120,32 +135,36 @@ def _add_kafka_node_to_document(
     document.node_groups.append(
         NodeGroup(name, count, service.origin, not is_dedicated_controller(entries), is_controller)
     )
-    # Some images put the Scala version first: 2.13-2.8.1.
-    version = image and parse_kafka_version(re.sub(r"^2\.1\d-", "", image["tag"] or ""))
-    if image and version:
-        offset = _CONFLUENT_VERSION_OFFSET if image["name"].startswith("c") else 0
-        document.version = (
-            (version[0] - offset, version[1]),
-            (service.find_node_at_path("image") or service).origin,
-        )
 
 
-def _warn_wrong_prefix(service: Tree, entries: list[Entry]) -> list[str]:
-    """Return a warning for each safety-related environment variable whose prefix belongs to another
-    vendor's Kafka image, such as Bitnami's prefix with Apache's image.
-    """
-    image = service.find_text_at_path("image")
+def _ignore_wrong_prefix(image: str, entries: list[Entry]) -> None:
+    """Ignore each setting whose prefix belongs to another vendor's image, such as Bitnami's prefix with Apache's image."""
     is_bitnami = "bitnami" in image
-    if not is_bitnami and not re.search(r"apache/|confluentinc/", image):
-        return []
-    return [
-        f"{entry.origin}: the audit uses {entry.spelling}, but the image probably ignores it: "
-        f"use the prefix {BITNAMI_PREFIX if is_bitnami else 'KAFKA_'}"
-        for entry in entries
-        if (rule := find_setting_definition(entry.role, entry.name, "java"))
-        and rule.use == "safety"
-        and entry.spelling.startswith(BITNAMI_PREFIX) != is_bitnami
-    ]
+    if is_bitnami or re.search(r"apache/|confluentinc/|wurstmeister/", image):
+        for entry in entries:
+            rule = find_setting_definition(entry.role, entry.name, "java")
+            if rule and rule.name in SCALES and entry.spelling.startswith(BITNAMI_PREFIX) != is_bitnami:
+                entry.ignored = f"this image reads the prefix {BITNAMI_PREFIX if is_bitnami else 'KAFKA_'}"
+                entry.is_mistake = True
+
+
+def _add_stock_settings(document: Document, name: str, service: Tree, entries: list[Entry]) -> None:
+    """Add the settings in which Kafka's sample `server.properties` differs from its defaults."""
+    slot = next((slot for slot in document.slots if slot.node == name and slot.role == "broker"), None)
+    for setting in INTERNAL_TOPICS.values():
+        if slot is not None and not any(entry.name == setting and not entry.ignored for entry in entries):
+            entry = Entry(
+                "broker",
+                setting,
+                setting,
+                "1",
+                service.origin,
+                rewrite=partial(slot.add, setting),
+                node=name,
+                layer=-1,
+            )
+            entry.note = "the image starts from Kafka's sample server.properties"
+            document.entries.append(entry)
 
 
 def _service_variables(service: Tree, load: Callable[[str], Source]) -> list[Assignment]:

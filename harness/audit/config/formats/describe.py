@@ -7,15 +7,22 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from ..document import Document, Level, Slot
-from ..model import Role
+from ..defaults import REPLICATION
+from ..document import Document, Gap, Level, PartitionState, Slot
+from ..model import Origin, Role
 from ..source import Edit, Source
 from .assignments import Assignment
+from .partitions import apply_partition_states
 
 _TOPIC = re.compile(
     r"\s*Topic:\s*(?P<topic>[\w.-]+)\s.*?ReplicationFactor:\s*(?P<factor>\S+)(?:\s+Configs:[ \t]*(?P<configs>\S*))?"
 )
-_PARTITION = re.compile(r"\s*Topic:\s*(?P<topic>[\w.-]+)\s+Partition:.*?Replicas:\s*(?P<replicas>[\d,]+)")
+_PARTITION = re.compile(
+    r"\s*(?:Topic:\s*(?P<topic>[\w.-]+)\s+)?Partition:\s*(?P<number>\d+).*?Replicas:\s*(?P<replicas>[\d,]+)"
+    r"(?:\s+Isr:[ \t]*(?P<isr>[\d,]*))?"
+)
+_PARTITION_WORDS = re.compile(r"\b(?:Replicas|Isr|ReplicationFactor):")
+_WRAPPED = re.compile(r"\s*(?:Configs:\s*)?,?(?P<configs>[a-z][\w.-]*=\S*)\s*$")
 _HEADING = re.compile(
     r"\s*(?:(?:Dynamic|All|Default) configs|Configs) for (?P<kind>[\w-]+?)s? '?(?P<name>.*?)'? are:?[ \t]*(?P<configs>\S*)"
 )
@@ -38,14 +45,38 @@ def is_kafka_describe_output(source: Source) -> bool:
 def read_kafka_describe_output(source: Source) -> Document:
     document = Document(source.path, "describe", "headings of --describe")
     entity: _Entity | None = None
+    first_topic: Origin | None = None
     for start, line in _iter_lines_with_offsets(source):
+        origin = Origin(source.path, source.find_line_number_at_offset(start))
         if found := _TOPIC.match(line):
+            first_topic = first_topic or origin
             entity = _Entity("topic", Level.TOPIC, found["topic"])
             factor = _assignment_from_match(source, start, "ReplicationFactor", found, "factor")
             _add_setting_to_document(document, entity, factor, "replication.factor")
             _read_header_settings(document, source, entity, start, found)
-        elif found := _PARTITION.match(line):
-            document.broker_ids.update(filter(None, found["replicas"].split(",")))
+        elif (found := _PARTITION.match(line)) and (
+            topic := found["topic"] or (entity.topic if entity else None)
+        ):
+            replicas = tuple(map(int, re.findall(r"\d+", found["replicas"])))
+            isr = replicas if found["isr"] is None else tuple(map(int, re.findall(r"\d+", found["isr"])))
+            document.broker_ids.update(map(str, replicas))
+            document.partitions.setdefault(topic, []).append(
+                PartitionState(int(found["number"]), replicas, isr, origin)
+            )
+        elif _PARTITION_WORDS.search(line):
+            problem = "this line describes a topic in a layout that chaos does not read"
+            option = "pass --bootstrap HOST:PORT, or the unchanged output of kafka-topics --describe"
+            document.gaps.append(
+                Gap(
+                    origin,
+                    problem,
+                    option,
+                    {REPLICATION: ()},
+                    is_beyond_broker=True,
+                    may_override_topic=True,
+                    only_weakens=True,
+                )
+            )
         elif found := _HEADING.match(line):
             entity = _identify_topic_or_broker(found["kind"], found["name"])
             if entity is not None and found["configs"]:
@@ -53,12 +84,27 @@ def read_kafka_describe_output(source: Source) -> Document:
             elif entity is not None:
                 add = partial(_build_edit_adding_setting_line, source, start)
                 document.slots.append(Slot(entity.role, add, entity.topic, entity.node, layer=2))
+        elif entity is not None and (found := _WRAPPED.match(line)):
+            _read_header_settings(document, source, entity, start, found)
         elif entity is not None and (found := _LINE.match(line)) and found["value"] != "null":
             _add_setting_to_document(
                 document,
                 entity,
                 _assignment_from_match(source, start, found["key"], found, "value"),
                 found["key"],
+            )
+    apply_partition_states(document)
+    place = next((each[0].origin for each in document.partitions.values()), first_topic)
+    if place is not None and not re.search(r"Elr:(?![ \t]*N/A)", source.text):
+        document.add_version_gap(
+            place, "the output shows no eligible leader replicas (Elr), so Kafka may be older than 4.0"
+        )
+    # Partition lines alone, as from --under-replicated-partitions, also name a topic.
+    described = {slot.topic for slot in document.slots}
+    for topic in document.partitions:
+        if topic not in described:
+            document.slots.append(
+                Slot("topic", partial(_build_edit_adding_setting_line, source, 0), topic, layer=-1)
             )
     document.broker_ids.update(slot.node.removeprefix("broker ") for slot in document.slots if slot.node)
     return document

@@ -38,6 +38,7 @@ def read_env_file(source: Source, options: ReadOptions) -> Document:
     document.entries, document.slots = read_kafka_variables(variables, roles, add_variable)
     if any(each.key.startswith(SPRING_PREFIX) for each in variables):
         document.client = "java"
+    document.environment = [(each.key, each.value) for each in variables]
     restrict_to_node(document)
     return document
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ..defaults import UNCLEAN
-from ..document import Document, Entry, Level
+from ..document import Controller, Document, Entry, Level, Slot
 
 
 def restrict_to_node(document: Document) -> None:
@@ -15,13 +15,20 @@ def restrict_to_node(document: Document) -> None:
     entries = [entry for entry in document.entries if entry.role == "broker"]
     node_id = find_last_assigned_value(entries, "node.id") or find_last_assigned_value(entries, "broker.id")
     if is_dedicated_controller(entries):
-        ignore_on_controller(entries)
-        document.slots = [replace(slot, layer=-1) for slot in document.slots]
+        document.slots = add_controller(document, entries, document.slots)
     elif node_id.isdecimal():
         document.broker_ids.add(node_id)
         document.slots = [replace(slot, node=f"broker {node_id}") for slot in document.slots]
         for entry in entries:
             entry.node = f"broker {node_id}"
+
+
+def add_controller(document: Document, entries: Sequence[Entry], slots: Sequence[Slot]) -> list[Slot]:
+    """Record the settings of a dedicated controller. Return its slots, marked so that they get no broker settings."""
+    ignore_on_controller(entries)
+    origin = next(entry.origin for entry in reversed(entries) if entry.name == "process.roles")
+    document.controllers.append(Controller(origin, entries, slots[0].add))
+    return [replace(slot, layer=-1) for slot in slots]
 
 
 def find_last_assigned_value(entries: Sequence[Entry], name: str) -> str:
@@ -34,7 +41,7 @@ def is_dedicated_controller(entries: Sequence[Entry]) -> bool:
 
 def ignore_on_controller(entries: Sequence[Entry]) -> None:
     """Mark the settings of a dedicated controller as ignored. The exception is a setting that enables
-    unclean leader election, because controllers elect the leaders.
+    unclean leader election, because controllers elect the leaders. `controllers.py` restores two more.
     """
     for entry in entries:
         if entry.name == UNCLEAN and entry.value.strip().lower() != "false":
@@ -46,3 +53,9 @@ def ignore_on_controller(entries: Sequence[Entry]) -> None:
 def parse_kafka_version(text: str) -> tuple[int, int] | None:
     found = re.match(r"(\d{1,3})\.(\d{1,3})", text)
     return (int(found[1]), int(found[2])) if found else None
+
+
+def convert_confluent_version(version: tuple[int, int]) -> tuple[int, int]:
+    """Return the version of Kafka in a release of Confluent Platform, such as 3.6 for 7.6."""
+    major, minor = version
+    return {5: (2, minor), 6: (2, minor + 6)}.get(major, (max(0, major - 4), minor) if major > 6 else (1, 0))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import partial
 
 from ..defaults import find_any_definition
-from ..document import Document, Level, Slot
+from ..document import CLIENT_SETTINGS, Document, Gap, Level, Slot
 from ..model import ReadOptions
 from ..names import accepting_roles
 from ..source import Edit, Source
@@ -30,6 +31,9 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
         source.path, [key.replace("_", ".") if is_python else key for key in keys], options
     )
     is_python = is_python and set(roles) <= set(CLIENT_ROLES)
+    worker = next((each for each in assignments if each.key.startswith("offset.storage.")), None)
+    if worker is not None and source.path not in options.roles:
+        roles, reason = CLIENT_ROLES, "a Kafka Connect worker"
     document = Document(source.path, "properties", reason)
     if is_python:
         document.client = "aiokafka" if "max_batch_size" in keys else "kafka-python"
@@ -38,12 +42,36 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
         document.entries += [each.to_kafka_setting_entry(role, name) for role in own_roles]
     for entry in document.entries:
         entry.level = Level.TOPIC if entry.role == "topic" else Level.FILE
+        if worker is not None and entry.spelling == entry.name:
+            entry.ignored = "this setting configures the Connect worker, not its producers or consumers"
+    if worker is not None:
+        document.warnings += [
+            f"{each.origin}: this internal topic of the Connect worker has one replica, so one lost disk erases it: set {each.key}=3"
+            for each in assignments
+            if re.fullmatch(r"(offset|config|status)\.storage\.replication\.factor", each.key)
+            and each.value.strip() == "1"
+        ]
+        document.gaps.append(
+            Gap(
+                worker.origin,
+                "the connectors of a Connect worker can override its client settings",
+                "pass the worker's log",
+                CLIENT_SETTINGS,
+            )
+        )
     for role in roles:
-        prefix = f"{role}." if any(e.spelling == f"{role}.{e.name}" for e in document.entries) else ""
+        prefix = (
+            f"{role}." if worker or any(e.spelling == f"{role}.{e.name}" for e in document.entries) else ""
+        )
         document.slots.append(
             Slot(role, partial(_build_edit_adding_property, source, assignments, prefix, is_python))
         )
     restrict_to_node(document)
+    old = next(
+        (each for each in assignments if each.key == "broker.id" or each.key.startswith("zookeeper.")), None
+    )
+    if old is not None and "process.roles" not in keys:
+        document.add_version_gap(old.origin, "this setting suggests a cluster with ZooKeeper")
     return document
 
 

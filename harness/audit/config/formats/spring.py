@@ -1,4 +1,4 @@
-"""Reads Spring Boot's `application.yml` and `application.properties`, with their profiles."""
+"""Reads Spring Boot's `application.yml` and `application.properties`. `spring_profiles` decides which parts apply."""
 
 from __future__ import annotations
 
@@ -7,18 +7,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import pairwise
-from pathlib import Path
 
-from ..document import Document, Slot
-from ..model import ReadOptions, Role
-from ..placeholders import expand_placeholders
+from ..document import Document, Property, Slot, SpringSection
+from ..model import Origin, ReadOptions, Role
 from ..source import Edit, Source
 from .assignments import Assignment, insert_after_assignment, parse_properties
 from .roles import CLIENT_ROLES, get_file_roles_from_command_line
 from .spring_names import TYPED_NAMES, convert_property
 from .yaml_tree import Tree, parse_yaml
 
-_ACTIVATION_KEYS = ("spring.config.activate.on-profile", "spring.profiles")
+_ACTIVATION_KEYS = ("spring.config.activate.onprofile", "spring.profiles")
 
 
 @dataclass(frozen=True)
@@ -30,9 +28,6 @@ class _Section:
     assignments: list[Assignment]
     add: Callable[[Sequence[str], str], Edit]
 
-    def find_last_value_for_keys(self, *keys: str) -> str:
-        return next((each.value for each in reversed(self.assignments) if each.key in keys), "")
-
 
 def read_spring_boot_config_file(source: Source, options: ReadOptions, *, is_yaml: bool) -> Document:
     sections = _split_yaml_into_sections(source) if is_yaml else _split_properties_into_sections(source)
@@ -40,55 +35,34 @@ def read_spring_boot_config_file(source: Source, options: ReadOptions, *, is_yam
     document = Document(
         source.path, "spring", "given with --role" if given else "spring.kafka properties", client="java"
     )
-    declared = next(
-        filter(None, (section.find_last_value_for_keys("spring.profiles.active") for section in sections)), ""
-    )
-    profiles = options.profiles or re.findall(
-        r"[^,\s]+", expand_placeholders(declared, options.variables, spring=True)[0]
-    )
-    active = [
-        section
-        for section in sections
-        if _is_profile_expression_active(section.find_last_value_for_keys(*_ACTIVATION_KEYS), profiles)
-    ]
-    if any(section.find_last_value_for_keys(*_ACTIVATION_KEYS) for section in sections):
-        document.assumptions.append(
-            f"Active Spring profiles in {source.path}: {', '.join(profiles) or 'none'} (--profile)."
-        )
-    # A profile's own file takes precedence over the common one, and properties take precedence over YAML.
-    file_profile = re.fullmatch(r"application-(.+)", Path(source.path).stem)
-    is_other_profile = file_profile is not None and bool(options.profiles) and file_profile[1] not in profiles
-    layer = 2 * (file_profile is not None) + (not is_yaml)
-    variables = {each.key: each.value for section in active for each in section.assignments}
+    roles = [role for role in CLIENT_ROLES if role in (given or CLIENT_ROLES)]
     for section in sections:
         entries = [entry for each in section.assignments for entry in convert_property(each, each.key)]
-        is_active = section in active and not is_other_profile
         for entry in entries:
-            entry.layer = layer
-            entry.variables = variables
-            if not is_active:
-                entry.ignored, entry.is_mistake = (
-                    "this setting belongs to a Spring profile that is not active (--profile)",
-                    False,
-                )
-            elif given and entry.role not in given:
+            if entry.role not in roles:
                 entry.ignored = "excluded with --role"
+        conditions = [each for each in section.assignments if _is_activation_key(each.key)]
+        make_slots = partial(_make_slots, section, roles)
         document.entries += entries
-        if is_active and (entries or not document.slots):
-            roles = [role for role in CLIENT_ROLES if role in (given or CLIENT_ROLES)]
-            document.slots += [
-                Slot(role, partial(_build_edit_adding_setting, section, role), layer=layer) for role in roles
-            ]
+        document.slots += make_slots(0)
+        document.sections.append(
+            SpringSection(
+                conditions[0].origin if conditions else Origin(source.path),
+                ",".join(each.value for each in conditions),
+                {each.key: Property(each.value, each.origin) for each in section.assignments},
+                entries,
+                make_slots,
+            )
+        )
     return document
 
 
-def _is_profile_expression_active(expression: str, profiles: Sequence[str]) -> bool:
-    def matches_active_profiles(term: str) -> bool:
-        return (term.strip("!() ") in (profiles or ["default"])) != term.strip("( ").startswith("!")
+def _is_activation_key(key: str) -> bool:
+    return re.sub(r"[-_]|\[\d+\]$", "", key.lower()) in _ACTIVATION_KEYS
 
-    return not expression or any(
-        all(map(matches_active_profiles, option.split("&"))) for option in re.split(r"[,|]", expression)
-    )
+
+def _make_slots(section: _Section, roles: Sequence[Role], layer: int) -> list[Slot]:
+    return [Slot(role, partial(_build_edit_adding_setting, section, role), layer=layer) for role in roles]
 
 
 def _build_edit_adding_setting(section: _Section, role: Role, name: str, value: str) -> Edit:

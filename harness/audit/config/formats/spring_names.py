@@ -59,9 +59,7 @@ def convert_property(assignment: Assignment, key: str) -> list[Entry]:
         if not key.startswith("spring.cloud.stream.kafka."):
             return []
         entry = assignment.to_kafka_setting_entry("producer", key)
-        entry.ignored = (
-            "chaos does not read Spring Cloud Stream, whose default is acks=1: pass its settings with --set"
-        )
+        entry.ignored = "chaos does not read Spring Cloud Stream, whose default is acks=1: pass the application's startup log"
         entry.is_mistake = re.search(r"acks|idempot|retries|replicat|commit", key) is not None
         return [entry]
     roles = [role for role in CLIENT_ROLES if (found["role"] or role).lower() == role]
@@ -70,6 +68,11 @@ def convert_property(assignment: Assignment, key: str) -> list[Entry]:
         entries = [assignment.to_kafka_setting_entry(role, name) for role in own_roles]
         for entry in entries:
             entry.specificity = _CLIENT_PROPERTIES if found["role"] else _COMMON_PROPERTIES
+            if name == "isolation.level" and not found["role"]:
+                entry.ignored, entry.is_mistake = (
+                    "Spring overrides it with spring.kafka.consumer.isolation-level",
+                    True,
+                )
         return entries
     typed = {
         _normalize_spring_property_name(spelling): name for spelling, name in TYPED_NAMES[roles[0]].items()

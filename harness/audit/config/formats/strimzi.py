@@ -6,8 +6,9 @@ import re
 from functools import partial
 
 from ....api.errors import UserError
-from ..document import Document, Level, NodeGroup, Slot
-from ..model import ReadOptions
+from ..defaults import LOG_DIRS
+from ..document import Document, Gap, Level, NodeGroup, Slot
+from ..model import ReadOptions, Risk, RiskName
 from ..placeholders import expand_placeholders
 from ..source import Edit, Source
 from .nodes import parse_kafka_version
@@ -34,6 +35,9 @@ def read_strimzi_resources(source: Source, options: ReadOptions) -> Document:
                 continue
             if kind == "Kafka":
                 _read_kafka_resource(document, name, spec)
+                if zookeeper := resource.find_node_at_path("spec", "zookeeper"):
+                    document.zookeeper = zookeeper.origin
+                    _read_storage(document, zookeeper)
             if kind == "KafkaTopic":
                 _read_topic_resource(document, spec.find_text_at_path("topicName") or name, spec)
             elif kind in ("Kafka", "KafkaNodePool"):
@@ -50,8 +54,16 @@ def _read_kafka_resource(document: Document, name: str, spec: Tree) -> None:
         entry.node = name
         document.entries.append(entry)
     document.slots.append(Slot("broker", partial(_build_edit_adding_setting, spec), node=name))
-    if version := parse_kafka_version(spec.find_text_at_path("version")):
-        document.version = version, (spec.find_node_at_path("version") or spec).origin
+    for key in ("version", "metadataVersion"):
+        if (node := spec.find_node_at_path(key)) and (version := parse_kafka_version(node.text)):
+            document.set_version(version, node.origin)
+    if document.version is None:
+        origin = (spec.find_node_at_path("version") or spec).origin
+        document.add_version_gap(
+            origin, "the resource does not name the version of Kafka, so it depends on the operator"
+        )
+    if spec.find_node_at_path("replicas") is None:
+        document.needs_pools = spec.origin
 
 
 def _read_topic_resource(document: Document, topic: str, spec: Tree) -> None:
@@ -76,7 +88,7 @@ def _read_topic_resource(document: Document, topic: str, spec: Tree) -> None:
 def _read_node_count_and_storage(
     document: Document, cluster: str, spec: Tree, options: ReadOptions, *, is_pool: bool
 ) -> None:
-    replicas, storage = spec.find_node_at_path("replicas"), spec.find_node_at_path("storage")
+    replicas = spec.find_node_at_path("replicas")
     roles = spec.find_text_at_path("roles") or "broker"
     if replicas is not None:
         count = expand_placeholders(replicas.text, options.variables)[0]
@@ -89,16 +101,31 @@ def _read_node_count_and_storage(
             raise UserError(
                 f"{replicas.origin}: 'replicas' is not a number: correct the value, or pass --brokers"
             )
-    if storage is not None and "broker" in roles:
-        volumes = storage.find_node_at_path("volumes")
-        if any(
-            each.find_text_at_path("type") == "ephemeral"
-            for each in [storage, *(volumes.list_sequence_items() if volumes else ())]
-        ):
-            document.warnings.append(
-                f"{storage.origin}: storage is ephemeral, so every pod that is replaced loses its disk, also in a "
-                "rolling restart. The audit assumes persistent disks: use `type: persistent-claim`"
+    _read_storage(document, spec)
+
+
+def _read_storage(document: Document, spec: Tree) -> None:
+    storage = spec.find_node_at_path("storage")
+    if storage is None:
+        return
+    volumes = storage.find_node_at_path("volumes")
+    types = {
+        each.find_text_at_path("type")
+        for each in [storage, *(volumes.list_sequence_items() if volumes else ())]
+    }
+    if types - {"ephemeral", "persistent-claim", "jbod"}:
+        document.gaps.append(
+            Gap(storage.origin, "the type of storage is unclear", "render the template first", {LOG_DIRS: ()})
+        )
+    if "ephemeral" in types:
+        document.risks.append(
+            Risk(
+                RiskName.EPHEMERAL_STORAGE,
+                storage.origin,
+                "storage is ephemeral, so every pod that is replaced loses its disk, also in a rolling restart",
+                "Use `type: persistent-claim`, in a new node pool or cluster, because Strimzi cannot change the type in place",
             )
+        )
 
 
 def _build_edit_adding_setting(spec: Tree, name: str, value: str) -> Edit:

@@ -105,7 +105,9 @@ class Tree:
         end = self.node.end_mark.index
         # The value of an alias is at its anchor, which comes before the key.
         start = min(start, self.node.start_mark.index)
-        return Assignment(key, self.text, self.source, start, end, self.build_edit_replacing_value)
+        return Assignment(
+            key, self.text, self.source, start, end, self.build_edit_replacing_value, self.origin.line or 0
+        )
 
     def build_edit_replacing_value(self, value: str) -> Edit:
         """Return the text edit that replaces the value of this YAML node, keeping its YAML anchor and its

@@ -77,7 +77,9 @@ def test_properties_syntax(write_files, content, line):
         ({"d": "Dynamic configs for broker 2 are:\n", "s": "node.id=1\n" + SERVER}, {}, "min.insync.replicas=2"),
         ({"d": "Configs for topic 't' are min.insync.replicas=1,retention.ms=-1\n", "s": SERVER}, {}, "min.insync.replicas=1"),
         ({"c": "process.roles=controller\nunclean.leader.election.enable=true\nmin.insync.replicas=1", "s": SERVER}, {},
-         "unclean.leader.election.enable=true min.insync.replicas=2"),
+         "unclean.leader.election.enable=true min.insync.replicas=1"),
+        ({"p": "max.in.flight.requests.per.connection=6"}, {}, "enable.idempotence=false"),
+        ({"a.yml": "spring.kafka.properties.isolation.level: read_committed"}, {}, "isolation.level=read_uncommitted"),
         ({"a.properties": PROFILES}, {}, "acks=0"),
         ({"a.properties": PROFILES}, {"profiles": ("prod",)}, "acks=1"),
         ({"a.properties": PROFILES}, {"profiles": ("prod", "eu")}, "acks=0"),
@@ -140,7 +142,7 @@ def test_compose_reads_env_files_and_counts_only_brokers(write_files):
     )
     compose = """services:
   kafka: {image: apache/kafka, env_file: k.env, deploy: {replicas: 2}, environment: [KAFKA_MIN_INSYNC_REPLICAS=2]}
-  controller: {environment: {KAFKA_PROCESS_ROLES: controller}}
+  controller: {environment: {KAFKA_PROCESS_ROLES: controller, KAFKA_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_MIN_INSYNC_REPLICAS: 2}}
   setup: {image: confluentinc/cp-kafka, command: kafka-topics, environment: {KAFKA_BROKER_ID: ignored}}
   manager: {environment: {KAFKA_ZOOKEEPER_CONNECT: z}}
 """

@@ -47,11 +47,12 @@ def join(settings):
 
 def predict_idempotence(client, settings):
     try:
-        return read_configuration(ReadOptions((), client=client, overrides=settings)).chaos_settings[
-            "enable.idempotence"
-        ]
+        found = read_configuration(ReadOptions((), client=client, overrides=settings))
     except UserError:
         return "rejected"
+    # The audit follows Java client 3 here, and warns about the current one.
+    is_rejected = any("does not start" in warning for warning in found.warnings)
+    return "rejected" if is_rejected else found.chaos_settings["enable.idempotence"]
 
 
 def compare_client_defaults(client, real):

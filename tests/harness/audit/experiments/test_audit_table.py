@@ -7,7 +7,7 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.audit.experiments.audit import compute_audit_verdict
+from chaos_harness.harness.audit.experiments.assessment import compute_audit_verdict
 from chaos_harness.harness.audit.experiments.failures import Failure, Scenario, select_failure_types_by_name
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.table import Row, build_result_row_for_failure

@@ -1,0 +1,140 @@
+"""Tests one configuration, and derives its verdict from the table, its risks and its unresolved settings."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from ...api.results import Verdict
+from ..config import Origin, Risk, RiskName, Unresolved
+from .bounds import can_simulate, choose_bound, find_loss
+from .failures import Failure
+from .kafka_subject import KafkaSubject
+from .runner import Runner, Trial
+from .subject import Subject
+from .table import Row, run_scenarios
+
+RiskState = Literal["found", "inconclusive", "not-tested", "not-found", "accepted"]
+"""Ordered from the most to the least serious."""
+SHOWN_SETTINGS = ("replication.factor", "min.insync.replicas", "unclean.leader.election.enable")
+_CAN_BE_HARMLESS = (RiskName.OFFSETS_REPLICATION, RiskName.LAST_REPLICA)
+"""Other settings can make up for these risks. For the rest, a run without a loss was only lucky."""
+_OF_ONE_TOPIC = (RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
+
+
+class RiskResult(msgspec.Struct, frozen=True, kw_only=True):
+    name: RiskName
+    state: RiskState
+    origin: Origin
+    problem: str
+    advice: str
+
+
+class TopicResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result for the topics that share their safety settings. It leaves out the risks of the whole cluster."""
+
+    topics: tuple[str, ...]
+    settings: Mapping[str, str]
+    verdict: Verdict
+    lost: tuple[str, ...]
+    """The tolerated failures that lose data."""
+    risks: tuple[RiskName, ...]
+
+
+class Assessment(NamedTuple):
+    verdict: Verdict
+    rows: list[Row]
+    risks: list[RiskResult]
+    unresolved: tuple[Unresolved, ...]
+    """Empty if the verdict is the same for every plausible value."""
+
+
+def compute_audit_verdict(tolerated: list[Row]) -> Verdict:
+    """Return the verdict that follows from the rows of the failures that the configuration must tolerate."""
+    if any(row.loses_data for row in tolerated):
+        return Verdict.INVALID
+    return Verdict.VALID if all(row.conclusively_shows_no_data_loss for row in tolerated) else Verdict.UNKNOWN
+
+
+def combine_verdicts(verdicts: Iterable[Verdict]) -> Verdict:
+    return min(verdicts, key=(Verdict.INVALID, Verdict.UNKNOWN, Verdict.VALID).index)
+
+
+def select_failures(failures: Iterable[Failure], names: Collection[str]) -> list[Failure]:
+    return [failure for failure in failures if failure.name in names]
+
+
+def assess(
+    subject: Subject, runner: Runner, names: Collection[str], tolerated: Collection[str], seeds: int
+) -> Assessment:
+    """Run the failures in `names`. Only those in `tolerated` decide the verdict."""
+    failures = select_failures(subject.list_failures({}), names)
+    rows = run_scenarios(runner, failures, seeds)
+    verdict = compute_audit_verdict([row for row in rows if row.failure in tolerated])
+    if not isinstance(subject, KafkaSubject):
+        return Assessment(verdict, rows, [], ())
+    risks = [
+        RiskResult(name=risk.name, state=state, origin=risk.origin, problem=risk.problem, advice=risk.advice)
+        for risk in subject.configuration.risks
+        if (state := _get_risk_state(risk, runner, failures, seeds))
+    ]
+    if verdict is Verdict.VALID and any(risk.state in ("inconclusive", "not-tested") for risk in risks):
+        verdict = Verdict.UNKNOWN
+    lossy = [row.failure for row in rows if row.loses_data and row.failure in tolerated]
+    unresolved = _find_decisive(subject, runner, verdict, lossy or tolerated, seeds)
+    return Assessment(Verdict.UNKNOWN if unresolved else verdict, rows, risks, unresolved)
+
+
+def summarize_topics(
+    subject: KafkaSubject, runner: Runner, assessment: Assessment, tolerated: Collection[str], seeds: int
+) -> TopicResult:
+    """Return the result for the topics of an assessed subject. All runs come from the runner's cache."""
+    rows = run_scenarios(runner, select_failures(subject.without_risks().list_failures({}), tolerated), seeds)
+    risks = tuple(
+        risk.name for risk in assessment.risks if risk.name in _OF_ONE_TOPIC and risk.state != "accepted"
+    )
+    verdict = compute_audit_verdict(rows)
+    return TopicResult(
+        topics=subject.topics,
+        settings={name: subject.configuration.chaos_settings[name] for name in SHOWN_SETTINGS},
+        verdict=Verdict.UNKNOWN if assessment.unresolved or (risks and verdict is Verdict.VALID) else verdict,
+        lost=tuple(row.failure for row in rows if row.loses_data),
+        risks=risks,
+    )
+
+
+def _get_risk_state(risk: Risk, runner: Runner, failures: Sequence[Failure], seeds: int) -> RiskState | None:
+    if risk.accepted:
+        return "accepted"
+    trials = [
+        Trial(failure, scenario)
+        for failure in failures
+        for scenario in failure.scenarios
+        if scenario.risk == risk.name
+    ]
+    if not trials:
+        # This risk is part of two failures, and the verdict already names them if --only leaves them out.
+        return None if risk.name == RiskName.LAST_REPLICA else "not-tested"
+    observed = runner.run_trials(trials, seeds)
+    if any("lost" in run.harms for runs in observed for run in runs):
+        return "found"
+    is_conclusive = not any(all(run.doubt for run in runs) for runs in observed)
+    return "not-found" if is_conclusive and risk.name in _CAN_BE_HARMLESS else "inconclusive"
+
+
+def _find_decisive(
+    subject: KafkaSubject, runner: Runner, verdict: Verdict, names: Collection[str], seeds: int
+) -> tuple[Unresolved, ...]:
+    """Return the unresolved settings that could overturn `verdict`, or nothing if it holds for all their plausible values."""
+    configuration, is_invalid = subject.configuration, verdict is Verdict.INVALID
+    candidates = tuple(
+        item for item in configuration.unresolved if (item.safer if is_invalid else item.weaker)
+    )
+    bound = choose_bound(configuration, safest=is_invalid)
+    if not candidates or verdict is Verdict.UNKNOWN or not (is_invalid or can_simulate(bound)):
+        return candidates
+    runner.step = f"testing the {'safest' if is_invalid else 'weakest'} values of the unresolved settings"
+    failures = select_failures(subject.list_bound_failures(bound), names)
+    return () if find_loss(runner, failures, seeds) is is_invalid else candidates

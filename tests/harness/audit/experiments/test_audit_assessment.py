@@ -1,0 +1,173 @@
+"""How risks, unresolved settings and groups of topics decide the verdict and the fixes. A model replaces the simulator."""
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+from click.testing import CliRunner
+
+from chaos_harness.harness.audit.config import ReadOptions
+from chaos_harness.harness.audit.config.snapshot import Broker, Partition, Snapshot, Topic
+from chaos_harness.harness.audit.experiments.audit import Audit, AuditRequest, AuditResult
+from chaos_harness.harness.audit.experiments.observation import Observation
+from chaos_harness.harness.audit.experiments.runner import Runner
+from chaos_harness.harness.cli.group import chaos
+from chaos_harness.reports.audit_html import render_audit_html_page
+from chaos_harness.reports.audit_text import format_audit_result_for_terminal
+
+SAFE = "default.replication.factor=3\nmin.insync.replicas=2\n"
+SPRING = "spring.kafka.client-id=a\n"
+ELR = "eligible.leader.replicas.version"
+
+
+def loses_data(scenario, settings):
+    if scenario.risk == "offsets-replication":
+        return settings["offsets.topic.replication.factor"] == 1
+    if scenario.risk and not scenario.in_sync:
+        return True
+    needs = ("min.insync.replicas", 2), (ELR, 1)
+    is_last_replica = scenario.in_sync and any(int(settings[name]) < least for name, least in needs)
+    return settings["acks"] != "all" or int(settings["replication.factor"]) == 1 or is_last_replica
+
+
+@pytest.fixture
+def audit(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def run(files, *, snapshot=None, only="lost-disk", stop_after=None, **options):
+        runs = []
+
+        def run_model(self, asked):
+            for scenario, spec in asked if not self.is_stopped else ():
+                if len(runs) == stop_after:
+                    raise KeyboardInterrupt
+                runs.append(spec)
+                harms = {"lost": "a record"} if loses_data(scenario, spec.settings) else {}
+                self._known[msgspec.json.encode(spec, order="sorted")] = Observation(
+                    seed=0, dir="run", harms=harms
+                )
+            if self.is_stopped:
+                return real(self, asked)
+            return [self._known[msgspec.json.encode(spec, order="sorted")] for _, spec in asked]
+
+        monkeypatch.setattr(Runner, "_run_uncached_scenarios", run_model)
+        monkeypatch.setattr(Runner, "delete_unneeded_run_directories", lambda self, keep: None)
+        for name, text in files.items():
+            Path(name).write_text(text)
+        request = AuditRequest(
+            files=ReadOptions(tuple(files), **options), only=(only,), seeds=1, snapshot=snapshot
+        )
+        return Audit(request).run(tmp_path, None, lambda progress: None)
+
+    real = Runner._run_uncached_scenarios
+    return run
+
+
+@pytest.mark.parametrize(
+    ("files", "options", "verdict"),
+    [
+        ({"s": SAFE, "a.properties": SPRING + "app.acks=1"}, {}, "unknown"),
+        ({"s": SAFE, "a.properties": SPRING + "app.replication-factor=2"}, {}, "valid"),
+        ({"s": "min.insync.replicas=1", "a.properties": SPRING + "app.acks=1"}, {}, "invalid"),
+        ({"producer.properties": "acks=all"}, {}, "unknown"),
+        ({"producer.properties": "acks=1"}, {}, "invalid"),
+        ({"s": SAFE + "log.dirs=/tmp/k"}, {}, "unknown"),
+        ({"s": SAFE + "log.dirs=/tmp/k"}, {"accepted": ("temporary-log-directory",)}, "valid"),
+        ({"s": SAFE, "consumer.properties": "group.id=g"}, {}, "unknown"),
+        ({"s": SAFE, "consumer.properties": "group.id=g"}, {"only": "consumer-crash"}, "invalid"),
+        ({"s": SAFE}, {"kafka_version": "3.9"}, "invalid"),
+        ({"s": SAFE}, {"kafka_version": "3.9", "accepted": ("last-replica",)}, "valid"),
+        (
+            {"s": "default.replication.factor=3"},
+            {"kafka_version": "3.9", "accepted": ("last-replica",)},
+            "invalid",
+        ),
+    ],
+)
+def test_verdict(audit, files, options, verdict):
+    assert audit(files, **options).verdict.value == verdict
+
+
+def test_fix_on_an_old_version_keeps_commits_working_and_names_its_limit(audit):
+    result = audit(
+        {"s": "zookeeper.connect=z\noffsets.topic.replication.factor=1\n"}, accepted=("offsets-replication",)
+    )
+    (fix,) = result.fixes
+    assert fix.change == {
+        "offsets.topic.replication.factor": "3",
+        "replication.factor": "3",
+        "min.insync.replicas": "2",
+    }
+    assert "KIP-966" in fix.requirements[0] and "--accept last-replica" in fix.requirements[0]
+
+
+def test_kafka_4_0_gets_eligible_leader_replicas(audit):
+    assert audit({"s": SAFE}, kafka_version="4.0").fixes[0].change == {ELR: "1"}
+
+
+def make_snapshot(topics):
+    settings = {"min.insync.replicas": "1", "log.dirs": "/data"}
+    return Snapshot(
+        bootstrap="kafka.invalid:9092",
+        taken_at="2026-01-01T00:00:00+00:00",
+        features={"metadata.version": 27, ELR: 1},
+        voters=(1, 2, 3),
+        brokers=tuple(Broker(number, settings) for number in (1, 2, 3)),
+        topics=tuple(
+            Topic(
+                name,
+                (Partition(0, replicas, replicas),),
+                {"min.insync.replicas": minimum},
+                ("min.insync.replicas",),
+            )
+            for name, replicas, minimum in topics
+        ),
+    )
+
+
+def test_topics_are_grouped_and_each_group_gets_its_commands(audit):
+    safe = [(f"safe-{number}", (1, 2, 3), "2") for number in range(100)]
+    result = audit(
+        {}, snapshot=make_snapshot([*safe, ("a", (1, 2, 3), "1"), ("b", (3, 1, 2), "1"), ("lone", (2,), "1")])
+    )
+    assert [(len(group.topics), group.verdict.value) for group in result.topics] == [
+        (1, "invalid"),
+        (2, "invalid"),
+        (100, "valid"),
+    ]
+    lone, pair = (fix.patches[0].commands for fix in result.fixes)
+    assert '{"topic":"lone","partition":0,"replicas":[2,1,3]}' in lone[0]
+    assert lone[2].endswith("--entity-name lone --add-config min.insync.replicas=2")
+    assert pair[0].startswith("for name in a b; do kafka-configs")
+    first_line = format_audit_result_for_terminal(result, Path("audit.html")).splitlines()[0]
+    assert first_line.startswith("invalid: ") and "topics at risk: lone, a, b " in first_line
+    assert "safe-99" in render_audit_html_page(result)
+    stored = Path(result.dir, "cluster.json").read_text()
+    assert audit({"cluster.json": stored}).topics == result.topics
+
+
+@pytest.mark.parametrize(
+    ("stop_after", "producer", "verdict"), [(1, "acks=all", "unknown"), (2, "acks=1", "invalid")]
+)
+def test_interrupted_audit_stores_its_partial_result(audit, stop_after, producer, verdict):
+    result = audit({"s": SAFE, "producer.properties": producer}, stop_after=stop_after)
+    stored = json.loads(Path(result.dir, "audit.json").read_text())
+    assert (stored["verdict"], stored["interrupted"], stored["unfixed"]) == (verdict, True, [])
+
+
+def test_dry_run_shows_one_tested_value_and_writes_nothing(audit):
+    Path("s").write_text(SAFE)
+    result = CliRunner().invoke(chaos, ["audit", "s", "--dry-run"])
+    text = " ".join(result.stdout.split())
+    assert result.exit_code == 0
+    assert "tested as 1500" in text and " session.timeout.ms 45000 to 1500" in text
+    assert [path.name for path in Path().iterdir()] == ["s"]
+
+
+def test_manual_lists_every_key_of_the_result():
+    page = (Path(__file__).parents[4] / "docs/reference/audit-result.md").read_text()
+    definitions = msgspec.json.schema(AuditResult)["$defs"].values()
+    assert {
+        key for each in definitions for key in each.get("properties", ()) if f"`{key}`" not in page
+    } == set()
