@@ -149,13 +149,15 @@ def _render_api() -> str:
     for title, names in sections.items():
         parts.append(f"## {title}")
         for name in names:
-            parts += [f"### `{name}`", *_describe_definition(_find_definition(name))]
+            parts += [f"### `{name}`", *_describe_definition(_find_definition(getattr(chaos_harness, name)))]
+            if name == "System":
+                for feature in chaos_harness.System.__bases__[:-1]:
+                    parts += [f"#### {feature.__name__}", *_describe_definition(_find_definition(feature))]
     return _join(parts)
 
 
-def _find_definition(name: str) -> Function | ast.ClassDef:
-    """Return the syntax tree of an exported name, which keeps annotations and defaults as they were written."""
-    value = getattr(chaos_harness, name)
+def _find_definition(value: Any) -> Function | ast.ClassDef:
+    """Return the syntax tree of a function or class, which keeps annotations and defaults as they were written."""
     module = ast.parse(inspect.getsource(sys.modules[value.__module__]))
     # The last definition is the implementation; any earlier ones are overloads.
     return [

@@ -1,0 +1,350 @@
+"""The optional members of `System`, grouped by feature. Each has a default, so an adapter overrides only those that it supports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import TYPE_CHECKING, Any, Literal, Protocol
+
+from .cluster import Cluster, Evidence
+from .containers import Container, Image
+from .error_response import ErrorInjector
+from .external_server import ExternalServer
+from .node import Address, NodeEvent
+from .permitted_anomalies import Cost, Strain
+from .request_delay import RequestMatcher
+from .roles import RoleTracker
+from .settings import Value
+from .topology import NodeInfo, Topology
+
+if TYPE_CHECKING:
+    from .abstract_state import StateModel
+    from .catalogue import Entry
+    from .events import Event, ProtocolViolation
+    from .history.history import History
+    from .node_process import ExternalNode, JavaDistribution, NodeFile, ServerDistribution
+    from .results import Anomaly
+    from .spec import Spec
+
+Change = Literal["join", "leave", "replace", "promote", "hand-over"]
+
+
+class RoleUnknownError(LookupError):
+    """Raised by a cluster view if the nodes do not report which node has the requested role."""
+
+
+class ClusterView(Protocol):
+    """The cluster state as reported by the nodes, used by selectors and reports.
+
+    It receives every `NodeEvent` in order and evaluates the system's selector functions.
+    """
+
+    def observe(self, event: NodeEvent) -> None: ...
+
+    def select(self, function: str, argument: str) -> tuple[str, ...]:
+        """Return the nodes that currently match a selector function such as `leader(orders/0)`. The result
+        may be empty.
+
+        Raises `KeyError` if the system does not support the function. Raises `RoleUnknownError` if the answer
+        cannot be known, in which case the caller picks a random node.
+        """
+        ...
+
+
+class Configuration:
+    """Settings beyond their declarations: presets, defaults and validation."""
+
+    profiles: Mapping[str, Mapping[str, Value]] = {}
+    """Named presets of settings, each with its own guarantee (`--profile`)."""
+    explored_settings: Mapping[str, Sequence[Value]] = {}
+    """Values, such as shorter timeouts, that `chaos explore` tries for settings that the user has not set."""
+    playground: Mapping[str, Value] = {}
+    """Setting defaults that `chaos up` overrides, so that external clients work without any setup."""
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return defaults that depend on the settings that the user has given, such as a server version."""
+        return {}
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        """Validate the configuration. Raises `UserError` if it is contradictory."""
+        return
+
+    def check_backend(self, backend: str, config: Mapping[str, Any]) -> None:
+        """Raise `UserError` if the configuration cannot run on the named backend."""
+        return
+
+
+class Guarantees:
+    """What a configuration guarantees, and which anomalies it permits."""
+
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
+        """Return a one-line description of what this configuration does and does not guarantee."""
+        return ""
+
+    def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
+        """Return False if this configuration guarantees nothing about acknowledged operations."""
+        return True
+
+    def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
+        """Return caveats about how the verdict was obtained, which are shown with the verdict."""
+        return ()
+
+    def find_protocol_violations(
+        self, events: Sequence[NodeEvent]
+    ) -> Callable[[str], ProtocolViolation | None]:
+        """Return a function that maps a key or partition to a protocol violation proven by `events`, or to
+        None.
+
+        Anomalies in that key or partition are then attributed to the server, even if a setting could explain
+        them. A node that detects its own violation should emit `RuleBroken` instead.
+        """
+        return lambda subject: None
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
+        """Return the anomalies that the settings in `config` permit, and that are therefore not server bugs.
+
+        Order matters: the first entry that explains an anomaly is reported with it.
+        """
+        return ()
+
+
+class Installation:
+    """How an external program is obtained, and what it requires of its machine."""
+
+    programs: Mapping[str, str] | None = None
+    """For systems that run external programs: maps each required executable to the Debian package that
+    provides it.
+    """
+    jars: JavaDistribution | None = None
+    """For external Java programs: the JAR files to download before the nodes start."""
+    distribution: ServerDistribution | None = None
+    """For other external programs: the releases that can be selected instead of the installed `programs`."""
+    extra: str = ""
+    """The package extra that installs this system's dependencies, if its name differs from the system's
+    name.
+    """
+    one_address: bool = False
+    """True if external clients must be able to reach a node at its advertised address. Implied by
+    `programs`.
+    """
+    own_networks: bool = False
+    """True if each node needs its own network namespace because it can only advertise the port that it
+    listens on.
+    """
+    unprivileged: bool = False
+    """True if the external programs refuse to run as root."""
+
+    def needs_own_networks(self, topology: Topology) -> bool:
+        """Return `own_networks`. Override this if the need depends on the nodes."""
+        return self.own_networks
+
+    def prepare_files(self, config: Mapping[str, Any]) -> None:
+        """Create the files that the nodes need, before any node starts. Raises `UserError` on failure."""
+        return
+
+    async def clear(self, cluster: Cluster, config: Mapping[str, Any]) -> None:
+        """Remove resources that would outlive the run. Called after the nodes have stopped, even if the
+        run failed to start.
+        """
+        return
+
+
+class Containers:
+    """Running the nodes from the user's own container images."""
+
+    @property
+    def images(self) -> Sequence[Image]:
+        """The custom container images that the nodes run on the `docker` backend. `get_container` defines
+        the container of each node.
+        """
+        return ()
+
+    def get_container(self, node: NodeInfo) -> Container:
+        """Return the container definition for a node, before the addresses of its peers are known."""
+        raise NotImplementedError(f"{type(self).__name__}.get_container is not implemented")
+
+    def configure_container(self, file: NodeFile, reached: Address) -> tuple[Container, ExternalNode]:
+        """Return the node's fully configured container, and an object that monitors the node. `reached` is
+        the address at which the harness reaches the node.
+        """
+        raise NotImplementedError(f"{type(self).__name__}.configure_container is not implemented")
+
+
+class ExistingServers:
+    """Testing servers that are already running."""
+
+    def get_external_servers(self, config: Mapping[str, Any]) -> Mapping[str, ExternalServer]:
+        """Return the already running servers, by node name, that the `local` backend uses instead of
+        starting nodes.
+        """
+        return {}
+
+    async def is_responding(self, server: ExternalServer, config: Mapping[str, Any]) -> bool:
+        """Return True if the external server currently responds. Should finish within about a second.
+
+        `is_responding` is the only way to verify a fault on an external server.
+        """
+        raise NotImplementedError(f"{type(self).__name__}.is_responding is not implemented")
+
+    async def sees_peer_as_down(
+        self, server: ExternalServer, other: ExternalServer, config: Mapping[str, Any]
+    ) -> bool:
+        """Return True if `server` considers `other` unreachable, and False if it does not or fails to
+        respond.
+
+        `sees_peer_as_down` is the only way to verify a partition between external servers.
+        """
+        return False
+
+
+class Observation:
+    """The state that nodes report, which aims faults, explains anomalies and measures coverage."""
+
+    situations: Mapping[str, str] = {}
+    """Maps each coverage point (situation) that a run can reach to a one-line description. See
+    `count_situations`.
+    """
+    reached_by: Mapping[str, Sequence[str]] = {}
+    """Maps a situation to the nemeses that each reach it within 20 runs, with any workload."""
+    reached_with: Mapping[str, str] = {}
+    """Maps a situation to the `chaos test` options that reach it within a few seeds."""
+    situation_requires: Mapping[str, str] = {}
+    """Maps a situation to the capability that a workload must use to reach it."""
+    declared_events: Sequence[type[Event]] = ()
+    """The `Event` classes that this system's nodes emit."""
+    reports_leaders: bool = True
+    """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
+
+    def view(self, topology: Topology) -> ClusterView:
+        """Create the `ClusterView` that tracks node events and resolves selectors."""
+        return RoleTracker(self.declared_events)
+
+    def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
+        """Return the arguments that node selector functions accept for this system, in addition to those
+        from the workload. For example, `{"leader": ("etcd",)}` allows `leader(etcd)`.
+        """
+        return {}
+
+    def count_situations(self, events: Sequence[NodeEvent]) -> dict[str, int]:
+        """Count how often the run reached each noteworthy situation that the system declares, including
+        those never reached. By default, count the node events named like the situation.
+        """
+        return {name: sum(event.kind == name for event in events) for name in self.situations}
+
+    async def read_wall_clock(self, cluster: Cluster, node: str) -> float | None:
+        """Return the current Unix time in seconds as a third-party server node sees it. The harness uses
+        this time to verify clock faults.
+
+        Return None if the program has no way to report its time. Raises `OSError` if the program does not
+        respond.
+        """
+        return None
+
+    @property
+    def can_read_wall_clock(self) -> bool:
+        """True if the subclass implements `read_wall_clock`."""
+        return type(self).read_wall_clock is not Observation.read_wall_clock
+
+
+class Instrumentation:
+    """Hooks of a system that was written for chaos: injectable bugs, protocol steps and simulation."""
+
+    bugs: Mapping[str, str] = {}
+    """Maps each injectable bug (`--bug`) to a one-line description."""
+    catalogue: Sequence[Entry] = ()
+    """Known bugs and misconfigurations, with the tests that expose them (`chaos bugs`)."""
+    steps: Mapping[str, str] = {}
+    """Maps each protocol step (`NodeEnvironment.step`) that a fault can target to a one-line description.
+
+    The description should state what has and has not been done at that step.
+    """
+    request_matchers: Mapping[str, RequestMatcher] = {}
+    """Maps each type of client request that the fault `delay-request` can delay to a function that recognizes it."""
+    error_injector: ErrorInjector | None = None
+    """The errors that the fault `error-response` can return to clients, if the system supports that fault."""
+
+    @property
+    def message_kinds(self) -> frozenset[str]:
+        """The tags of the inter-node messages that a fault can delay selectively."""
+        return frozenset()
+
+    def create_state_model(self, topology: Topology) -> StateModel | None:
+        """Create the model of the abstract state of one simulated run, for `chaos explore`. Without one, the
+        search distinguishes states only by pairs of node events.
+        """
+        return None
+
+    def list_user_packages(self, config: Mapping[str, Any]) -> Sequence[str]:
+        """Return the top-level packages of simulated user code, whose branch coverage guides `chaos explore`."""
+        return ()
+
+    def make_clients_deterministic(self) -> AbstractContextManager[None]:
+        """Return a context manager that resets process-wide client library state, such as id counters.
+
+        The context manager wraps each simulated run, so that earlier runs in the same process cannot affect the result.
+        """
+        return nullcontext()
+
+
+class Administration:
+    """Changes that an operator makes to a running cluster."""
+
+    changes: frozenset[Change] | None = None
+    """The changes that `administer` supports. None means all changes, provided that `administer` is
+    implemented.
+    """
+    admin_actions: Mapping[str, str] = {}
+    """Maps each action that `run_admin_action` performs to a one-line description. The `admin` nemesis runs all
+    of them. The actions `compact` and `defragment` also have their own nemeses.
+    """
+    exits_when_removed: bool = False
+    """True if a node's program exits by itself once the node has been removed from the cluster."""
+
+    async def move_leader(self, cluster: Cluster, node: str) -> None:
+        """Make `node` the leader and wait until it is, for `final.reads=leaders`. The caller enforces the
+        timeout.
+        """
+        raise NotImplementedError(f"{type(self).__name__}.move_leader is not implemented")
+
+    @property
+    def can_move_leader(self) -> bool:
+        """True if the subclass implements `move_leader`."""
+        return type(self).move_leader is not Administration.move_leader
+
+    async def expire_sessions(self, cluster: Cluster, members: Mapping[str, Sequence[str]]) -> None:
+        """End the sessions of dead consumers early, given their member ids by group. By default, do nothing,
+        so that the sessions time out.
+        """
+        return
+
+    async def administer(
+        self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None
+    ) -> Evidence:
+        """Perform a membership or leadership change on the running system and wait until it is complete.
+
+        The caller enforces the timeout. If this method is not overridden, such faults are rejected before the
+        run starts. `change` is one of:
+
+        - `join`: add `node`, which has just been launched.
+        - `leave`: move all data off `node`, which is retired afterwards.
+        - `replace`: add the newly launched `node` in place of the lost node `replaced`.
+        - `promote`: make `node` the primary.
+        - `hand-over`: transfer all leadership from `node` to other nodes. `node` remains a member.
+
+        Return `Evidence(False)` if the system rejected the change and it will never take effect. An exception
+        is reported as a problem with the run.
+        """
+        return Evidence(False, "this system does not support membership changes at runtime")
+
+    async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
+        """Run one of `admin_actions` at `node`, possibly during other faults. The caller enforces the timeout.
+
+        Return `Evidence(False)` if the system rejected the action, and `Evidence(None)` if its outcome is
+        unknown. An exception is reported as a problem with the run.
+        """
+        raise NotImplementedError(f"{type(self).__name__}.run_admin_action is not implemented")
+
+    @property
+    def supports_administration(self) -> bool:
+        """True if the subclass implements `administer`."""
+        return type(self).administer is not Administration.administer
