@@ -45,13 +45,13 @@ class Processor:
     given: dict[tuple[str, Any], list[Operation]] = field(default_factory=dict)
     unsure: int = 0
     """The number of polls with an unknown outcome."""
-    unsure_until: float = -1
-    """The history index at which the last of those polls ended. None of them returned a record sent later."""
     offsets: dict[tuple[str, Any], list[int]] = field(default_factory=dict)
     """The offsets at which each record was received. A log may contain a record twice."""
     looked: bool = True
     """False for a database whose rows were never read."""
     position: dict[str, tuple[int, Operation]] = field(default_factory=dict)
+    unsure_until: float = -1
+    """The history index at which the last unsure poll ended. No such poll returned a record sent later."""
 
     def remember_received_record(self, partition: str, offset: int, value: Any, operation: Operation) -> None:
         self.given.setdefault((partition, make_hashable(value)), []).append(operation)
