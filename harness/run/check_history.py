@@ -4,6 +4,7 @@ Python API.
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
@@ -17,7 +18,7 @@ from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import fault_kinds
 from ..api.history.history import History
 from ..api.history.limits import MAX_IN_MEMORY_FILE_BYTES, TooLarge
-from ..api.results import Verdict
+from ..api.results import LEFT_OUT, Verdict
 from ..histories import reading, sampling
 from ..histories.formats import translation
 from ..histories.importing import HistorySource, Reading
@@ -80,12 +81,13 @@ def check_history(
         else HistorySource.from_events(given, mapping)
     )
     if isinstance(source, Reading):
-        try:
+        if not (source.is_translated and isinstance(given, Path)):
             return check(source)
-        except UserError:
-            # The message may name the temporary copy. The general reader raises it for the user's file.
-            if not (source.is_translated and isinstance(given, Path)):
-                raise
+        # A message about a malformed operation would name the temporary copy, so leave it to the general reader.
+        with contextlib.suppress(UserError):
+            checked = check(source)
+            if not any(result.measures.get(LEFT_OUT) for result in checked.result.results):
+                return checked
         source = HistorySource.from_file(_find_file(given), mapping)
     has_initial = is_initial_value_configured(context)
     first = source.read(mapping, has_initial_value=has_initial)

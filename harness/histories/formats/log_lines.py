@@ -132,6 +132,8 @@ def _make_relation(events: list[dict[str, Any]], stated: HistoryMapping) -> Call
     }
     own = {path for role in ("type", "id", "result") for path in paths[role]}.difference(MESSAGE_NAMES)
     typed = paths["type"] or [name for name in names if name.lower() in TYPE_NAMES]
+    # With one value, such as `begin`, a field cannot mark both the start and the end of operations.
+    typed = [name for name in typed if len({str(event[name]) for event in events if name in event}) > 1]
     is_whole = (
         has_start_and_end_fields(names) or has_duration_fields(names) or bool(paths["start"] or paths["end"])
     )

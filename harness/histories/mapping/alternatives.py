@@ -22,7 +22,7 @@ from ..normalize.spans import DURATION_NAME
 from . import vocabulary as words
 from .catalog import Catalog
 from .model import NANOSECONDS, TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
-from .paths import first_present_getter, get_normalized_field_name
+from .paths import REMAINDER, first_present_getter, get_normalized_field_name
 from .questions import Exchange, find_gaps, list_exchanges
 from .time_proposal import (
     are_records_grouped_by_client,
@@ -302,7 +302,17 @@ class _Finder:
                     fields={"outcome": ",".join([*known, path])},
                     outcomes={f"{path}:{word}": meaning for word, meaning in guess.items()},
                 )
-                yield Alternative(f"'{path}' may be the outcome", HistoryMapping(ignore=(path,)), other, True)
+                # A flag beside the result, such as `Output.Exists`, more often describes the value.
+                is_remark = (
+                    "." in path
+                    and "ok" not in meanings.values()
+                    and any(
+                        one == f"{path.rpartition('.')[0]}{REMAINDER}"
+                        for one in self.mapping.get_field_paths_for_role("result")
+                    )
+                )
+                question = f"'{path}' may be the outcome"
+                yield Alternative(question, HistoryMapping(ignore=(path,)), other, True, is_remark=is_remark)
 
     def find_ambiguous_outcome_values(self) -> Iterator[Alternative]:
         inferred = {

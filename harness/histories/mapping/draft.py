@@ -107,7 +107,11 @@ def format_draft(
             lines += _ask_outcomes(catalog, mapping)
         elif table == "operations":
             lines += _ask_operations(catalog, mapping, known)
+    # Several guesses can concern one field. The first is the most specific.
+    first: dict[str, Alternative] = {}
     for one in alternatives:
+        first.setdefault(one.proposed.format_as_command_line(), one)
+    for one in first.values():
         lines += ["", *_comment(f"{OPEN} {one.question}. Copy one answer to its place above:")]
         for choice in (one.other, one.proposed) if one.is_likelier else (one.proposed, one.other):
             answer = "; ".join(

@@ -82,7 +82,13 @@ class HistoryMapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         field at `path` in an operation named `f`, or None if it assigns none.
         """
         get = self.outcomes.get
-        return (f and get(f"{f}/{path}:{word}")) or get(f"{path}:{word}") or get(word) or get(f"{path}:*")
+        # An operation can be given by its name in the file or in the model.
+        for name in (
+            (f, *(old.lower() for old, new in self.operations.items() if new.lower() == f)) if f else ()
+        ):
+            if meaning := get(f"{name}/{path}:{word}"):
+                return meaning
+        return get(f"{path}:{word}") or get(word) or get(f"{path}:*")
 
     def rename(self, f: Any) -> Any:
         """Return the model's name for the operation that the file calls `f`. Case is ignored."""

@@ -81,6 +81,9 @@ def match_spelling(catalog: Catalog, stated: HistoryMapping) -> HistoryMapping:
     outcomes = {}
     for key, meaning in stated.outcomes.items():
         path, colon, word = key.partition(":")
+        if colon and "/" in path and not catalog.has_field_at_path(find_spelled_path(path)):
+            f, _, field = path.partition("/")
+            path = f"{f.lower()}/{find_spelled_path(field)}"
         outcomes[f"{find_spelled_path(path)}:{word}" if colon else key] = meaning
     ignore = tuple(map(find_spelled_path, stated.ignore))
     return msgspec.structs.replace(stated, fields=fields, outcomes=outcomes, ignore=ignore)

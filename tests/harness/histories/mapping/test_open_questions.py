@@ -10,6 +10,7 @@ from click.testing import CliRunner
 import chaos_harness
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.cli.group import chaos
+from chaos_harness.harness.histories.formats import translation
 
 
 def timed(*rows):
@@ -209,3 +210,36 @@ def test_one_user_per_process_is_not_the_key():
     result = chaos_harness.check(history, model="register")
     assert result.verdict == "invalid"
     assert "with --field key=user, the history is valid" in result.mapping.assumptions[0]
+
+
+@pytest.mark.parametrize("name", ["TryLock", "acquire"])
+def test_outcome_of_one_operation(name):
+    history = timed(*({"client": n, "op": "TryLock", "granted": n == 0} for n in range(2)))
+    options = f"--operation trylock=acquire --outcome {name}/granted:false=fail --outcome granted:*=ok"
+    assert verdict(history, "lock", mapping=options) == "valid"
+
+
+def test_log_whose_last_lines_of_operations_have_no_name(tmp_path):
+    steps = [(1, "cmd=write value=1", ""), (2, "cmd=read", "value=2")]
+    lines = [
+        f"thread={n} phase=begin {request}\nthread={n} phase=end {response}\n"
+        for n, request, response in steps
+    ]
+    assert verdict(write(tmp_path, "booting\n" + "".join(lines))) == "invalid"
+
+
+def test_errors_in_a_translated_file_do_not_name_its_copy(tmp_path, monkeypatch):
+    monkeypatch.setattr(translation, "MIN_FILE_BYTES", 0)
+    rows = [f'{n},{n},0,{("invoke", "ok")[n % 2]},txn,"[[""append"",1,1]]"\n' for n in range(4)]
+    path = write(tmp_path, "index,time,process,type,f,value\n" + "".join(rows))
+    reason = chaos_harness.check(path, model="list-append").reason
+    assert "only once" in reason
+    assert "chaos-history-" not in reason
+
+
+def test_flag_beside_the_result_leaves_the_verdict():
+    steps = [("put", "a", "", False), ("put", "b", "", True), ("get", "", "a", True)]
+    rows = [{"Input": {"Op": f, "Value": v}, "Output": {"Value": r, "Exists": e}} for f, v, r, e in steps]
+    result = chaos_harness.check(timed(*rows), model="kv")
+    assert result.verdict == "invalid"
+    assert "'Output.Exists' may be the outcome" in result.mapping.assumptions[0]
