@@ -203,6 +203,8 @@ class HistorySource:
         """
         from .mapping.draft import format_draft
 
+        if not self.records.found:
+            raise UserError(f"{self.name}the file contains no operations")
         source, stated, given = self._prepare(stated)
         catalog = source.field_catalog
         mapping, questions = propose_mapping(catalog, given)
