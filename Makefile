@@ -73,7 +73,7 @@ check-long: $(VENV)/installed
 
 # Series of simulated runs, and large comparisons of the checkers with brute force.
 check-campaigns: $(VENV)/installed
-	$(PYTEST) -n auto --dist worksteal --timeout 1800 -m "campaign and not real"
+	PYTHONHASHSEED=0 $(PYTEST) -n auto --dist worksteal --timeout 1800 -m "campaign and not real"
 
 # More workloads, faults and versions on real servers. It needs the programs that .ci/run installs.
 check-systems: $(VENV)/installed

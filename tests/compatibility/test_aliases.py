@@ -30,6 +30,7 @@ def test_every_released_name_resolves_with_a_compatible_signature():
     assert (done.returncode, done.stdout) == (0, ""), done.stderr
 
 
+@pytest.mark.long
 def test_a_run_does_not_load_the_alias_table(tmp_path):
     done = run_python(
         "-c",

@@ -52,6 +52,7 @@ DIFFERENCES: dict[str, dict[str, dict[str, list[Any]]]] = json.loads(
 )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("theme", "script"), scripts())
 def test_the_bundled_broker_answers_as_kafka(theme: Theme, script: str) -> None:
     kafka, ours = golden(theme)["answers"][script], bundled(theme)[script]

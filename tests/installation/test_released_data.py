@@ -27,6 +27,7 @@ def call(*words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.long
 def test_a_run_is_judged_and_reported(data: Path) -> None:
     run = call("check", "run")
     assert run.returncode == 1, run.stdout

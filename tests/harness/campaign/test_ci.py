@@ -63,6 +63,7 @@ def test_a_right_suite_passes_and_leaves_no_folders(repository: Path) -> None:
     assert "## chaos: 2 passed" in Path("summary.md").read_text()
 
 
+@pytest.mark.long
 def test_a_wrong_one_fails_with_how_to_see_it_again(
     repository: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

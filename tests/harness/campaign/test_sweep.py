@@ -177,6 +177,7 @@ def test_an_interrupted_sweep_goes_on_where_it_was(toy_matrix: Matrix, tmp_path:
     assert again == []
 
 
+@pytest.mark.long
 def test_a_ctrl_c_says_how_to_go_on(toy: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     words = ["--system", "toy-bag", "--workload", "bag", "--nemesis", "none,toy-kill", "--time-limit", "2s"]
     with monkeypatch.context() as patched:
@@ -258,6 +259,7 @@ def test_a_task_that_dask_has_lost_is_told_in_one_line(
             sweeps.run_sweep(folder, runs, lambda so_far, run: None)
 
 
+@pytest.mark.long
 def test_the_page_links_to_a_run_that_shows_it_and_survives_a_move(
     toy_matrix: Matrix, tmp_path: Path
 ) -> None:
