@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 
 from ...api.history.history import History
 from ...api.history.ops import NEMESIS, Operation
-from ...api.history.successors import get_original_process_id
 from ..formats.table import DecimalText
 from ..normalize.events import TYPES
 from ..normalize.field_aliases import find_client_field
@@ -172,21 +171,8 @@ class _Finder:
                 continue
             if find_client_field((name,)) is None and _reads_match_keys(operations, keys):
                 question = f"'{path}' may be the key"
-                # A user can be a key or a client. One user per process is the client, as in release 0.2.
-                pairs = {
-                    (get_original_process_id(o.invoke), key) for o, key in zip(operations, keys, strict=True)
-                }
-                is_client = (
-                    get_normalized_field_name(path).startswith("user")
-                    and "process" in self.mapping.fields
-                    and len(pairs) == len({process for process, _ in pairs}) == len({*keys})
-                )
                 yield Alternative(
-                    question,
-                    HistoryMapping(ignore=(path,)),
-                    HistoryMapping(fields={"key": path}),
-                    True,
-                    is_remark=is_client,
+                    question, HistoryMapping(ignore=(path,)), HistoryMapping(fields={"key": path}), True
                 )
 
     def client_candidates(self) -> Iterator[Alternative]:

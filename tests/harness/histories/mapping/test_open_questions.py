@@ -204,12 +204,12 @@ def test_completion_with_another_key():
     assert verdict(history(1), mapping="--keys completion") == "invalid"
 
 
-def test_one_user_per_process_is_not_the_key():
+def test_one_user_per_process_may_still_be_the_key():
     steps = [(0, "ann", "write", 1), (1, "bob", "write", 2), (0, "ann", "read", 1)]
     history = timed(*(dict(zip(("process", "user", "f", "value"), step, strict=True)) for step in steps))
-    result = chaos_harness.check(history, model="register")
-    assert result.verdict == "invalid"
-    assert "with --field key=user, the history is valid" in result.mapping.assumptions[0]
+    with pytest.raises(UserError, match="--field key=user"):
+        verdict(history)
+    assert verdict(history, mapping="--ignore-field user") == "invalid"
 
 
 @pytest.mark.parametrize("name", ["TryLock", "acquire"])
