@@ -113,6 +113,7 @@ class RiskName(StrEnum):
     SINGLE_CONTROLLER = "single-controller"
     OFFSET_RESET = "offset-reset"
     LAST_REPLICA = "last-replica"
+    UNCLEAN_ELECTION = "unclean-election"
     TEMPORARY_LOG_DIRECTORY = "temporary-log-directory"
     SHORT_RETENTION = "short-retention"
     SHRUNK_ISR = "shrunk-isr"

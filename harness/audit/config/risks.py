@@ -18,6 +18,7 @@ from .defaults import (
     RETENTION_BYTES,
     RETENTION_MS,
     TRANSACTIONS_REPLICATION,
+    UNCLEAN,
 )
 from .document import TRANSACTIONS_TOPIC
 from .model import Origin, Risk, RiskName
@@ -113,6 +114,14 @@ def _find_in_settings(resolution: Resolution, cluster: Cluster, current: Mapping
             LAST_REPLICA_LIMIT,
             "Enable eligible leader replicas" if cluster.supports_elr else LAST_REPLICA_ADVICE,
             {ELR: "1"} if cluster.supports_elr else {},
+        )
+    if is_weak(UNCLEAN) and int(values[REPLICATION]) > 1:
+        yield Risk(
+            RiskName.UNCLEAN_ELECTION,
+            values[UNCLEAN].origin,
+            "if the last in-sync replica fails, a replica that lacks acknowledged records can become the leader",
+            f"Set {UNCLEAN}=false",
+            {UNCLEAN: "false"},
         )
     if is_weak(LOG_DIRS):
         yield Risk(

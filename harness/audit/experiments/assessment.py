@@ -21,7 +21,7 @@ RiskState = Literal["found", "inconclusive", "not-tested", "not-found", "accepte
 SHOWN_SETTINGS = ("replication.factor", "min.insync.replicas", "unclean.leader.election.enable")
 _CAN_BE_HARMLESS = (RiskName.OFFSETS_REPLICATION, RiskName.LAST_REPLICA)
 """Other settings can make up for these risks. For the rest, a run without a loss was only lucky."""
-_OF_ONE_TOPIC = (RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
+_OF_ONE_TOPIC = (RiskName.UNCLEAN_ELECTION, RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
 
 
 class RiskResult(msgspec.Struct, frozen=True, kw_only=True):

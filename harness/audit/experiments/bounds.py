@@ -49,7 +49,8 @@ def choose_bound(configuration: Configuration, *, safest: bool) -> dict[str, str
 def can_simulate(bound: dict[str, str]) -> bool:
     """Return False if a weak bound could add a risk that the configuration as read does not have."""
     return all(
-        name in (AUTO_COMMIT, OFFSET_STORE) or (name in _SIMULATED and name != OFFSET_RESET) for name in bound
+        name in (AUTO_COMMIT, OFFSET_STORE) or (name in _SIMULATED and name not in (OFFSET_RESET, UNCLEAN))
+        for name in bound
     )
 
 

@@ -95,8 +95,8 @@ class KafkaSubject:
         other._risks, other._failures = self._risks & fixable if keep_fixable else set(), {}
         return other
 
-    def list_prerequisites(self, found: Collection[str]) -> dict[str, str]:
-        """Return the settings that every fix includes: those that remove the risks in `found`, and those that keep a fix from
+    def list_prerequisites(self, risks: Collection[str]) -> dict[str, str]:
+        """Return the settings that every fix includes: those that remove `risks`, and those that keep a fix from
         breaking something else.
         """
         edits = self.list_edits()
@@ -108,7 +108,7 @@ class KafkaSubject:
             key: value
             for risk in self.configuration.risks
             for key, value in risk.change.items()
-            if risk.name in found or (key == OFFSETS_REPLICATION and could_break_commits)
+            if risk.name in risks or (key == OFFSETS_REPLICATION and could_break_commits)
         }
 
     def list_assumptions(self) -> tuple[str, ...]:

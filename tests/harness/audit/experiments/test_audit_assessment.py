@@ -72,6 +72,8 @@ def audit(tmp_path, monkeypatch):
         ({"s": "min.insync.replicas=1", "a.properties": SPRING + "app.acks=1"}, {}, "invalid"),
         ({"producer.properties": "acks=all"}, {}, "unknown"),
         ({"producer.properties": "acks=1"}, {}, "invalid"),
+        ({"s": SAFE + "unclean.leader.election.enable=true"}, {}, "unknown"),
+        ({"s": SAFE, "a.properties": SPRING + "app.unclean-leader-election=true"}, {}, "unknown"),
         ({"s": SAFE + "log.dirs=/tmp/k"}, {}, "unknown"),
         ({"s": SAFE + "log.dirs=/tmp/k"}, {"accepted": ("temporary-log-directory",)}, "valid"),
         ({"s": SAFE, "consumer.properties": "group.id=g"}, {}, "unknown"),
@@ -100,6 +102,11 @@ def test_fix_on_an_old_version_keeps_commits_working_and_names_its_limit(audit):
         "min.insync.replicas": "2",
     }
     assert "KIP-966" in fix.requirements[0] and "--accept last-replica" in fix.requirements[0]
+
+
+def test_fix_also_removes_a_risk_that_was_not_tested(audit):
+    (fix,) = audit({"s": SAFE + "unclean.leader.election.enable=true", "producer.properties": "acks=1"}).fixes
+    assert fix.change == {"unclean.leader.election.enable": "false", "acks": "all"}
 
 
 def test_kafka_4_0_gets_eligible_leader_replicas(audit):
