@@ -83,7 +83,13 @@ def _is_settled(name: str, gap: Gap, resolution: Resolution) -> bool:
 def _find_missing_sources(resolution: Resolution) -> Iterator[Gap]:
     files = resolution.files
     documents = files.documents
-    if not any("broker" in document.roles or document.format == "describe" for document in documents):
+    # Unlike kafka-topics, kafka-configs can leave out the replication factor and the static settings.
+    if not any(
+        any(entry.name in (REPLICATION, "replication.factor") for entry in document.entries)
+        if document.format == "describe"
+        else "broker" in document.roles
+        for document in documents
+    ):
         yield Gap(
             Origin(source="no file"),
             "no file configures the brokers, so the topic is assumed to have Kafka's defaults",

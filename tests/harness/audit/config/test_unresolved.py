@@ -169,3 +169,9 @@ def test_wrapped_configs_of_describe(write_files):
 def test_mention_in_a_secret_is_not_shown(write_files):
     (item,) = read_configuration(write_files({**SAFE, "a.yml": SPRING + "password: hunter2-acks"})).unresolved
     assert "hunter2" not in item.problem + item.option
+
+
+def test_dynamic_settings_alone_leave_the_replicas_open(write_files):
+    text = "Dynamic configs for topic t are:\n  min.insync.replicas=2 sensitive=false\n"
+    (item,) = read_configuration(write_files({"t": text})).unresolved
+    assert item.safer == {"default.replication.factor": "3"}
