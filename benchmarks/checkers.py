@@ -158,7 +158,10 @@ def measure_check(path: Path, options: list[str]) -> tuple[str, float, int]:
         _, _, used = os.wait4(process.pid, 0)
         told.seek(0)
         output = told.read()
-    verdict = output.partition(":")[0]
+    # A slow check first prints lines of progress.
+    verdict = next((line for line in output.splitlines() if not line.startswith("chaos: [")), "").partition(
+        ":"
+    )[0]
     if verdict not in ("valid", "invalid"):
         raise SystemExit(f"chaos check {' '.join(options)} gave no verdict:\n{output}")
     return verdict, used.ru_utime + used.ru_stime, used.ru_maxrss // 1024
