@@ -38,7 +38,7 @@ def write_cases(folder: Path, size: int) -> Iterator[tuple[str, Path, str]]:
     edn = convert_history(path, "edn")
     edn.write_text(edn.read_text().replace(":value [", ":value #{").replace("]", "}"))
     yield "the same in EDN, read as a set", edn, "set"
-    write(path, fill_set(size, [*elements, 2 * size]))
+    write(path, fill_set(size - 1, [*(n for n in elements if n < size - 1), 2 * size]))
     yield "one phantom element", path, "set"
     for count in (size // 10, size // 5):
         write(path, drain_often(count))
