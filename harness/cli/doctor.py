@@ -112,6 +112,7 @@ def command(
 def _run_system_adapter_self_test(
     system: str, driver: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
 ) -> int:
+    from ..run.drivers import can_drive
     from ..self_test.suite import list_capabilities, list_supported_faults, plan_self_test, run_self_tests
 
     plan, capabilities = plan_self_test(
@@ -134,7 +135,8 @@ def _run_system_adapter_self_test(
     able = [
         (name, workload)
         for name, workload in registry.load_available("workloads")
-        if adapter is None or adapter.get("driver") or adapter.supports_workload(name)
+        if (adapter is None or adapter.get("driver") or adapter.supports_workload(name))
+        and (plan.driver is None or can_drive(name))
     ]
     told = {
         "workloads": [name for name, one in able if one.requires <= list_capabilities(plan)],

@@ -14,10 +14,14 @@ from ..api.spec import Spec
 from ..api.system import System
 from ..api.workload import Workload
 from ..drivers.command import anchor_command
+from ..drivers.kafka import ROLE
 from ..drivers.pool import read_declaration
 from ..drivers.protocol import Declaration
 from ..drivers.system import KAFKA, list_offered
 from .high_load import CLIENT_PROCESSES
+
+NEED_GENERATIONS = frozenset({"group", "rebalance-storm"})
+"""The workloads that commit under earlier generations of their group, which the APIs of libraries do not allow."""
 
 
 class Driver(msgspec.Struct, frozen=True):
@@ -25,6 +29,11 @@ class Driver(msgspec.Struct, frozen=True):
 
     command: str
     declaration: Declaration
+
+
+def can_drive(workload: str) -> bool:
+    """Return False for a workload that no driver can run, whatever it declares."""
+    return workload != "program" and workload not in NEED_GENERATIONS
 
 
 def find_driver(spec: Spec, system: System) -> Driver | None:
@@ -56,9 +65,15 @@ def check_workload(
     offered, required = list_offered(driver.declaration, config), workload.get_required_capabilities(config)
     if absent := required - offered:
         able = [name for name, other in registry.load_available("workloads") if other.requires <= offered]
+        able = [name for name in able if can_drive(name)]
         raise UserError(
             f"workload '{spec.workload}' needs {', '.join(sorted(absent))}, which driver `{driver.command}` does "
-            f"not declare; it can run: {', '.join(name for name in able if name != 'program') or 'nothing'}"
+            f"not declare; it can run: {', '.join(able) or 'nothing'}"
+        )
+    if spec.workload in NEED_GENERATIONS and config[ROLE.name] != "producer":
+        raise UserError(
+            f"workload '{spec.workload}' commits under earlier generations of its group, which a driver cannot "
+            "do: use --workload queue or eos"
         )
     is_kafka = "acks" in config and "log" in system.capabilities
     if is_kafka == KAFKA.isdisjoint(required):

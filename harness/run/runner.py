@@ -33,7 +33,7 @@ from ..api.system import ClusterView, System
 from ..api.topology import Topology
 from ..api.workload import Invocation, Test
 from ..app.scenarios import ROUNDS
-from ..drivers.pool import Pool
+from ..drivers.pool import START_TIMEOUT, Pool
 from ..drivers.system import DrivenSystem
 from ..faults import ticks
 from ..faults.injector import Injector
@@ -254,7 +254,7 @@ class Runner:
         self._show_wait(cluster, "the cluster to become ready", spec.config["ready.timeout.ms"])
         await self._wait_until_cluster_is_ready(cluster)
         if self._driven is not None:
-            self._show_wait(cluster, "the driver to start", int(self._driven.pool.start_timeout_s * 1000))
+            self._show_wait(cluster, "the driver to start", spec.config[START_TIMEOUT.name])
             await self._driven.verify(cluster, spec.config)
         test = Test(
             system=self._workload_system,
@@ -305,6 +305,10 @@ class Runner:
             for slot, host in enumerate(plan.topology.clients)
         ]
         try:
+            if self._driven is not None:
+                start_ms = spec.config[START_TIMEOUT.name]
+                self._show_wait(cluster, "the drivers to start", start_ms)
+                await asyncio.gather(*(worker.open_slow_client(start_ms) for worker in workers))
             await self._run_workload_with_faults(cluster, test, workers, injector)
             await self._heal_and_recover(cluster, injector)
             await self._run_final_phase(cluster, test, workers)

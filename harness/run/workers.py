@@ -74,6 +74,7 @@ class Worker:
         self._life: asyncio.Future[None] | None = None
         """A future that completes when the client's process is killed."""
         self._op_timeout_ms = int(test.config["op.timeout.ms"])
+        self._open_timeout_ms = self._op_timeout_ms
         self.busy = False
         """True while an operation is open. At any other time the worker may be cancelled."""
         self.stopping = False
@@ -100,6 +101,13 @@ class Worker:
         self._writer.append(
             self._process, type, op.f, key=op.key, value=done.value, error=done.error, extra=extra
         )
+
+    async def open_slow_client(self, timeout_ms: int) -> None:
+        """Open the first client now, so that it is ready when the faults begin, and let this and later clients
+        take `timeout_ms` more than an operation to open.
+        """
+        self._open_timeout_ms += timeout_ms
+        self._client = await self._open_client()
 
     async def run(self, generator: Generator, start_ns: int) -> None:
         """Perform operations until the generator has none left for this worker or `stopping` is set."""
@@ -151,7 +159,7 @@ class Worker:
         if client is None:
             client = self._workload.client(self._test, *identity)
         try:
-            error = await self._wait_for_future(self._host.spawn(client.open()), self._op_timeout_ms)
+            error = await self._wait_for_future(self._host.spawn(client.open()), self._open_timeout_ms)
         except asyncio.CancelledError:
             await self._host.kill()
             raise

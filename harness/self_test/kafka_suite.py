@@ -157,16 +157,16 @@ GUARANTEES: Mapping[str, Guarantee] = {
         settings={"eos.stall.probability": 0.3, "eos.crash.probability": 0.0, "eos.partitions": 2},
     ),
     "rebalances": Guarantee(
-        description="While members pause, crash and get errors, each record is committed exactly once",
+        description="While members pause, get errors and are replaced, each record is committed exactly once",
         workload="queue",
         role="consumer",
         clients=4,
-        seconds=22,
+        seconds=20,
         needs=frozenset({"groups"}),
         faults=(
             _errors(5, 3, request="OffsetCommit", share=0.2),
+            # A kill would leave a commit of an unknown record, and with it an unknown verdict.
             _fault("pause", "client-1", 9, 8),
-            _fault("kill", "client-3", 19, 0.1),
         ),
     ),
     "failures": Guarantee(
