@@ -8,6 +8,7 @@ import logging
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Callable, Mapping
 
 from ..api.errors import UserError
@@ -18,12 +19,15 @@ from .conversation import Conversation, Violation
 from .protocol import Event
 
 READ_BYTES = 1 << 16
-TAIL_BYTES, TAIL_LINES = 4_000, 12
+TAIL_BYTES, TAIL_LINES = 4_000, 25
 PAUSE_CHECKS = 100
 EXIT_WAIT_S = 0.5
 """How long to wait for the exit code of a driver that has closed its standard output."""
 
 log = logging.getLogger("driver")
+log.addHandler(
+    logging.NullHandler()
+)  # Outside a run, errors quote the output, so it must not be printed too.
 
 
 class Exited(Violation):
@@ -59,6 +63,10 @@ class DriverProcess:
                 f"driver `{command}` cannot be started: {error.strerror}: if it is a script, name its interpreter"
             ) from None
         self.pid = self._process.pid
+        if sys.platform == "linux":
+            # Otherwise each request would let the driver preempt the harness, which serves all other clients.
+            with contextlib.suppress(OSError):
+                os.sched_setscheduler(self.pid, os.SCHED_BATCH, os.sched_param(0))
         self.alive = True
         self.conversation = Conversation(self._write, on_event)
         self._on_failure = on_failure

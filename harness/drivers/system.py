@@ -116,14 +116,14 @@ def create_session(
         role = _choose_role(nodes)
         serving = [node for node in nodes if node.role == role]
         slot = host.removeprefix(CLIENT_HOST_PREFIX)
-        login = getattr(cluster, "credentials", None)
+        login = cluster.credentials
         return Open(
             client=host,
             node=serving[int(slot) % len(serving) if slot.isdecimal() else 0],
             nodes=nodes,
             directory=None,
             settings={setting.name: config[setting.name] for setting in system.settings},
-            credentials={"user": login.user, "password": login.password} if login and login.password else {},
+            credentials={"user": login.user, "password": login.password} if login.password else {},
         )
 
     return Session(pool, cast(Host, cluster.client_host(host)), describe_cluster)
