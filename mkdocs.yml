@@ -90,6 +90,7 @@ nav:
       - The result of an audit: reference/audit-result.md
       - Published bugs: reference/published-bugs.md
       - Kafka clients: reference/kafka-clients.md
+      - Bugs in Kafka clients: reference/kafka-client-bugs.md
       - Bug catalogue: reference/bugs.md
       - Situations: reference/situations.md
       - Driver protocol: reference/driver-protocol.md
