@@ -236,11 +236,11 @@ def _find_violations_in_balance_read(
     missing = [a for a in accounts if balances.get(a) is None]
     strange = [a for a in balances if a not in accounts]
     if missing or strange:
-        told = [f"without {_format_account_list(missing)}"] * bool(missing) + [
+        problems = [f"without {_format_account_list(missing)}"] * bool(missing) + [
             f"with {_format_account_list(strange)}"
         ] * bool(strange)
         yield _make_balance_read_violation(
-            "missing-account", read, f"{who} read the accounts {' and '.join(told)}"
+            "missing-account", read, f"{who} read the accounts {' and '.join(problems)}"
         )
         return
     seen = _sum_balances(balances)

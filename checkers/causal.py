@@ -272,7 +272,7 @@ def _report_shortest_cycle(events: list[_Event], left: list[int]) -> list[Violat
         if way and (not best or len(way) < len(best)):
             best = way
     operations = deduplicate_operations(events[at].operation for at in best)
-    told = ", ".join(
+    text = ", ".join(
         f"process {events[at].operation.process} "
         f"{'wrote' if events[at].writes else 'read'} {quote_value(events[at].value)}{_key_suffix(events[at].key)}"
         for at in reversed(best)
@@ -281,7 +281,7 @@ def _report_shortest_cycle(events: list[_Event], left: list[int]) -> list[Violat
         Violation(
             name="CyclicCO",
             where=describe_key(events[best[0]].key, "register"),
-            sentence=f"these operations form a cycle in causal order: {told}",
+            sentence=f"these operations form a cycle in causal order: {text}",
             operations=operations,
         )
     ]

@@ -270,13 +270,13 @@ def _iter_returned_values(
     adjustment, upper-bound adjustment). The adjustments account for the update's own amount.
     """
     for change, amount in changes if meant is not UpdateResultKind.NOTHING else ():
-        said = _get_value_returned_by_update(change) if change.outcome == "ok" else None
-        if type(parse_if_numeric_string(said)) in (int, float):
+        returned = _get_value_returned_by_update(change) if change.outcome == "ok" else None
+        if type(parse_if_numeric_string(returned)) in (int, float):
             more, less = max(amount, 0), min(amount, 0)
             yield (
-                (change, said, more, less)
+                (change, returned, more, less)
                 if meant is UpdateResultKind.AFTER
-                else (change, said, -less, -more)
+                else (change, returned, -less, -more)
             )
 
 

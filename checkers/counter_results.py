@@ -152,20 +152,20 @@ def _read_update_gap(own: Sequence[CounterObservation], meant: UpdateResultKind,
         return 0
     unanswered = sum(one.amount for one in own if one.amount and (not one.certain or one.answer is None))
     before = meant is UpdateResultKind.BEFORE
-    told = max((one.answer or 0) + (one.amount if before else 0) for one in changes)
+    highest = max((one.answer or 0) + (one.amount if before else 0) for one in changes)
     first = min(one.end for one in changes)
     if before and not any(one.start > first and one.answer == initial for one in changes):
         # With read-then-add, each concurrent client may return the initial value.
         return 0
-    return max(reads) - unanswered - max(told, initial)
+    return max(reads) - unanswered - max(highest, initial)
 
 
 def _all_saw_initial_value(own: Sequence[CounterObservation], initial: float) -> bool:
     """Return True if there are several counter updates and each one's result shows that it started from
     the counter's initial value.
     """
-    told = [one for one in own if one.amount and one.certain and one.answer is not None]
-    return len(told) > 1 and all(one.answer in (initial, initial + one.amount) for one in told)
+    with_result = [one for one in own if one.amount and one.certain and one.answer is not None]
+    return len(with_result) > 1 and all(one.answer in (initial, initial + one.amount) for one in with_result)
 
 
 def parse_numeric_result(answer: Any) -> float | None:

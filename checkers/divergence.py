@@ -91,12 +91,12 @@ def _find_disagreement(key: Any, asked: Operation, copies: int | None) -> list[V
 
 def _differing_fields(held: list[Any]) -> list[str]:
     """Return the fields in which structured replica values differ, shortest value first."""
-    told = [one for one in held if one is not None]
-    if not all(isinstance(one, Mapping) for one in told):
+    present = [one for one in held if one is not None]
+    if not all(isinstance(one, Mapping) for one in present):
         return []
-    names = {str(name): None for one in told for name in one}
-    different = [name for name in names if len({str(one.get(name)) for one in told}) > 1]
-    return sorted(different, key=lambda name: max(len(str(one.get(name))) for one in told))
+    names = {str(name): None for one in present for name in one}
+    different = [name for name in names if len({str(one.get(name)) for one in present}) > 1]
+    return sorted(different, key=lambda name: max(len(str(one.get(name))) for one in present))
 
 
 def _format_replica_value(held: Any, different: list[str]) -> str:

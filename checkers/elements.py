@@ -170,14 +170,14 @@ class SetHistory:
         not begun.
         """
         found: list[Violation] = []
-        told: set[Any] = set()
+        reported: set[Any] = set()
         for read in self.reads:
-            for element in sorted(self.contents[read.invoke.index] - told, key=repr):
+            for element in sorted(self.contents[read.invoke.index] - reported, key=repr):
                 adds = self.adds.get(element, [])
                 assert read.completion is not None
                 if any(add.invoke.index < read.completion.index for add in adds):
                     continue
-                told.add(element)
+                reported.add(element)
                 ended = read.completion.index
                 failed = [add for add in self.failed.get(element, []) if add.invoke.index < ended]
                 why = "its add had not begun yet" if adds else "it was never added"
@@ -197,7 +197,7 @@ class SetHistory:
     def find_duplicate_elements_in_reads(self) -> list[Violation]:
         """Find elements that appear more than once in a single read."""
         found: list[Violation] = []
-        told: set[Any] = set()
+        reported: set[Any] = set()
         for read in self.reads:
             contents = self.contents[read.invoke.index]
             elements = [*filter(contents.__contains__, make_hashable([*(read.value or ())]))]
@@ -205,8 +205,8 @@ class SetHistory:
                 continue
             seen: set[Any] = set()
             for element in elements:
-                if element in seen and element not in told:
-                    told.add(element)
+                if element in seen and element not in reported:
+                    reported.add(element)
                     found.append(
                         Violation(
                             name="duplicate",

@@ -80,22 +80,22 @@ def group_findings_into_anomalies(
     anomalies: list[Anomaly] = []
     for (name, partition), group in sorted(groups.items()):
         first = group[0]
-        told = explain(first, [by_index[index] for index in first.ops])
+        explanation = explain(first, [by_index[index] for index in first.ops])
         whole = out_of(first)
         instances = msgspec.json.decode(msgspec.json.encode(group[:MAX_INSTANCES]))
         anomalies.append(
             Anomaly(
                 name=name,
-                summary=told.summary + _format_anomaly_occurrence_count(len(group), whole, partition),
+                summary=explanation.summary + _format_anomaly_occurrence_count(len(group), whole, partition),
                 ops=tuple(dict.fromkeys(op for finding in group for op in finding.ops))[:MAX_OPS],
                 where=partition,
                 affected=len(group),
                 out_of=None if whole is None else whole[0],
-                faults=find_active_faults(faults, told.start, told.end),
-                story=build_short_timeline(told.beats),
+                faults=find_active_faults(faults, explanation.start, explanation.end),
+                story=build_short_timeline(explanation.beats),
                 allowed=name in allowed,
                 cause=first.cause,
-                data={**told.data, "instances": instances},
+                data={**explanation.data, "instances": instances},
             )
         )
     return assign_blame_to_anomalies(anomalies, history, context)

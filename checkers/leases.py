@@ -142,7 +142,7 @@ class LeaseSearch:
         A lease that contradicts earlier leases is added to `refuted` and ignored from then on.
         """
         orders = _CandidateOrders(self._term, width, self._effort)
-        told: list[Lease] = []
+        conflicting: list[Lease] = []
         for lease, answered in _sort_lock_events(one for one in piece if one.asked not in refuted):
             if not answered:
                 orders.add_pending_lock_request(lease)
@@ -152,11 +152,11 @@ class LeaseSearch:
             except _BudgetExhausted:
                 return lease
             if fits:
-                told.append(lease)
+                conflicting.append(lease)
                 continue
-            found = self._minimize_conflicting_leases(told[-PROOF_LEASES:], lease)
+            found = self._minimize_conflicting_leases(conflicting[-PROOF_LEASES:], lease)
             if found is None and orders.complete:
-                yield (*told, lease)
+                yield (*conflicting, lease)
                 return None
             if found is None:
                 return lease
@@ -164,16 +164,16 @@ class LeaseSearch:
             yield found
         return None
 
-    def _minimize_conflicting_leases(self, told: list[Lease], last: Lease) -> tuple[Lease, ...] | None:
-        """Return the lease `last` together with a minimal subset of the earlier leases (`told`) that
+    def _minimize_conflicting_leases(self, conflicting: list[Lease], last: Lease) -> tuple[Lease, ...] | None:
+        """Return the lease `last` together with a minimal subset of the earlier leases (`conflicting`) that
         conflicts with it. Return None if no conflict is found.
         """
         size = 1
-        while self._may_have_grant_order([*told[-size:], last]):
-            if size >= len(told):
+        while self._may_have_grant_order([*conflicting[-size:], last]):
+            if size >= len(conflicting):
                 return None
             size *= 2
-        rest, found = told[-size:], [last]
+        rest, found = conflicting[-size:], [last]
         while rest and len(found) < MAX_MINIMIZED_LEASES and self._may_have_grant_order(found):
             # Find the shortest suffix that is still contradictory. Its first lease is part of the
             # contradiction.

@@ -86,8 +86,8 @@ def collect_end_offset_responses(history: History) -> dict[str, list[EndOffsetRe
         epochs = dict(operation.completion.extra.get("epochs") or ())
         for partition, end in operation.completion.value:
             if partition in epochs:
-                told = EndOffsetResponse(int(end), int(epochs[partition]), operation)
-                found.setdefault(str(partition), []).append(told)
+                response = EndOffsetResponse(int(end), int(epochs[partition]), operation)
+                found.setdefault(str(partition), []).append(response)
     return found
 
 
@@ -100,41 +100,41 @@ def find_end_offset_regressions(
     found: list[Violation] = []
     judged = 0
     by_epoch: dict[int, list[EndOffsetResponse]] = {}
-    for told in answers:
-        by_epoch.setdefault(told.epoch, []).append(told)
+    for response in answers:
+        by_epoch.setdefault(response.epoch, []).append(response)
     before: EndOffsetResponse | None = None
     for epoch in sorted(by_epoch):
         highest = before
         arrived, place = by_epoch[epoch], 0
         best: EndOffsetResponse | None = None
-        for told in sorted(arrived, key=lambda a: a.history_index_of_invocation):
+        for response in sorted(arrived, key=lambda a: a.history_index_of_invocation):
             while (
                 place < len(arrived)
-                and arrived[place].history_index_of_completion < told.history_index_of_invocation
+                and arrived[place].history_index_of_completion < response.history_index_of_invocation
             ):
                 if best is None or arrived[place].end > best.end:
                     best = arrived[place]
                 place += 1
             bound = max((a for a in (before, best) if a is not None), key=lambda a: a.end, default=None)
             judged += bound is not None
-            if bound is not None and told.end < bound.end:
-                found.append(_make_end_offset_violation(partition, bound, told))
-            if highest is None or told.end > highest.end:
-                highest = told
+            if bound is not None and response.end < bound.end:
+                found.append(_make_end_offset_violation(partition, bound, response))
+            if highest is None or response.end > highest.end:
+                highest = response
         before = highest
     return found, judged
 
 
 def _make_end_offset_violation(
-    partition: str, bound: EndOffsetResponse, told: EndOffsetResponse
+    partition: str, bound: EndOffsetResponse, response: EndOffsetResponse
 ) -> Violation:
     return Violation(
         name="nonmonotonic-end-offset",
         where=partition,
         sentence=(
-            f"process {told.operation.process} received {told.end} as the end offset, after process "
+            f"process {response.operation.process} received {response.end} as the end offset, after process "
             f"{bound.operation.process} had received {bound.end}"
         ),
-        operations=(bound.operation, told.operation),
-        value=told.end,
+        operations=(bound.operation, response.operation),
+        value=response.end,
     )

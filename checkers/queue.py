@@ -435,7 +435,7 @@ def _means_empty(answer: Any) -> bool:
 
 def _was_removed_by_retention(put: Operation, drain: Operation) -> bool:
     """Return True if the offset of `put` is below the log start offset that `drain` reported."""
-    told = {} if put.completion is None else put.completion.extra
+    extra = {} if put.completion is None else put.completion.extra
     begins = {} if drain.completion is None else dict(drain.completion.extra.get("log_start", ()))
     partition = put.invoke.extra.get("partition")
-    return "offset" in told and int(told["offset"]) < int(begins.get(partition, 0))
+    return "offset" in extra and int(extra["offset"]) < int(begins.get(partition, 0))

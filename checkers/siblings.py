@@ -126,14 +126,14 @@ class _KeyHistory:
 
     def find_phantom_reads(self) -> list[Violation]:
         found: list[Violation] = []
-        told: set[Any] = set()
+        reported: set[Any] = set()
         for get in self.gets:
             for value in _read_siblings(get):
                 assert get.completion is not None
                 put = self.puts.get(value)
-                if value in told or (put is not None and put.invoke.index < get.completion.index):
+                if value in reported or (put is not None and put.invoke.index < get.completion.index):
                     continue
-                told.add(value)
+                reported.add(value)
                 failed = self.failed.get(value)
                 why = "which no process had put"
                 if failed is not None:
@@ -151,16 +151,16 @@ class _KeyHistory:
 
     def find_lost_concurrent_values(self, quorum: bool) -> list[Violation]:
         found: list[Violation] = []
-        told: set[Any] = set()
+        reported: set[Any] = set()
         for get in self.gets:
             if get.f != "final-get" and not quorum:
                 continue
             siblings = _read_siblings(get)
             covered = self.compute_causal_past_bitmask(siblings)
             for value, put in self.puts.items():
-                if covered >> self.place[value] & 1 or value in told or not succeeded_before(put, get):
+                if covered >> self.place[value] & 1 or value in reported or not succeeded_before(put, get):
                     continue
-                told.add(value)
+                reported.add(value)
                 sentence = (
                     f"{quote_value(value)}, successfully put by process {put.process}, is neither in {quote_value(list(siblings))}, "
                     f"which process {get.process} got, nor in the causal past of those values"

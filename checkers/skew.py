@@ -76,18 +76,18 @@ def _find_wrong_counts(total: Operation, sends: Sequence[Operation]) -> list[Vio
             least[key] += 1
     found: list[Violation] = []
     for key in sorted(most.keys() | total.value.keys()):
-        told = int(total.value.get(key, 0))
-        if least[key] <= told <= most[key]:
+        reported = int(total.value.get(key, 0))
+        if least[key] <= reported <= most[key]:
             continue
-        under = told < least[key]
+        under = reported < least[key]
         bound = f"{least[key]} were acknowledged" if under else f"only {most[key]} can have been sent"
         found.append(
             Violation(
                 name="counter-under" if under else "counter-over",
                 where=describe_key(key, "count"),
-                sentence=f"process {total.process} read a count of {told} records, but {bound}",
+                sentence=f"process {total.process} read a count of {reported} records, but {bound}",
                 operations=(total,),
-                value=told,
+                value=reported,
             )
         )
     return found

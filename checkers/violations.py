@@ -138,12 +138,12 @@ def describe_operation(operation: Operation) -> TimelineEntry:
 
 def _format_value_abbreviated(value: Any) -> str:
     """Format `value`, adding the number of elements if it is a collection too long to show in full."""
-    told = quote_value(value)
-    if not isinstance(value, list | tuple | Mapping) or not told.endswith("…`"):
-        return told
+    text = quote_value(value)
+    if not isinstance(value, list | tuple | Mapping) or not text.endswith("…`"):
+        return text
     if isinstance(value, Mapping) or isinstance(value[0], list | tuple | Mapping):
         return f"{len(value):,} entries"
-    return f"{told} ({len(value):,} in all)"
+    return f"{text} ({len(value):,} in all)"
 
 
 def _format_records_as_offset_ranges(value: Any) -> str:
@@ -174,15 +174,15 @@ def _format_offset_commits(operation: Operation) -> str:
     (ok)`.
     """
     extra = {} if operation.completion is None else operation.completion.extra
-    told: list[str] = []
+    parts: list[str] = []
     for commit in extra.get("commits") or ():
         if isinstance(commit, Mapping) and commit.get("offsets"):
             where = join_names_as_english_list(
                 [f"{offset} of {partition}" for partition, offset in commit["offsets"]]
             )
             since = f" as of generation {commit['generation']}" if "generation" in commit else ""
-            told.append(f"; commits {where}{since} ({commit.get('outcome', 'outcome unknown')})")
-    return "".join(told)
+            parts.append(f"; commits {where}{since} ({commit.get('outcome', 'outcome unknown')})")
+    return "".join(parts)
 
 
 def quote_value(value: Any) -> str:

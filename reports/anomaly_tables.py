@@ -134,15 +134,15 @@ def replica_table(data: Any) -> ReplicaTable | None:
     found = _parse_anomaly_data_field(data, "replicas", _Replicas)
     if found is None:
         return None
-    times = sorted({told.time for row in found.rows for told in row.told})
+    times = sorted({event.time for row in found.rows for event in row.told})
     if not 1 < len(times) <= MAX_COLUMNS:
         return None
     rows = [ReplicaRow(row.node, [_replica_cell(row.told, time) for time in times]) for row in found.rows]
     return ReplicaTable(found.partition, found.offset, [time // 1_000 for time in times], rows)
 
 
-def _replica_cell(told: list[_ReplicaEvent], time: int) -> ReplicaCell:
-    here = next((t for t in told if t.time == time), None)
+def _replica_cell(events: list[_ReplicaEvent], time: int) -> ReplicaCell:
+    here = next((t for t in events if t.time == time), None)
     if here is None:
         return ReplicaCell("", "")
     match here.what:

@@ -51,21 +51,23 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
     """Describe which component or setting is responsible for an anomaly. `anomaly` is a dictionary as
     stored in `result.json`.
     """
-    told = MEANINGS.get(str(anomaly.get("blame")), "")
+    meaning = MEANINGS.get(str(anomaly.get("blame")), "")
     if anomaly.get("proof"):
-        return f"{told}: {anomaly['proof']}"
+        return f"{meaning}: {anomaly['proof']}"
     if excess := get_excess(anomaly):
-        return f"{told}: {excess}"
+        return f"{meaning}: {excess}"
     choice, weighed = anomaly.get("permitted_by"), anomaly.get("weighed") or {}
     if isinstance(choice, Mapping):
-        told += f": {choice.get('setting')}={choice.get('value')}"
+        meaning += f": {choice.get('setting')}={choice.get('value')}"
         if choice.get("value") == NO_LIMIT:
-            told += " (never)" if "interval" in str(choice.get("setting")) else " (no limit)"
+            meaning += " (never)" if "interval" in str(choice.get("setting")) else " (no limit)"
         if choice.get("safe") is None:
-            told += ", and no other value prevents it"
+            meaning += ", and no other value prevents it"
         elif not weighed:
-            told += f"; the safe value is {choice.get('setting')}={choice.get('safe')}"
+            meaning += f"; the safe value is {choice.get('setting')}={choice.get('safe')}"
     if weighed:
         safe = " and ".join(f"{setting}={value}" for setting, value in weighed["safe"].items())
-        told += f"; with {safe} the same seed {'shows no anomaly' if weighed['silent'] else 'shows it too'}"
-    return told
+        meaning += (
+            f"; with {safe} the same seed {'shows no anomaly' if weighed['silent'] else 'shows it too'}"
+        )
+    return meaning

@@ -98,13 +98,13 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
     first = run.anomalies[0]
     found = next((a for a in outcome.result.anomalies if a.name == first.name), None) if outcome else None
     summary, *steps = format_anomaly(msgspec.to_builtins(found or first))
-    told = [f"seed {run.seed}: {summary.strip()}", *steps]
+    lines = [f"seed {run.seed}: {summary.strip()}", *steps]
     if outcome is not None:
-        told += format_blame(msgspec.to_builtins(found)) if found else []
+        lines += format_blame(msgspec.to_builtins(found)) if found else []
         remedy = found.remedy if found else None
-        told += [f"  change     {remedy}"] if remedy else []
-        told += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []
-    return [*told, f"  report     {run.dir}/report.html"] if run.dir else told
+        lines += [f"  change     {remedy}"] if remedy else []
+        lines += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []
+    return [*lines, f"  report     {run.dir}/report.html"] if run.dir else lines
 
 
 def _describe_runs_to_confirm(tally: Tally) -> str:

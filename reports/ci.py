@@ -60,9 +60,9 @@ def render_markdown_summary(answers: Answers, seconds: float) -> str:
         "|---|---|---|---|",
     ]
     for answer in answers:
-        told = "; ".join([answer["reason"], *answer["notes"]])
+        details = "; ".join([answer["reason"], *answer["notes"]])
         lines.append(
-            f"| {MARKS[answer['outcome']]} | {escape_markdown(answer['name'])} | {answer['runs']} | {escape_markdown(told)} |"
+            f"| {MARKS[answer['outcome']]} | {escape_markdown(answer['name'])} | {answer['runs']} | {escape_markdown(details)} |"
         )
     for answer in answers:
         if answer["failures"]:
@@ -98,18 +98,20 @@ def render_github_annotations(answers: Answers) -> list[str]:
     """
     commands = []
     for kind, outcome in (("error", "failed"), ("warning", "unknown")):
-        told = [a for a in answers if a["outcome"] == outcome]
-        shown = told if len(told) <= MAX_ANNOTATIONS else told[: MAX_ANNOTATIONS - 1]
+        matching = [a for a in answers if a["outcome"] == outcome]
+        shown = matching if len(matching) <= MAX_ANNOTATIONS else matching[: MAX_ANNOTATIONS - 1]
         commands += [
             _format_github_annotation(
                 kind, a["name"], "\n".join([a["reason"], *_describe_failed_runs_of_test(a)])
             )
             for a in shown
         ]
-        if len(shown) < len(told):
-            rest = ", ".join(a["name"] for a in told[len(shown) :])
+        if len(shown) < len(matching):
+            rest = ", ".join(a["name"] for a in matching[len(shown) :])
             commands.append(
-                _format_github_annotation(kind, f"{len(told) - len(shown)} more", f"{outcome} too: {rest}")
+                _format_github_annotation(
+                    kind, f"{len(matching) - len(shown)} more", f"{outcome} too: {rest}"
+                )
             )
     return commands
 
@@ -123,12 +125,12 @@ def write_html_index_of_test_results(path: Path, answers: Answers, seconds: floa
     written.
     """
     style = "".join((HERE / "templates" / n).read_text(encoding="utf-8") for n in ("style.css", "matrix.css"))
-    told = [
+    rows = [
         {**a, "failures": [_add_report_link_to_failed_run(f, path.parent) for f in a["failures"]]}
         for a in answers
     ]
     page = get_jinja_environment().get_template("gate.html.j2").render(
-        answers=told, seconds=round(seconds), style=Markup(style), signs=SIGNS, counts=_format_outcome_counts(answers),
+        answers=rows, seconds=round(seconds), style=Markup(style), signs=SIGNS, counts=_format_outcome_counts(answers),
         failed=any(a["outcome"] == "failed" for a in answers),
         unknown=any(a["outcome"] == "unknown" for a in answers),
     )  # fmt: skip

@@ -28,24 +28,24 @@ def map_to_causes(found: Mapping[str, Anomalies]) -> dict[str, Consequence]:
 
     `found` maps each name to its anomalies, in the format of `result.json`.
     """
-    told = {
+    causes = {
         name: Consequence(SYMPTOM_OF[name], "the same records are gone")
         for name in found
         if name in SYMPTOM_OF and _covers_all_records(found[name], found.get(SYMPTOM_OF[name], ()))
     }
     for name in found:
         if SUBSUMED_BY.get(name) in found:
-            told[name] = Consequence(
+            causes[name] = Consequence(
                 SUBSUMED_BY[name], "the same violation also breaks this weaker guarantee"
             )
     worst_first = sorted(found, key=lambda name: severity_sort_key(name, found[name]))
     for name in worst_first:
         for cause in worst_first:
-            if cause == name or name in told:
+            if cause == name or name in causes:
                 break
-            if cause not in told and (why := _describe_connection(found[name], found[cause])):
-                told[name] = Consequence(cause, why)
-    return told
+            if cause not in causes and (why := _describe_connection(found[name], found[cause])):
+                causes[name] = Consequence(cause, why)
+    return causes
 
 
 def _covers_all_records(found: Anomalies, cause: Anomalies) -> bool:

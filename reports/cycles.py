@@ -113,17 +113,17 @@ def _format_lines_of_transaction_box(transaction: _Transaction, keys: set[str]) 
     """Return the text lines of one transaction's box in the diagram: its reads and writes of the keys
     involved in the dependency cycle, then a count of its other operations.
     """
-    told = [
+    lines = [
         (
             _format_access(op),
             len(op) > 1 and _format_key_or_value_for_diagram(op[1]) in keys,
         )
         for op in transaction.operations
     ]
-    matter = [line for line in told if line[1]] or told
+    matter = [line for line in lines if line[1]] or lines
     if len(matter) > MAX_LINES:
         matter = matter[: MAX_LINES - 1]
-    left = len(told) - len(matter)
+    left = len(lines) - len(matter)
     return [*matter, *([(f"and {left} more", False)] if left else [])]
 
 

@@ -132,9 +132,9 @@ def _format_fault_label(band: FaultBand, value: dict[str, Any]) -> str:
     params = given if isinstance(given, dict) else {}
     words = [band.kind]
     for place, parameter in enumerate(get_fault_kind(band.kind).parameters):
-        told = params.get(parameter.name, parameter.default)
-        if parameter.label and (told != parameter.default or (place == 0 and parameter.name in params)):
-            words.append(parameter.label.format(told))
+        argument = params.get(parameter.name, parameter.default)
+        if parameter.label and (argument != parameter.default or (place == 0 and parameter.name in params)):
+            words.append(parameter.label.format(argument))
     words.append(band.selector)
     targets = " ".join(band.targets)
     if targets and targets != band.selector:

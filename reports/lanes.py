@@ -154,14 +154,14 @@ def _add_fault_periods(made: _Lanes, bands: Iterable[FaultBand], nodes: set[str]
                 lane.segments.append(Segment(band.start, band.end, None, text, weak=True, why=band.label))
 
 
-def _find_timeline_row_for_event(made: _Lanes, said: DescribedEvent) -> Lane:
+def _find_timeline_row_for_event(made: _Lanes, described: DescribedEvent) -> Lane:
     """Return the timeline row on which to show an event: the row of the partition or node that the event
     concerns, or else the row of the node that emitted it.
     """
     for group in ("leader", "nodes"):
-        if (group, said.subject) in made.by_name:
-            return made.by_name[group, said.subject]
-    return made.get_or_add_timeline_row("nodes", said.node)
+        if (group, described.subject) in made.by_name:
+            return made.by_name[group, described.subject]
+    return made.get_or_add_timeline_row("nodes", described.node)
 
 
 def _sort_timeline_rows(found: Iterable[Lane]) -> list[Lane]:

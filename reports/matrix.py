@@ -111,8 +111,8 @@ def render_markdown_table(matrix: Mapping[str, Any], cells: list[Mapping[str, An
     lines = ["| configuration | " + " | ".join(matrix["nemeses"]) + " |"]
     lines.append("|---" * (1 + len(matrix["nemeses"])) + "|")
     for row in matrix["rows"]:
-        told = [format_cell(found[(row["name"], nemesis)]) for nemesis in matrix["nemeses"]]
-        lines.append(f"| {row['name']} | " + " | ".join(told) + " |")
+        row_cells = [format_cell(found[(row["name"], nemesis)]) for nemesis in matrix["nemeses"]]
+        lines.append(f"| {row['name']} | " + " | ".join(row_cells) + " |")
     return "\n".join(lines)
 
 

@@ -188,10 +188,10 @@ def _get_offset_range_of_read(operation: Operation) -> tuple[int, int] | None:
 
 
 def _affected_offsets(
-    found: Sequence[Sequence[ObservedRecord]], where: str | None, told: int | None
+    found: Sequence[Sequence[ObservedRecord]], where: str | None, offset: int | None
 ) -> tuple[str | None, set[int]]:
     """Return the partition and the offsets that an anomaly's offset table highlights. If the anomaly's
-    summary names an offset (`told`), the highlighted offsets start there.
+    summary names an offset (`offset`), the highlighted offsets start there.
 
     These are the offsets of operations with few records, and the offsets on which two operations disagree.
     """
@@ -208,7 +208,7 @@ def _affected_offsets(
     offsets = {o for p, o in disputed if p == partition} | {
         s.offset for s in about if s.partition == partition
     }
-    if told is not None and partition == where:
-        offsets = {told, *(o for o in offsets if o > told)}
+    if offset is not None and partition == where:
+        offsets = {offset, *(o for o in offsets if o > offset)}
     first = min(offsets)
     return partition, {o for o in offsets if o < first + MAX_COLUMNS - 2 * CONTEXT_OFFSETS}

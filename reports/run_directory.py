@@ -48,9 +48,9 @@ def input_from_check(what: Path, folder: Path | None, history: History, result: 
     """Build the report's input (a `Run`) from a check result that is still in memory. The checked history
     may come from a run directory or from a standalone file.
     """
-    told = msgspec.to_builtins(result)
+    encoded = msgspec.to_builtins(result)
     if folder is not None:
-        return msgspec.structs.replace(read_run_directory(folder), result=told)
+        return msgspec.structs.replace(read_run_directory(folder), result=encoded)
     excerpt = sum(result.ops.values()) > MAX_OPERATIONS_SHOWN
     if excerpt:
         indices = {index for found in result.anomalies for index in found.ops}
@@ -61,7 +61,7 @@ def input_from_check(what: Path, folder: Path | None, history: History, result: 
             if is_unmapped
             else select_history_around_anomalies(history, indices)
         )
-    run = Run(name=what.resolve().name, result=told, history=history, excerpt=excerpt)
+    run = Run(name=what.resolve().name, result=encoded, history=history, excerpt=excerpt)
     return run if history.end_ns >= STEP_NS else _space_times_evenly(run)
 
 

@@ -62,7 +62,7 @@ def format_run_summary(
     lines += map(_replace_control_characters, format_checklist(result))
     contracts = ((each.get("measures") or {}).get("contract_summary") for each in result.get("results") or ())
     lines += [f"  contract   {_replace_control_characters(each)}" for each in contracts if each]
-    lines += [f"  {_replace_control_characters(told)}" for told in _collect_remarks(result)]
+    lines += [f"  {_replace_control_characters(remark)}" for remark in _collect_remarks(result)]
     if drawn := result.get("drawn"):
         lines.append(
             f"  randomized {_replace_control_characters(', '.join(f'{name}={as_written(value)}' for name, value in drawn.items()))}"
@@ -180,7 +180,7 @@ def _collect_remarks(result: Mapping[str, Any]) -> list[str]:
     run's result.
     """
     answers = [(r.get("measures") or {}).get("told") for r in result.get("results") or ()]
-    return [str(told) for told in (*answers, *(result.get("remarks") or ())) if told]
+    return [str(remark) for remark in (*answers, *(result.get("remarks") or ())) if remark]
 
 
 def _describe_how_much_was_tested(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
@@ -189,8 +189,8 @@ def _describe_how_much_was_tested(result: Mapping[str, Any], spec: Mapping[str, 
     """
     ops = result.get("ops") or {}
     total = sum(n for n in ops.values() if isinstance(n, int))
-    told = ", ".join(f"{ops[name]:,} {name}" for name in OUTCOMES if name in ops)
-    parts = [f"{total:,} operations ({told})"]
+    outcomes = ", ".join(f"{ops[name]:,} {name}" for name in OUTCOMES if name in ops)
+    parts = [f"{total:,} operations ({outcomes})"]
     faults = (result.get("faults") or {}).get("bitten", 0)
     if faults or spec.get("system"):
         parts.append(f"{faults} fault{'' if faults == 1 else 's'} that took effect")

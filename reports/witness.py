@@ -199,9 +199,11 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
     active = list({id(b): b for i in anomaly.get("faults", ()) if (b := shown.bands.get(i))}.values())
     data = anomaly.get("data")
     story = _build_anomaly_timeline_steps(anomaly.get("story", ()), proving, shown, _key_event(data))
-    told = {s.op for s in story if s.op is not None}
+    in_timeline = {s.op for s in story if s.op is not None}
     spoken_of = [
-        o for o in proving if o.invoke.index in told or (o.completion and o.completion.index in told)
+        o
+        for o in proving
+        if o.invoke.index in in_timeline or (o.completion and o.completion.index in in_timeline)
     ]
     start, end = choose_zoom_range_for_anomaly([s.time for s in story] or [0])
     where = None if anomaly.get("where") is None else str(anomaly["where"])

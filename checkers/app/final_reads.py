@@ -206,9 +206,9 @@ def collect_inputs_and_outputs(
         elif operation.f == "settle" and operation.outcome == "ok":
             known.settled = str(operation.value)
             known.over = operation.end or 0
-            told = operation.completion.extra if operation.completion is not None else {}
-            known.done = compute_min_committed_offsets(told.get("committed") or {}) or None
-            for id, at in told.get("seen", ()):
+            fields = operation.completion.extra if operation.completion is not None else {}
+            known.done = compute_min_committed_offsets(fields.get("committed") or {}) or None
+            for id, at in fields.get("seen", ()):
                 known.seen.setdefault(str(id), int(at))
         elif operation.f == "follow" and operation.outcome == "ok" and known.contract.is_aggregation:
             known.followed += [operation] if operation.value else []
@@ -284,13 +284,13 @@ def collect_inputs_and_outputs(
             if (when := parse_window_start_and_end(record)) is not None
         }
     known.first = next((record.value[:MAX_EXCERPT_CHARS] for record in outputs.values()), "")
-    telling = {(output.place, output.offset) for output in known.outputs if output.of}
+    identified = {(output.place, output.offset) for output in known.outputs if output.of}
     if known.totals is None:
         # A list that a later version replaced is no longer an output, but it was not ignored.
         listed = {(output.place, output.offset) for output in known.outputs}
-        telling |= {place for place, record in outputs.items() if place not in listed and match(record)}
+        identified |= {place for place, record in outputs.items() if place not in listed and match(record)}
     known.unmatched = [
-        record.value[:MAX_EXCERPT_CHARS] for place, record in outputs.items() if place not in telling
+        record.value[:MAX_EXCERPT_CHARS] for place, record in outputs.items() if place not in identified
     ]
     for partition, operation in last.items():
         end = {} if operation.completion is None else operation.completion.extra
@@ -342,14 +342,14 @@ def _build_state_size_extractor(evaluation: Evaluation) -> Callable[[OutputRecor
 
 
 def _count_time_windows_in_outputs(outputs: Records) -> int:
-    told: dict[str, list[str]] = {}
+    windows: dict[str, list[str]] = {}
     for (place, _), record in sorted(outputs.items(), key=lambda pair: pair[0]):
-        told.setdefault(place, []).extend(filter(None, [extract_time_window_identifier(record)]))
-    if 2 * sum(map(len, told.values())) <= len(outputs):
+        windows.setdefault(place, []).extend(filter(None, [extract_time_window_identifier(record)]))
+    if 2 * sum(map(len, windows.values())) <= len(outputs):
         return 0
-    stretches = sum(1 for named in told.values() for _ in groupby(named))
-    different = sum(len({*named}) for named in told.values())
-    return len({name for named in told.values() for name in named}) if stretches <= 2 * different else 0
+    stretches = sum(1 for named in windows.values() for _ in groupby(named))
+    different = sum(len({*named}) for named in windows.values())
+    return len({name for named in windows.values() for name in named}) if stretches <= 2 * different else 0
 
 
 def _collect_totals(
@@ -392,7 +392,7 @@ def _collect_totals(
     )
 
     def extract_totals(records: Records) -> list[Total]:
-        told = []
+        rows = []
         for place, record in records.items():
             values, of = numbers_in(record), match(record)
             # Pair totals with keys if a record has equally many of each. Otherwise use only the first pair.
@@ -401,8 +401,8 @@ def _collect_totals(
                 if len(values) == len(of)
                 else zip(values[:1], of[:1], strict=False)
             )
-            told += [(*place, record, value, key) for value, key in pairs]
-        keys = map_output_texts_to_input_keys([of for *_, of in told], ours)
+            rows += [(*place, record, value, key) for value, key in pairs]
+        keys = map_output_texts_to_input_keys([of for *_, of in rows], ours)
         over = {
             (place, record.key): offset for (place, offset), record in records.items() if not record.value
         }
@@ -416,7 +416,7 @@ def _collect_totals(
                     " ".join(filter(None, (period_of(record), text if text != key else ""))),
                     gone=offset < over.get((place, record.key), 0),
                 )
-                for key, (place, offset, record, value, text) in zip(keys, told, strict=True)
+                for key, (place, offset, record, value, text) in zip(keys, rows, strict=True)
             ]
         return [
             Total(
@@ -430,7 +430,7 @@ def _collect_totals(
                 parse_window_start_and_end(record),
                 offset < over.get((place, record.key), 0),
             )
-            for key, (place, offset, record, value, text) in zip(keys, told, strict=True)
+            for key, (place, offset, record, value, text) in zip(keys, rows, strict=True)
         ]
 
     known.said, known.totals = extract_totals, extract_totals(outputs)

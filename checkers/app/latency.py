@@ -13,7 +13,7 @@ MIN_STALL_S = 1.0
 
 def measure_input_to_output_latency(known: Observations) -> dict[str, Any]:
     """Return metrics on the time from each input's acknowledgement until its output was first seen. The
-    result includes a summary sentence under the key `told`.
+    result includes a summary sentence under the key `text`.
     """
     spans = [
         (send.end, seen)
@@ -25,15 +25,15 @@ def measure_input_to_output_latency(known: Observations) -> dict[str, Any]:
     waited = sorted(seen - sent for sent, seen in spans)
     half, longest = waited[len(waited) // 2] / 1e9, waited[-1] / 1e9
     most, still = _measure_backlog(spans)
-    told = f"latency from input to output: maximum {longest:.1f} s, median {half:.1f} s"
+    text = f"latency from input to output: maximum {longest:.1f} s, median {half:.1f} s"
     if still >= MIN_STALL_S:
-        told += f"; up to {most} inputs were pending at once, and the output stalled for {still:.1f} s"
+        text += f"; up to {most} inputs were pending at once, and the output stalled for {still:.1f} s"
     return {
         "late_p50_s": round(half, 3),
         "late_most_s": round(longest, 3),
         "waiting_most": most,
         "still_s": round(still, 3),
-        "told": told,
+        "told": text,
     }
 
 

@@ -72,7 +72,7 @@ class _OwnershipTracker:
 
 def measure_unowned_time(known: Observations, context: CheckContext) -> dict[str, Any]:
     """Return metrics on the longest time that an input partition was not assigned to any consumer. The key
-    `told` holds a summary sentence, or the reason why the time is unknown.
+    `text` holds a summary sentence, or the reason why the time is unknown.
     """
     what = "how long partitions had no owner is unknown"
     if not context.config.get(CLIENT_REPORTS_SETTING):
@@ -81,12 +81,12 @@ def measure_unowned_time(known: Observations, context: CheckContext) -> dict[str
     if not gaps:
         return {"told": f"{what}: no consumer group assigns them"}
     partition, longest = max(gaps.items(), key=lambda gap: gap[1])
-    told = (
+    text = (
         f"{partition} had no owner for {longest / 1e9:.1f} s, the longest of any partition"
         if longest >= MIN_REPORTED_GAP_NS
         else ""
     )
-    return {"unowned_most_s": round(longest / 1e9, 3), "told": told}
+    return {"unowned_most_s": round(longest / 1e9, 3), "told": text}
 
 
 def longest_unassigned(events: Iterable[NodeEvent], topics: Collection[str], until: int) -> dict[str, int]:
@@ -98,15 +98,15 @@ def longest_unassigned(events: Iterable[NodeEvent], topics: Collection[str], unt
     for event in events:
         if event.time > until:
             break
-        told = event.fields
+        fields = event.fields
         if event.kind in (OWNS, RECONCILED):
-            partitions = told["partitions" if event.kind == OWNS else "assigned"]
+            partitions = fields["partitions" if event.kind == OWNS else "assigned"]
             ours = [each for each in partitions if each.rpartition("/")[0] in topics]
-            owners.record_partition_assignment(event.time, told["group"], told["member"], ours)
+            owners.record_partition_assignment(event.time, fields["group"], fields["member"], ours)
         elif event.kind == GENERATION:
-            owners.unassign_departed(told["group"], told["members"])
-        elif event.kind in (HEARD, COMMITTED) and told["member"]:
-            owners.heard[told["member"]] = event.time
+            owners.unassign_departed(fields["group"], fields["members"])
+        elif event.kind in (HEARD, COMMITTED) and fields["member"]:
+            owners.heard[fields["member"]] = event.time
     for (_, partition), since in owners.free.items():
         owners.record_unassigned_period(partition, since, until)
     return owners.gaps

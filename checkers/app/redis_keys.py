@@ -27,9 +27,9 @@ def keep_common_anomalies(
     checks disagree.
     """
     by_sort = {sort: judge(there) for sort, there in _group_outputs_by_key_pattern(outputs, config).items()}
-    told = [{(each.name, each.id) for each in findings} for findings in (found, *by_sort.values())]
-    common = set.intersection(*told)
-    if all(each == common for each in told):
+    identities = [{(each.name, each.id) for each in findings} for findings in (found, *by_sort.values())]
+    common = set.intersection(*identities)
+    if all(each == common for each in identities):
         return [*found], None
     asked = " or ".join(f"?keys={sort}" for sort in by_sort)
     return (

@@ -313,7 +313,7 @@ def _build_anomalies_from_findings(
         )
         for name, (finding, reason) in examples.items()
     }
-    told = group_findings_into_anomalies(
+    anomalies = group_findings_into_anomalies(
         history,
         [
             Instance(
@@ -332,7 +332,7 @@ def _build_anomalies_from_findings(
         out_of=lambda _: (len(known.due), "keys") if known.due else (len(known.inputs), "inputs"),
         allowed=frozenset(finding.name for finding in found if finding.allowed),
     )
-    return tuple(_attach_root_cause_to_anomaly(anomaly, *examples[anomaly.name]) for anomaly in told)
+    return tuple(_attach_root_cause_to_anomaly(anomaly, *examples[anomaly.name]) for anomaly in anomalies)
 
 
 def _sample_findings(findings: list[Finding]) -> list[Finding]:
@@ -420,7 +420,7 @@ def _build_metrics_and_verdict_notes(
     reads_topics = not is_http_input(context.config)
     owners = measure_unowned_time(known, context) if late and reads_topics else {}
     ends = [event for event in context.events if event.kind == "program-ended"]
-    sentences = [told for part in (late, owners) if (told := part.pop("told", ""))]
+    sentences = [sentence for part in (late, owners) if (sentence := part.pop("told", ""))]
     if _does_app_write_outside_kafka(context) and (why := count_redelivered_inputs(known, program).summary):
         sentences.append(why)
     never_committed = reads_topics and program.deeds and not program.effective_offset_commits

@@ -78,9 +78,9 @@ def find_inconclusive_reason(seen: Observations, transfers: Transfers, outputs: 
     if not committed:
         return f"none of {tried} transactions committed"
     if outputs.removed:
-        told = ", ".join(f"{name} at offset {start}" for name, start in outputs.removed.items())
+        text = ", ".join(f"{name} at offset {start}" for name, start in outputs.removed.items())
         return (
-            f"{len(outputs.removed)} output partitions no longer start at offset 0 ({told}), so the removed records "
+            f"{len(outputs.removed)} output partitions no longer start at offset 0 ({text}), so the removed records "
             "cannot be checked. Increase log.retention.ms and log.retention.bytes"
         )
     if outputs.incomplete:

@@ -29,11 +29,11 @@ def find_transactional_id(seen: Observations, transfer: Operation) -> str | None
     if own is not None:
         return own
     others = {
-        told
+        reported
         for other in seen.operations
         if other.f == "transfer"
         and other.invoke.key == transfer.invoke.key
-        and (told := _get_reported_transactional_id(other)) is not None
+        and (reported := _get_reported_transactional_id(other)) is not None
     }
     return others.pop() if len(others) == 1 else None
 

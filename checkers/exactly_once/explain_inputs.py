@@ -32,12 +32,12 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
     copies = [(str(p), int(o), str(txn)) for p, o, txn in finding.detail["outputs"]]
     copies.sort(key=lambda copy: _start_index(case, copy[2]))
     aborted = [txn for _, _, txn in copies if _was_transaction_aborted(case, txn)]
-    told = [
+    steps = [
         f"{p} offset {o} by transaction {txn} ({describe_transaction_outcome(case, txn)}{', and yet visible' if txn in aborted else ''})"
         for p, o, txn in copies
     ]
     kind = "outputs visible to read_committed" if aborted else "committed outputs"
-    summary = f"{format_partition_and_offset(finding)}: {format_value(finding.value)} has {len(copies)} {kind}, {join_names_as_english_list(told)}"
+    summary = f"{format_partition_and_offset(finding)}: {format_value(finding.value)} has {len(copies)} {kind}, {join_names_as_english_list(steps)}"
     again = case.transfers.transactions.get(copies[-1][2])
     resumed = _find_consumer_resume_offset(case, again) if again is not None and not aborted else None
     if resumed is not None:

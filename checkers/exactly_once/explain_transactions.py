@@ -98,7 +98,7 @@ def explain_offset_regression(case: FindingContext) -> Explanation:
         f"{finding.partition}: process {commit.process}'s commit of offset {committed} was acknowledged at "
         f"{format_completion_time(commit)}, but process {fetch.process}'s fetch at {format_seconds(fetch.start)} returned {finding.offset}"
     )
-    told = (
+    text = (
         f"process {commit.process} learns that its commit of {finding.partition} offset {committed} succeeded"
     )
     given = (
@@ -109,7 +109,7 @@ def explain_offset_regression(case: FindingContext) -> Explanation:
             Operation(commit.invoke, None),
             f"process {commit.process} begins the transaction that commits the offset",
         ),
-        completion_step(commit, told),
+        completion_step(commit, text),
         completion_step(
             Operation(fetch.invoke, None),
             f"process {fetch.process} starts and fetches the committed offset",

@@ -88,9 +88,9 @@ def _find_output_topics(seen: Observations, transfers: Transfers) -> frozenset[s
     """Return the topics that transfers reported writing to or, if none did, the topics that contain output
     records.
     """
-    told = {get_topic_of_partition(name) for name in transfers.output_partitions}
-    if told:
-        return frozenset(told)
+    topics = {get_topic_of_partition(name) for name in transfers.output_partitions}
+    if topics:
+        return frozenset(topics)
     return frozenset(
         get_topic_of_partition(name)
         for name, partition in seen.partitions.items()

@@ -42,7 +42,7 @@ def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
     }
     given: dict[tuple[str, int], Turn] = {}
     found: list[Violation] = []
-    told: set[tuple[str, int]] = set()
+    reported: set[tuple[str, int]] = set()
     for turn in turns:
         if not turn.member or turn.generation < 0 or turn.operation.invoke.index < since:
             continue
@@ -53,8 +53,8 @@ def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
             first = given.setdefault(grant, turn)
             if turn.instance is not None and turn.instance == first.instance:
                 continue
-            if first.member != turn.member and grant not in told:
-                told.add(grant)
+            if first.member != turn.member and grant not in reported:
+                reported.add(grant)
                 other = f"process {turn.process}"
                 if turn.process == first.process:
                     other = "the same process as another member"

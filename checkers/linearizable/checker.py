@@ -155,19 +155,19 @@ class LinearizableChecker(Checker):
         kind = _select_configured_data_model(history.columns, context)
         if not context.foreign:
             return self._check_normalized_history(history.columns, kind, None, history, context)
-        columns, told = normalize_history(
+        columns, note = normalize_history(
             history.columns,
             kind,
             context.options.get("initial"),
             strict_types=compares_strictly(context),
         )
         if kind.customs and "acquire" in kind.functions:
-            return self._check_lock_history(columns, kind, told, history, context)
+            return self._check_lock_history(columns, kind, note, history, context)
         columns = _original_clients(columns, history) if kind.by_process else columns
 
         def check_writes(meant: Columns) -> Result:
             return check_write_results(
-                lambda some, model: self._check_normalized_history(some, model, told, history, context),
+                lambda some, model: self._check_normalized_history(some, model, note, history, context),
                 meant,
                 kind,
                 context,
@@ -192,7 +192,7 @@ class LinearizableChecker(Checker):
         return f"it applies to --model {', '.join(fitting)}" if needed and model not in fitting else None
 
     def _check_lock_history(
-        self, columns: Columns, kind: Model, told: str | None, history: History, context: CheckContext
+        self, columns: Columns, kind: Model, note: str | None, history: History, context: CheckContext
     ) -> Result:
         """Check an imported history of lock operations, in which an operation's value may identify either
         the lock's holder or the lock itself.
@@ -201,7 +201,7 @@ class LinearizableChecker(Checker):
 
         def check_lock_reading(meaning: str) -> Result:
             meant = use_lock_names_as_keys(clients) if meaning == NAME else clients
-            result = self._check_normalized_history(meant, kind, told, history, context)
+            result = self._check_normalized_history(meant, kind, note, history, context)
             if result.anomalies:
                 reject_ambiguous_lock_history(meant, kind, values_are_known=meaning != AUTO)
             return result
@@ -217,9 +217,9 @@ class LinearizableChecker(Checker):
         )
 
     def _check_normalized_history(
-        self, columns: Columns, kind: Model, told: str | None, history: History, context: CheckContext
+        self, columns: Columns, kind: Model, note: str | None, history: History, context: CheckContext
     ) -> Result:
-        """Check the linearizability of a normalized history. `told` is a note for the user about values
+        """Check the linearizability of a normalized history. `note` is a note for the user about values
         that normalization converted.
         """
         meant: ResultInterpretation | None = None
@@ -265,7 +265,7 @@ class LinearizableChecker(Checker):
                 "states_searched": decided.states,
                 "keys_broken": decided.broken_keys,
                 "keys_unknown": len(decided.unknown),
-                **({} if told is None else {"told": told}),
+                **({} if note is None else {"told": note}),
             },
         )
 
@@ -433,14 +433,14 @@ def _get_inconclusive_reason(calls: Calls, decided: KeyResults, kind: Model) -> 
     if not done.any():
         return f"none of {len(calls)} operations of model {kind.name} succeeded"
     looks = [n for n, f in enumerate(calls.fs) if f in kind.observers]
-    told = done & (np.isin(calls.f, looks) | (calls.answered != calls.asked))
-    if looks and not told.any():
+    informative = done & (np.isin(calls.f, looks) | (calls.answered != calls.asked))
+    if looks and not informative.any():
         return f"none of {int(np.isin(calls.f, looks).sum())} reads succeeded"
     changes = ~np.isin(calls.f, looks)
     if not (changes & (done | (calls.outcome == INFO))).any():
         return f"none of {int(changes.sum())} operations that modify the state took effect"
     changed = calls.key[changes & (done | (calls.outcome == INFO))]
-    if looks and not np.isin(calls.key[told], changed).any():
+    if looks and not np.isin(calls.key[informative], changed).any():
         return f"none of {len(sort_and_deduplicate(calls.key))} keys was both written and read"
     return None
 

@@ -59,11 +59,11 @@ def _iter_counter_observations(calls: Calls) -> Iterator[CounterObservation]:
     times = zip(of.key.tolist(), of.start.tolist(), of.end.tolist(), (of.outcome == OK).tolist(), strict=True)
     for (f, asked, answered), (key, start, end, certain) in zip(_iter_counter_calls(of), times, strict=True):
         reads = of.fs[f] == "read"
-        said = certain and (reads or asked != answered)
+        has_value = certain and (reads or asked != answered)
         yield CounterObservation(
             key,
             0 if reads else get_counter_delta(of.fs[f], of.values[asked]),
-            parse_numeric_result(of.values[answered]) if said else None,
+            parse_numeric_result(of.values[answered]) if has_value else None,
             start,
             end,
             certain,

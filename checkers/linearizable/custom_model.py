@@ -54,11 +54,11 @@ def load_custom_model(path: Path, fs: Iterable[str]) -> Model:
             text, path, path.resolve().parent
         )  # Raises an error that includes the location.
         raise
-    said = vars(execute_source_as_module(tree, path, path.resolve().parent))
-    lint_model(tree, said.get("initial"), path)
+    definitions = vars(execute_source_as_module(tree, path, path.resolve().parent))
+    lint_model(tree, definitions.get("initial"), path)
     asked = {f.lstrip(":"): f.lstrip(":") for f in fs}
     # The name includes the file extension, so it never matches a built-in model that has a fast path.
-    return _build_model_from_definitions(said, path, name=path.name, operations=asked, customs=False)
+    return _build_model_from_definitions(definitions, path, name=path.name, operations=asked, customs=False)
 
 
 def load_built_in_model_files() -> Iterator[Model]:
@@ -66,18 +66,18 @@ def load_built_in_model_files() -> Iterator[Model]:
     models.
     """
     for path in sorted(Path(__file__).with_name("shipped").glob("*.py")):
-        said: dict[str, Any] = {}
-        exec(compile(path.read_text(), path, "exec", optimize=0), said)  # Keep asserts even under -O.
+        definitions: dict[str, Any] = {}
+        exec(compile(path.read_text(), path, "exec", optimize=0), definitions)  # Keep asserts even under -O.
         yield _build_model_from_definitions(
-            said, path, name=path.stem.replace("_", "-"), operations={}, customs=True
+            definitions, path, name=path.stem.replace("_", "-"), operations={}, customs=True
         )
 
 
 def _build_model_from_definitions(
-    said: Mapping[str, Any], path: Path, *, name: str, operations: Mapping[str, str], customs: bool
+    definitions: Mapping[str, Any], path: Path, *, name: str, operations: Mapping[str, str], customs: bool
 ) -> Model:
-    step = said.get("step")
-    if not callable(step) or "initial" not in said:
+    step = definitions.get("step")
+    if not callable(step) or "initial" not in definitions:
         raise UserError(
             f"{path}: a model file must define initial = … and def step(state, f, value, answer), which give the initial state and the next state after each operation"
         )
@@ -85,16 +85,16 @@ def _build_model_from_definitions(
         raise UserError(
             f"{path}: the model's step must be a plain function that returns the next state: remove async and yield from its definition"
         )
-    key, by_process = said.get("key"), "process" in signature(step).parameters
-    reads = frozenset(_parse_name_list_from_model_file(said, "reads", path))
+    key, by_process = definitions.get("key"), "process" in signature(step).parameters
+    reads = frozenset(_parse_name_list_from_model_file(definitions, "reads", path))
     return Model(
         name=name,
-        description=(said.get("__doc__") or path.name).partition("\n")[0],
-        functions=_parse_operation_names(said, path) or operations,
+        description=(definitions.get("__doc__") or path.name).partition("\n")[0],
+        functions=_parse_operation_names(definitions, path) or operations,
         step=_adapt_step(step, path, reads, by_process=by_process, shipped=customs),
         observers=reads,
         idle=lambda calls: lambda call: False,
-        initial=_require_immutable(said["initial"], "initial", path),
+        initial=_require_immutable(definitions["initial"], "initial", path),
         by_process=by_process,
         echoes=False,
         customs=customs,
@@ -102,20 +102,20 @@ def _build_model_from_definitions(
     )
 
 
-def _parse_name_list_from_model_file(said: Mapping[str, Any], what: str, path: Path) -> frozenset[str]:
-    given = said.get(what, ())
+def _parse_name_list_from_model_file(definitions: Mapping[str, Any], what: str, path: Path) -> frozenset[str]:
+    given = definitions.get(what, ())
     if isinstance(given, str) or not all(isinstance(name, str) for name in given):
         raise UserError(f'{path}: {what} must be a list of names, such as ["add", "take"], got {given!r}')
     return frozenset(given)
 
 
-def _parse_operation_names(said: Mapping[str, Any], path: Path) -> dict[str, str]:
+def _parse_operation_names(definitions: Mapping[str, Any], path: Path) -> dict[str, str]:
     """Return the model file's `operations` as a map from names in the history to the names passed to `step`.
 
     The file may define either such a map or a list of names.
     """
-    given = said.get("operations", ())
-    names = _parse_name_list_from_model_file(said, "operations", path)
+    given = definitions.get("operations", ())
+    names = _parse_name_list_from_model_file(definitions, "operations", path)
     if isinstance(given, Mapping):
         _parse_name_list_from_model_file({"operations": given.values()}, "operations", path)
         return dict(given)

@@ -39,21 +39,21 @@ def lint_model(tree: ast.Module, initial: Any, path: Path) -> None:
         for node in _walk_excluding_nested_functions(step):
             match node:
                 case ast.Assert(test=ast.Tuple(elts=[_, *_])):
-                    told = "this assert tests a tuple, so it always passes: remove the parentheses"
+                    message = "this assert tests a tuple, so it always passes: remove the parentheses"
                 case ast.Return(value=ast.expr() as value) if _looks_like_flag(value, initial):
-                    told = "step must return the next state, not a boolean: use assert to reject an impossible result"
+                    message = "step must return the next state, not a boolean: use assert to reject an impossible result"
                 case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq()], comparators=[right]) if (
                     _is_named_variable(left, lists) and _is_mutable_literal(right)
                 ) or (_is_named_variable(right, lists) and _is_mutable_literal(left)):
-                    told = "lists and objects are passed to step as tuples, which never equal a list, set or dictionary: compare with a tuple"
+                    message = "lists and objects are passed to step as tuples, which never equal a list, set or dictionary: compare with a tuple"
                 case ast.Return(value=None) if initial is not None:
-                    told = (
+                    message = (
                         "this return has no value: return the next state (the current state if nothing changes), and use assert to "
                         "reject an impossible result"
                     )
                 case _:
                     continue
-            raise UserError(f"{path}:{node.lineno}: {told}")
+            raise UserError(f"{path}:{node.lineno}: {message}")
         for line, state, where in _find_falsy_rejection(step, initial):
             state_after_all = (
                 "" if where == _DIFFERS else "; if it is meant as a state, use another value, such as 'gone'"

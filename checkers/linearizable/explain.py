@@ -197,21 +197,21 @@ def _is_never_read_again(calls: Calls, written: int, culprit: int) -> bool:
 def explain_register_violation(
     proof: Counterexample, calls: Calls, prefix: Calls, columns: Columns, key: Any
 ) -> KeyViolation:
-    telling, register = OperationFormatter(columns), RegisterFormatter(calls)
-    rows = sorted(proof.rows, key=telling.get_start_time)
+    formatter, register = OperationFormatter(columns), RegisterFormatter(calls)
+    rows = sorted(proof.rows, key=formatter.get_start_time)
     story = build_short_timeline(
-        RankedEntry(telling.build_timeline_entry(row, register.describe_operation(row))) for row in rows
+        RankedEntry(formatter.build_timeline_entry(row, register.describe_operation(row))) for row in rows
     )
-    ends = [ended for row in rows if (ended := telling.get_end_time(row)) is not None]
+    ends = [ended for row in rows if (ended := formatter.get_end_time(row)) is not None]
     return KeyViolation(
         name=proof.label if proof.label in (PHANTOM, ABORTED) else "nonlinearizable",
         label=proof.label,
         key=key,
-        summary=_summarize_counterexample(proof, register, telling),
-        ops=telling.operation_indices(rows),
+        summary=_summarize_counterexample(proof, register, formatter),
+        ops=formatter.operation_indices(rows),
         story=story,
-        start=min(telling.get_start_time(row) for row in rows),
-        end=max(ends, default=telling.get_start_time(rows[-1])),
+        start=min(formatter.get_start_time(row) for row in rows),
+        end=max(ends, default=formatter.get_start_time(rows[-1])),
         data={
             "label": proof.label,
             "key": key,
@@ -222,14 +222,14 @@ def explain_register_violation(
 
 
 def _summarize_counterexample(
-    proof: Counterexample, register: RegisterFormatter, telling: OperationFormatter
+    proof: Counterexample, register: RegisterFormatter, formatter: OperationFormatter
 ) -> str:
     culprit = proof.culprit
-    who = f"process {telling.get_process_id_of_operation(culprit)}"
+    who = f"process {formatter.get_process_id_of_operation(culprit)}"
     value = quote_value(register.get_value_read_or_written(culprit))
     if proof.label == ABORTED:
         assert proof.newer is not None
-        return f"{who} read {value}, whose write by process {telling.get_process_id_of_operation(proof.newer)} had definitely failed"
+        return f"{who} read {value}, whose write by process {formatter.get_process_id_of_operation(proof.newer)} had definitely failed"
     if proof.label == PHANTOM:
         if register.get_operation_name(culprit) == "cas":
             return f"{who} {register.describe_operation(culprit)} successfully, but the register had never held the expected value"
@@ -237,31 +237,31 @@ def _summarize_counterexample(
     if proof.label == UPDATE:
         other = proof.newer if proof.newer is not None else culprit
         return (
-            f"{who} and process {telling.get_process_id_of_operation(other)} both successfully replaced "
+            f"{who} and process {formatter.get_process_id_of_operation(other)} both successfully replaced "
             f"{quote_value(_get_cas_expected_value(register, culprit))}"
         )
     newer = proof.newer
     if newer is None or newer < 0:
         return f"{who}'s {register.get_operation_name(culprit)} of {value} cannot be linearized with the concurrent operations"
     writer, missed = (
-        telling.get_process_id_of_operation(newer),
+        formatter.get_process_id_of_operation(newer),
         quote_value(register.get_value_read_or_written(newer)),
     )
     if proof.label in (STALE, LOST):
-        acknowledged = telling.get_end_time(newer)
-        when = "" if acknowledged is None else telling.format_time(acknowledged)
+        acknowledged = formatter.get_end_time(newer)
+        when = "" if acknowledged is None else formatter.format_time(acknowledged)
         tail = f"; {_describe_lost_write(register, newer)}" if proof.label == LOST else ""
         return (
-            f"{who} read {value}{telling.format_time(telling.get_start_time(culprit))}, although the newer value {missed} of process "
+            f"{who} read {value}{formatter.format_time(formatter.get_start_time(culprit))}, although the newer value {missed} of process "
             f"{writer} was already acknowledged{when}{tail}"
         )
     seen = (
         ""
         if proof.seen is None
-        else f" (process {telling.get_process_id_of_operation(proof.seen)} had read it)"
+        else f" (process {formatter.get_process_id_of_operation(proof.seen)} had read it)"
     )
     return (
-        f"{who} observed the old value {value}{_format_completion_time(telling, culprit)} after {missed}, written by process {writer}, had "
+        f"{who} observed the old value {value}{_format_completion_time(formatter, culprit)} after {missed}, written by process {writer}, had "
         f"replaced it{seen}"
     )
 
@@ -277,8 +277,8 @@ def _get_cas_expected_value(register: RegisterFormatter, row: int) -> Any:
     return register.calls.values[register.calls.asked[register.place[row]]][0]
 
 
-def _format_completion_time(telling: OperationFormatter, row: int) -> str:
-    return telling.format_time(telling.get_end_time(row), "by")
+def _format_completion_time(formatter: OperationFormatter, row: int) -> str:
+    return formatter.format_time(formatter.get_end_time(row), "by")
 
 
 NO_ORDER = "no legal order"
@@ -301,8 +301,8 @@ def explain_search_violation(
     it, and the last reachable model states. `order` is a legal order of the operations that completed
     earlier.
     """
-    telling = OperationFormatter(columns)
-    rows = sorted({culprit.row, *(c.row for c in open_calls)}, key=telling.get_start_time)
+    formatter = OperationFormatter(columns)
+    rows = sorted({culprit.row, *(c.row for c in open_calls)}, key=formatter.get_start_time)
     by_row = {c.row: c for c in (culprit, *open_calls)}
     possible = ", ".join(quote_value(_sorted_set_state(state)) for state in states)
     return KeyViolation(
@@ -310,18 +310,21 @@ def explain_search_violation(
         label=label,
         key=key,
         summary=(
-            f"process {culprit.process}'s {_format_call(culprit)}{_format_completion_time(telling, culprit.row)} cannot be linearized within the "
+            f"process {culprit.process}'s {_format_call(culprit)}{_format_completion_time(formatter, culprit.row)} cannot be linearized within the "
             f"first {prefix} operations" + (f"; last reachable state: {possible}" if possible else "")
         ),
-        ops=telling.operation_indices(rows),
+        ops=formatter.operation_indices(rows),
         story=build_short_timeline(
             (
-                *(RankedEntry(telling.build_timeline_entry(row, _format_call(by_row[row]))) for row in rows),
-                *_describe_legal_prefix(order, telling),
+                *(
+                    RankedEntry(formatter.build_timeline_entry(row, _format_call(by_row[row])))
+                    for row in rows
+                ),
+                *_describe_legal_prefix(order, formatter),
             )
         ),
-        start=min(telling.get_start_time(row) for row in rows),
-        end=telling.get_end_time(culprit.row) or telling.get_start_time(culprit.row),
+        start=min(formatter.get_start_time(row) for row in rows),
+        end=formatter.get_end_time(culprit.row) or formatter.get_start_time(culprit.row),
         data={
             "label": label,
             "key": key,
@@ -332,14 +335,14 @@ def explain_search_violation(
     )
 
 
-def _describe_legal_prefix(order: Sequence[Call], telling: OperationFormatter) -> Iterator[RankedEntry]:
+def _describe_legal_prefix(order: Sequence[Call], formatter: OperationFormatter) -> Iterator[RankedEntry]:
     if order:
-        told = ", ".join(_format_call(call) for call in order[-MAX_ORDER_STEPS_SHOWN:])
+        steps = ", ".join(_format_call(call) for call in order[-MAX_ORDER_STEPS_SHOWN:])
         first = "… " if len(order) > MAX_ORDER_STEPS_SHOWN else ""
         latest = max((call for call in order if call.certain), key=lambda call: call.end, default=order[-1])
-        time = telling.get_end_time(latest.row) or telling.get_start_time(latest.row)
-        event = max(int(telling.columns.complete_index[latest.row]), 0)
-        yield RankedEntry(TimelineEntry(time, f"legal order up to this point: {first}{told}", op=event))
+        time = formatter.get_end_time(latest.row) or formatter.get_start_time(latest.row)
+        event = max(int(formatter.columns.complete_index[latest.row]), 0)
+        yield RankedEntry(TimelineEntry(time, f"legal order up to this point: {first}{steps}", op=event))
 
 
 def _format_call(call: Call) -> str:

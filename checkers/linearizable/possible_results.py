@@ -64,26 +64,26 @@ def _is_operand_truthy(one: Any, _: object) -> bool:
     return bool(one)
 
 
-def _satisfies_comparisons(one: Any, said: Sequence[_Constraint]) -> bool:
+def _satisfies_comparisons(one: Any, constraints: Sequence[_Constraint]) -> bool:
     """Return True if a candidate value satisfies all comparisons recorded for an unknown result. Return
     False if its type cannot be compared.
     """
     try:
-        return all(bool(holds(one, other)) is held for holds, other, held in said)
+        return all(bool(holds(one, other)) is held for holds, other, held in constraints)
     except TypeError:
         return False
 
 
-def _are_constraints_satisfiable(said: Sequence[_Constraint]) -> bool:
+def _are_constraints_satisfiable(constraints: Sequence[_Constraint]) -> bool:
     """Return True if some number satisfies all the comparisons. Non-numeric comparisons are assumed to be
     satisfiable.
     """
-    bounds = sorted({other for _, other, _ in said if type(other) in (int, float)})
-    if not all(type(other) in (int, float) for _, other, _ in said):
+    bounds = sorted({other for _, other, _ in constraints if type(other) in (int, float)})
+    if not all(type(other) in (int, float) for _, other, _ in constraints):
         return True
     between = [(low + high) / 2 for low, high in pairwise(bounds)]
     return any(
-        _satisfies_comparisons(one, said) for one in (bounds[0] - 1, *bounds, *between, bounds[-1] + 1)
+        _satisfies_comparisons(one, constraints) for one in (bounds[0] - 1, *bounds, *between, bounds[-1] + 1)
     )
 
 

@@ -95,8 +95,8 @@ def describe_unavailable_replicas(
             if fault.makes_targets_unresponsive and hit and fault.is_active_at(at):
                 states.setdefault(fault.fault_kind_definition.state, []).append(node)
                 break
-    told = [
+    parts = [
         f"{join_names_as_english_list(who)} {'were' if len(who) > 1 else 'was'} {state}"
         for state, who in states.items()
     ]
-    return f" while {' and '.join(told)}" if told else ""
+    return f" while {' and '.join(parts)}" if parts else ""

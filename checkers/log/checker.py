@@ -131,9 +131,9 @@ def find_anomalies(
     for name, partition in seen.partitions.items():
         removed = find_removed_uncommitted(seen, partition)
         if retention_ms is not None:
-            told = {finding.value for finding in removed}
+            reported = {finding.value for finding in removed}
             early = find_early_deletions(seen, partition, retention_ms)
-            removed += [finding for finding in early if finding.value not in told]
+            removed += [finding for finding in early if finding.value not in reported]
         findings += removed
         findings += find_duplicate_records(seen, partition, orders[name])
         findings += find_conflicting_offsets(seen, partition)

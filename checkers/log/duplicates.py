@@ -22,11 +22,11 @@ def find_duplicate_records(
     findings: list[Finding] = []
     for value, offsets in offsets_by_value(order).items():
         rows = partition.writers.get(value, [])
-        told = _find_unread_offset(partition, order, value, rows)
-        if len(offsets) == 1 and told is None:
+        unread = _find_unread_offset(partition, order, value, rows)
+        if len(offsets) == 1 and unread is None:
             continue
         possible = sum(partition.writes.outcome[row] != "fail" for row in rows)
-        if rows and len(offsets) + (told is not None) > max(possible, 1):
+        if rows and len(offsets) + (unread is not None) > max(possible, 1):
             rows = sorted(rows, key=lambda row: partition.writes.outcome[row] != "ok")
             ops = tuple(
                 op
@@ -40,7 +40,7 @@ def find_duplicate_records(
                     ops=ops,
                     value=value,
                     offset=offsets[0],
-                    detail={"offsets": offsets, "sends": max(possible, 1), "told": told},
+                    detail={"offsets": offsets, "sends": max(possible, 1), "told": unread},
                 )
             )
     return findings

@@ -61,15 +61,19 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
         proven = "retention removed it while its transaction was still open"
     replicas = place.get_replica_history(name)
     who = f" by {node}" if (node := find_responding_leader(replicas, writing, loss)) is not None else ""
-    told = f"acknowledged to process {writing.process}{who} at {format_completion_time(writing)}"
+    acknowledged = f"acknowledged to process {writing.process}{who} at {format_completion_time(writing)}"
     if writing.outcome != "ok":
-        told = f"written by process {writing.process} in a transaction of which other records were read"
+        acknowledged = (
+            f"written by process {writing.process} in a transaction of which other records were read"
+        )
     if loss is None:
-        summary = f"{_format_partition_and_offset(finding)}: {format_value(value)}, {told}, is lost: {proven}"
+        summary = f"{_format_partition_and_offset(finding)}: {format_value(value)}, {acknowledged}, is lost: {proven}"
     else:
-        told += describe_unavailable_replicas(loss, replicas, place.faults, _get_operation_end_time(writing))
+        acknowledged += describe_unavailable_replicas(
+            loss, replicas, place.faults, _get_operation_end_time(writing)
+        )
         only = f"was on {loss.holder} only and is lost" if loss.only else "is lost"
-        summary = f"{_format_partition_and_offset(finding)}: {format_value(value)}, {told}, {only}: {describe_cause_of_record_loss(loss, replicas, place.faults, writing.start)}"
+        summary = f"{_format_partition_and_offset(finding)}: {format_value(value)}, {acknowledged}, {only}: {describe_cause_of_record_loss(loss, replicas, place.faults, writing.start)}"
     beats = [*build_timeline_steps_for_send(place, name, value, writing, loss), *proof]
     beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(

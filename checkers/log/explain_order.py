@@ -27,8 +27,8 @@ def explain_duplicate_record(place: ExplanationContext, finding: Finding, ops: l
     by = "" if writing is None else f" by process {writing.process} at {format_seconds(writing.start)}"
     where = join_names_as_english_list([str(o) for o in offsets])
     often = f"once{by}" if sends == 1 else f"{sends} times"
-    told = finding.detail["told"]
-    known = "" if told is None else f", was acknowledged at offset {told}"
+    acknowledged = finding.detail["told"]
+    known = "" if acknowledged is None else f", was acknowledged at offset {acknowledged}"
     summary = f"{finding.partition}: {format_value(value)} was sent {often}{known} and appears at offset{'s' if len(offsets) > 1 else ''} {where}"
     beats = (
         []
@@ -78,16 +78,16 @@ def _duplicate_append_step(place: ExplanationContext, finding: Finding, offset: 
         return []
     after, until, known_by = 0, place.seen.history.end_ns, None
     writes, kept = partition.writes, partition.final.values
-    for value, told, position in zip(writes.value, writes.offset, writes.operation, strict=True):
+    for value, acked_offset, position in zip(writes.value, writes.offset, writes.operation, strict=True):
         operation = place.seen.operations[position]
         answer = operation.completion
         if value == finding.value:
             # The leader had appended the record by the time it acknowledged this offset.
-            if told == offset and answer is not None and answer.time <= until:
+            if acked_offset == offset and answer is not None and answer.time <= until:
                 until, known_by = answer.time - 1, answer.index
-        elif told is None or told == offset or kept.get(told) != value:
+        elif acked_offset is None or acked_offset == offset or kept.get(acked_offset) != value:
             continue
-        elif told < offset:
+        elif acked_offset < offset:
             after = max(after, operation.start)
         elif answer is not None and answer.time < until:
             until, known_by = answer.time, answer.index

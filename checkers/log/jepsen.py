@@ -67,6 +67,10 @@ def _get_known_end_offset(partition: Partition | None) -> float:
     if partition is None:
         return 0
     writes = partition.writes
-    told = [offset for offset, outcome in zip(writes.offset, writes.outcome, strict=True) if outcome == "ok"]
-    known = [offset for offset in told if offset is not None]
-    return float("inf") if len(known) < len(told) else max([*known, *partition.reads.offset], default=-1) + 1
+    offsets = [
+        offset for offset, outcome in zip(writes.offset, writes.outcome, strict=True) if outcome == "ok"
+    ]
+    known = [offset for offset in offsets if offset is not None]
+    return (
+        float("inf") if len(known) < len(offsets) else max([*known, *partition.reads.offset], default=-1) + 1
+    )

@@ -54,11 +54,11 @@ def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[F
     """
     if partition.final is None:
         return []
-    told = {position: start for position, start in partition.begins if seen.operations[position].f == "txn"}
+    starts = {position: start for position, start in partition.begins if seen.operations[position].f == "txn"}
     findings: list[Finding] = []
-    for row in _find_acknowledged_writes(seen, partition) if told else ():
+    for row in _find_acknowledged_writes(seen, partition) if starts else ():
         offset, position = partition.writes.offset[row], partition.writes.operation[row]
-        if offset is not None and offset < told.get(position, 0):
+        if offset is not None and offset < starts.get(position, 0):
             finding = _make_missing_write_finding(seen, partition, row, "lost-write", position)
             findings.append(msgspec.structs.replace(finding, detail={**finding.detail, "open": True}))
     return findings
@@ -79,12 +79,12 @@ def find_early_deletions(seen: Observations, partition: Partition, retention_ms:
         if offset is None or offset >= partition.log_start:
             continue
         sent_at = seen.operations[partition.writes.operation[row]].invoke.time
-        told = [
+        starts = [
             (done.time, position)
             for position, start in partition.begins
             if start > offset and (done := seen.operations[position].completion) is not None
         ]
-        known_at, proof = min(told)
+        known_at, proof = min(starts)
         if known_at - sent_at < retention_ms * 1e6:
             finding = _make_missing_write_finding(seen, partition, row, "lost-write", proof)
             removed = {"removed_within_ms": (known_at - sent_at) / 1e6, "retention_ms": retention_ms}

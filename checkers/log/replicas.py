@@ -158,14 +158,14 @@ class ReplicaHistory:
         """
         if node == takeover.node or not self.trusted:
             return False
-        heard = next((t for t, n, e in self.followed if n == node and e == takeover.epoch), None)
-        if heard is None:
+        followed_at = next((t for t, n, e in self.followed if n == node and e == takeover.epoch), None)
+        if followed_at is None:
             return False
-        ended = any(n == node and heard <= t <= heard + SETTLED_NS for t, n in self.ended)
+        ended = any(n == node and followed_at <= t <= followed_at + SETTLED_NS for t, n in self.ended)
         return not ended and not any(
             o.makes_targets_unresponsive and (o.affects_node(node) or o.affects_node(takeover.node))
             for o in self.faults
-            if o.overlaps(heard, heard + SETTLED_NS)
+            if o.overlaps(followed_at, followed_at + SETTLED_NS)
         )
 
     def _was_only_replica(self, holder: str, takeover: Leadership, offset: int, sent: int) -> bool:
@@ -204,21 +204,21 @@ class ReplicaHistory:
     def _build_diagram_steps_for_replica(
         self, node: str, offset: int, loss: Loss | None, known: int, until: int
     ) -> list[dict[str, Any]]:
-        told: list[dict[str, Any]] = []
+        steps: list[dict[str, Any]] = []
         if loss is not None and node == loss.holder:
-            told.append({"time": known, "what": "held", "has": True})
+            steps.append({"time": known, "what": "held", "has": True})
         for led in self.leaderships:
             took_over = loss is not None and led == loss.takeover
             if led.node == node and (known < led.time <= until or took_over):
                 step = {"time": led.time, "what": "elected", "epoch": led.epoch, "end": led.start}
                 if loss is not None and took_over and led.start > offset:
                     step["parted"] = loss.parted
-                told.append({**step, "has": False if led.start <= offset or took_over else None})
+                steps.append({**step, "has": False if led.start <= offset or took_over else None})
         for cut in self.truncations:
             if cut.node == node and known < cut.time <= until and cut.end <= offset < cut.was:
                 step = {"time": cut.time, "what": "truncated", "was": cut.was, "end": cut.end}
-                told.append({**step, "has": False})
-        return sorted(told, key=lambda step: step["time"])
+                steps.append({**step, "has": False})
+        return sorted(steps, key=lambda step: step["time"])
 
 
 def build_replica_history(

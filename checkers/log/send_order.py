@@ -79,11 +79,11 @@ def _find_write_offset(
 ) -> int | None:
     """Return the offset of the record that this particular write produced, or None if it is unknown."""
     writes = partition.writes
-    value, told = writes.value[row], writes.offset[row]
+    value, acked_offset = writes.value[row], writes.offset[row]
     rows = partition.writers[value]
     if len(rows) == 1 or sum(writes.outcome[other] != "fail" for other in rows) == 1:
         return at.get(value)
-    return told if told is not None and order.get(told) == value else None
+    return acked_offset if acked_offset is not None and order.get(acked_offset) == value else None
 
 
 def _make_send_order_finding(

@@ -167,11 +167,13 @@ def partition_steps(
     offset: int | None = None,
 ) -> list[RankedEntry]:
     """Return timeline steps for the node events about `partition` between `start` and `end`."""
-    said = place.get_replica_history(partition).said
-    decided = {e.meaning.change for e in said if isinstance(e.meaning, Holds) and e.meaning.holder != e.node}
+    events = place.get_replica_history(partition).said
+    decided = {
+        e.meaning.change for e in events if isinstance(e.meaning, Holds) and e.meaning.holder != e.node
+    }
     beats: list[RankedEntry] = []
     copies = len(place.get_replica_history(partition).nodes)
-    for each in said:
+    for each in events:
         before = copies
         if isinstance(each.meaning, Holds) and each.meaning.in_sync:
             copies = len(each.meaning.in_sync)
@@ -190,21 +192,21 @@ def partition_steps(
     return beats
 
 
-def _repeats_leader_change(said: DescribedEvent, decided: set[int]) -> bool:
+def _repeats_leader_change(described: DescribedEvent, decided: set[int]) -> bool:
     """Return True if a leader's event only repeats a leadership change that the controller has already
     reported.
     """
-    match said.meaning:
+    match described.meaning:
         case Holds(holder=holder, elected=False, change=change):
-            return holder == said.node and change in decided
+            return holder == described.node and change in decided
     return False
 
 
-def _rate_event_importance(said: DescribedEvent, loss: Loss | None, offset: int | None) -> int | None:
+def _rate_event_importance(described: DescribedEvent, loss: Loss | None, offset: int | None) -> int | None:
     """Return how important a broker or controller event is for the timeline that explains an anomaly, or
     None to omit the event.
     """
-    match said.meaning:
+    match described.meaning:
         case Holds(elected=True) as held:
             takeover = loss is not None and held.epoch == loss.takeover.epoch
             return ESSENTIAL if takeover and (held.unclean or held.end is not None) else TELLING
@@ -220,20 +222,20 @@ def _rate_event_importance(said: DescribedEvent, loss: Loss | None, offset: int 
             return TELLING
 
 
-def _describe_node_event(said: DescribedEvent, loss: Loss | None, offset: int | None) -> str:
+def _describe_node_event(described: DescribedEvent, loss: Loss | None, offset: int | None) -> str:
     """Return the text of a node event, adding its consequence for the record at `offset`."""
     if offset is None:
-        return said.text
-    match said.meaning:
+        return described.text
+    match described.meaning:
         case Holds(epoch=epoch, end=int()) if loss is not None:
             takeover = loss.takeover
-            if (said.node, epoch) == (takeover.node, takeover.epoch):
+            if (described.node, epoch) == (takeover.node, takeover.epoch):
                 if takeover.start <= offset:
-                    return f"{said.text}: it has nothing at {offset}"
-                return f"{said.text}, but its log diverges from that of {loss.holder} at {loss.parted}"
+                    return f"{described.text}: it has nothing at {offset}"
+                return f"{described.text}, but its log diverges from that of {loss.holder} at {loss.parted}"
         case Truncates(was, end) if end <= offset < was:
-            return f"{said.text}: this removes the record at {offset}"
-    return said.text
+            return f"{described.text}: this removes the record at {offset}"
+    return described.text
 
 
 def format_completion_time(operation: Operation) -> str:

@@ -138,7 +138,7 @@ class ElleChecker(Checker):
         if not context.foreign:
             result = check_transactions(txns, context, find_fault_intervals(history))
             return add_lost_appends(result, txns, history) if model == "list-append" else result
-        txns, told = normalize_transactions(
+        txns, note = normalize_transactions(
             txns,
             model,
             context.options.get("initial"),
@@ -163,8 +163,8 @@ class ElleChecker(Checker):
             result = add_lost_appends(result, txns, history)
         return (
             result
-            if told is None
-            else msgspec.structs.replace(result, measures={**result.measures, "told": told})
+            if note is None
+            else msgspec.structs.replace(result, measures={**result.measures, "told": note})
         )
 
     def validate(self, config: Mapping[str, Any]) -> None:
@@ -456,18 +456,21 @@ def _build_anomalies(
             )
         )
     for name, shortest in cycles.found.items():
-        told = [teller.explain_cycle(name, cycle) for cycle in shortest]
+        explanations = [teller.explain_cycle(name, cycle) for cycle in shortest]
         rows = [step.source for step in shortest[0]]
         found.append(
             Anomaly(
                 name=name,
-                summary=told[0][0],
+                summary=explanations[0][0],
                 ops=teller.transaction_indices([step.source for cycle in shortest for step in cycle])[:60],
                 affected=len(shortest),
                 faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
                 story=teller.build_timeline(rows),
                 allowed=name not in bad,
-                data={**told[0][1], "instances": [{"summary": text, **data} for text, data in told]},
+                data={
+                    **explanations[0][1],
+                    "instances": [{"summary": text, **data} for text, data in explanations],
+                },
             )
         )
     return _sort_anomalies_by_severity(found)
@@ -486,17 +489,20 @@ def _unavoidable_anomalies(
 ) -> Iterator[Anomaly]:
     """Yield the anomalies that occur under every possible version order."""
     for name, core in settled.refuted.items():
-        told = teller.explain_unavoidable(name, core, [name_from_edges(txns, cycle) for cycle in core])
+        explanation = teller.explain_unavoidable(name, core, [name_from_edges(txns, cycle) for cycle in core])
         rows = [step.source for cycle in core for step in cycle]
         yield Anomaly(
             name=name,
-            summary=summarize_unavoidable(told),
+            summary=summarize_unavoidable(explanation),
             ops=teller.transaction_indices(rows)[:60],
             affected=1,
             faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
             story=teller.build_timeline(rows),
             allowed=name not in bad,
-            data={**told[0][1], "instances": [{"summary": text, **data} for text, data in told]},
+            data={
+                **explanation[0][1],
+                "instances": [{"summary": text, **data} for text, data in explanation],
+            },
         )
 
 

@@ -108,8 +108,8 @@ class AnomalyExplainer:
             {"from": link.source.name, "to": link.target.name, "kind": link.kind, "key": link.key, "why": why}
             for link, why in zip(links, sentences, strict=True)
         ]
-        told = f"{_stale_read_prefix(links)}{_format_arrow_chain(edges)}: " + "; ".join(sentences)
-        return told, {"cycle": edges, "transactions": self.serialize_transactions(rows)}
+        text = f"{_stale_read_prefix(links)}{_format_arrow_chain(edges)}: " + "; ".join(sentences)
+        return text, {"cycle": edges, "transactions": self.serialize_transactions(rows)}
 
     def _build_cycle_edge(self, step: Dependency) -> CycleEdge:
         source, target, kind = step.source, step.target, step.kind

@@ -83,8 +83,8 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
 
 def get_isolation_level(history: History, context: CheckContext) -> str:
     """Return the consumers' isolation level as recorded in the history, or else as configured."""
-    told = (str(op.extra["isolation"]) for op in history.ops if "isolation" in op.extra)
-    return next(told, str(context.config.get("isolation.level", READ_COMMITTED)))
+    levels = (str(op.extra["isolation"]) for op in history.ops if "isolation" in op.extra)
+    return next(levels, str(context.config.get("isolation.level", READ_COMMITTED)))
 
 
 def _collect_final_reads(history: History) -> tuple[dict[str, FinalRead | None], dict[str, int]]:
@@ -325,8 +325,8 @@ def _build_anomalies(
         where = str(txns.keys[int(txns.key[first.ops[0]])])
         found.append(msgspec.structs.replace(anomaly, where=where, out_of=len(txns)))
     for name, cycles in _find_kafka_cycles(txns, inference).cycles.items():
-        told = [teller.explain_cycle(shape, cycle) for shape, cycle in cycles]
+        explanations = [teller.explain_cycle(shape, cycle) for shape, cycle in cycles]
         rows = [step.source for _, cycle in cycles for step in cycle]
-        data = {**told[0][1], "instances": [{"summary": text, **d} for text, d in told[:20]]}
-        found.append(build_anomaly(name, told[0][0], rows, len(cycles), data))
+        data = {**explanations[0][1], "instances": [{"summary": text, **d} for text, d in explanations[:20]]}
+        found.append(build_anomaly(name, explanations[0][0], rows, len(cycles), data))
     return assign_blame_to_anomalies(sorted(found, key=lambda a: (a.allowed, a.name)), history, context)

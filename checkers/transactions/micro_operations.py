@@ -110,16 +110,16 @@ class Transactions:
         and values.
         """
         written, read = WRITES[model], READS[model]
-        told: list[tuple[str, Any, Any]] = []
+        steps: list[tuple[str, Any, Any]] = []
         for op in self.micro_indices(txn):
             key = self.keys[int(self.key[op])]
             if self.kind[op] == WRITE:
-                told.append((written, key, self.decode_value(int(self.value[op]))))
+                steps.append((written, key, self.decode_value(int(self.value[op]))))
             elif model == "list-append":
-                told.append((read, key, self.get_list_returned_by_read(op)))
+                steps.append((read, key, self.get_list_returned_by_read(op)))
             else:
-                told.append((read, key, self.decode_value(int(self.value[op]))))
-        return told
+                steps.append((read, key, self.decode_value(int(self.value[op]))))
+        return steps
 
 
 def format_key(name: Any) -> str:

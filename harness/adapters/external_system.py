@@ -54,9 +54,9 @@ class ExternalSystem(System):
     async def ready(self, cluster: Cluster) -> None:
         while not await self.is_healthy(cluster):
             if down := [name for name in cluster.members if not cluster.running(name)]:
-                said = await cluster.last_lines(down[0])
+                log_tail = await cluster.last_lines(down[0])
                 raise UserError(
-                    f"node {down[0]} exited before system '{self.name}' was ready; the end of its log:\n{said}"
+                    f"node {down[0]} exited before system '{self.name}' was ready; the end of its log:\n{log_tail}"
                 )
             await asyncio.sleep(POLL_S)
 

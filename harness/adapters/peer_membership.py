@@ -47,9 +47,9 @@ class PeerMembershipSystem(ExternalSystem):
 
 def _get_visible_peers_by_node(cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Map each member to the peers that it most recently reported as visible."""
-    said = {
+    views = {
         event.node: event.fields["nodes"]
         for event in cluster.events
         if event.kind == get_event_kind(VisiblePeers)
     }
-    return {node: tuple(said.get(node, ())) for node in cluster.members}
+    return {node: tuple(views.get(node, ())) for node in cluster.members}

@@ -191,8 +191,8 @@ class ActiveFault:
 
     @property
     def end_event_value(self) -> dict[str, Any]:
-        told: dict[str, Any] = {"fault": self.position, "selector": self.scheduled.selector}
-        return told if self.kind.name == self.scheduled.kind else told | {"targets": list(self.targets)}
+        value: dict[str, Any] = {"fault": self.position, "selector": self.scheduled.selector}
+        return value if self.kind.name == self.scheduled.kind else value | {"targets": list(self.targets)}
 
 
 def combine_fault_effect_evidence(evidence: Iterable[Evidence]) -> Evidence:

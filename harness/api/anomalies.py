@@ -363,7 +363,7 @@ def get_anomaly_definition(name: str) -> Row:
 
 def _find_plugin_anomaly_definition(name: str) -> Row | None:
     declared = (checker.anomalies.get(name) for _, checker in registry.load_available("checkers"))
-    return next((told for told in declared if isinstance(told, Row)), None)
+    return next((definition for definition in declared if isinstance(definition, Row)), None)
 
 
 SYMPTOM_OF: Mapping[str, str] = {
@@ -393,4 +393,7 @@ def get_anomaly_descriptions(*names: str) -> dict[str, str]:
 
 def checker_anomalies(checker: Any) -> dict[str, str]:
     """Map each anomaly that the checker can report to the checker's definition of it."""
-    return {name: told.meaning if isinstance(told, Row) else told for name, told in checker.anomalies.items()}
+    return {
+        name: definition.meaning if isinstance(definition, Row) else definition
+        for name, definition in checker.anomalies.items()
+    }

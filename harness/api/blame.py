@@ -135,8 +135,8 @@ def _count_max_wiped_disks(history: History, context: CheckContext) -> int:
     ]
     if not wiped:
         return 0
-    said = describe_events(context.system, context.events)
-    restored = [(each.time, each.node) for each in said if isinstance(each.meaning, Restored)]
+    described = describe_events(context.system, context.events)
+    restored = [(each.time, each.node) for each in described if isinstance(each.meaning, Restored)]
     return max(
         len(
             {

@@ -408,19 +408,19 @@ def decode_event(event: NodeEvent, kinds: Mapping[str, type[Event]]) -> Event | 
         return None
 
 
-def _attach_description(event: NodeEvent, told: Event | None) -> DescribedEvent:
+def _attach_description(event: NodeEvent, decoded: Event | None) -> DescribedEvent:
     fields = ", ".join(f"{name} {format_event_field_value(value)}" for name, value in event.fields.items())
     text = f"{event.node}: {event.kind}" + (f" ({fields})" if fields else "")
-    if told is None:
+    if decoded is None:
         return DescribedEvent(
             event.time, event.node, text, _get_string_or_empty(event.fields.get(Event.about))
         )
     # A broken description template must not prevent the checker from returning its verdict.
     with contextlib.suppress(LookupError, TypeError, ValueError):
-        text = told.describe(event.node) or text
-    subject = _get_string_or_empty(getattr(told, told.about, None))
+        text = decoded.describe(event.node) or text
+    subject = _get_string_or_empty(getattr(decoded, decoded.about, None))
     return DescribedEvent(
-        event.time, event.node, text, subject, told.get_meaning(event.node), told.minor, told.about
+        event.time, event.node, text, subject, decoded.get_meaning(event.node), decoded.minor, decoded.about
     )
 
 

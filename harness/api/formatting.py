@@ -38,8 +38,8 @@ def join_names_as_english_list(found: Sequence[str]) -> str:
     """Join names into a phrase such as `b1, b2 and b3`. Long lists are shortened to `b1, b2, b3 and 4
     more`.
     """
-    told = list(found) if len(found) <= MAX_NAMES else [*found[: MAX_NAMES - 1], f"{len(found) - 3} more"]
-    return told[0] if len(told) == 1 else f"{', '.join(told[:-1])} and {told[-1]}"
+    shown = list(found) if len(found) <= MAX_NAMES else [*found[: MAX_NAMES - 1], f"{len(found) - 3} more"]
+    return shown[0] if len(shown) == 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"
 
 
 def describe_node_selector(selector: str) -> str:

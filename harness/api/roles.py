@@ -26,8 +26,8 @@ class RoleTracker:
         """The latest change for each (role, subject)."""
 
     def observe(self, event: NodeEvent) -> None:
-        said = decode_event(event, self._declared)
-        meaning = None if said is None else said.get_meaning(event.node)
+        decoded = decode_event(event, self._declared)
+        meaning = None if decoded is None else decoded.get_meaning(event.node)
         if isinstance(meaning, Holds):
             self.record_role_holder_change(meaning)
 

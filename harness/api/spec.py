@@ -163,8 +163,8 @@ class Field(msgspec.Struct, frozen=True):
 
     @property
     def minimum(self) -> int | None:
-        told = getattr(self.type, "__metadata__", ())
-        return next((m.ge for m in told if isinstance(m, msgspec.Meta)), None)  # type: ignore[return-value]
+        metadata = getattr(self.type, "__metadata__", ())
+        return next((m.ge for m in metadata if isinstance(m, msgspec.Meta)), None)  # type: ignore[return-value]
 
     @property
     def command_line_option_name(self) -> str:
@@ -195,9 +195,9 @@ def list_user_settable_spec_fields(kind: type[Spec]) -> tuple[Field, ...]:
     found: dict[str, Field] = {}
     for base in reversed(kind.__mro__[: kind.__mro__.index(Spec) + 1]):
         for name, hint in get_type_hints(base, include_extras=True).items():
-            told = [m for m in getattr(hint, "__metadata__", ()) if isinstance(m, OptionInfo)]
-            if not told and name in found:
-                told = [asked] if (asked := found[name].asked) else []
+            annotations = [m for m in getattr(hint, "__metadata__", ()) if isinstance(m, OptionInfo)]
+            if not annotations and name in found:
+                annotations = [asked] if (asked := found[name].asked) else []
             if name in kind.__struct_fields__ and name not in DERIVED_FIELDS:
-                found[name] = Field(name, hint, told[0] if told else None)
+                found[name] = Field(name, hint, annotations[0] if annotations else None)
     return tuple(found.values())

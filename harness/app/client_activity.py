@@ -274,7 +274,7 @@ class ClientActivity:
                         read = Read(name, deed.client, committed[deed.group, name], False, True)
                         dealt.append((time, read))
                 owned[deed.member] = deed.partitions
-        told = [
+        starts = [
             (time, read)
             for time, read in dealt
             if not any(
@@ -282,7 +282,7 @@ class ClientActivity:
                 for at, one in reads
             )
         ]
-        return sorted((*reads, *told), key=lambda begun: begun[0])
+        return sorted((*reads, *starts), key=lambda begun: begun[0])
 
     def committing_groups(self) -> list[str]:
         """Return the groups that committed offsets, in order of first commit.

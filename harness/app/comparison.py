@@ -132,9 +132,9 @@ def _check_output_count(
     stood: Sequence[Input], made: Sequence[Output], expected: Expectations
 ) -> Iterable[Finding]:
     first = stood[0]
-    said = f"{first.id} ({format_record_location(first.place, first.offset)})"
+    label = f"{first.id} ({format_record_location(first.place, first.offset)})"
     if not made:
-        yield Finding(LOST, first.id, f"{said} has no output", first)
+        yield Finding(LOST, first.id, f"{label} has no output", first)
         return
     where = _format_output_locations(made)
     if expected.each == 0:
@@ -146,7 +146,7 @@ def _check_output_count(
             yield Finding(
                 DOUBLED,
                 first.id,
-                f"{said} has the same output more than once: {_format_output_locations(most)}",
+                f"{label} has the same output more than once: {_format_output_locations(most)}",
                 first,
                 tuple(most),
             )
@@ -157,14 +157,14 @@ def _check_output_count(
         yield Finding(
             TORN,
             first.id,
-            f"{said} has {len(made)} outputs instead of {len(made) + missing}: {where}",
+            f"{label} has {len(made)} outputs instead of {len(made) + missing}: {where}",
             first,
             tuple(made),
         )
     elif len(made) > right:
         instead = f" instead of {right}" if right > 1 else ""
         yield Finding(
-            DOUBLED, first.id, f"{said} has {len(made)} outputs{instead}: {where}", first, tuple(made)
+            DOUBLED, first.id, f"{label} has {len(made)} outputs{instead}: {where}", first, tuple(made)
         )
 
 
@@ -196,15 +196,15 @@ def _find_reordered_inputs(
                 if keys is None or own_key:
                     lane = lanes.setdefault((stood[0].key, stood[0].place, place, own_key), [])
                     lane.append((stood[0], output))
-    told = set()
+    reported = set()
     for (key, *_), lane in lanes.items():
         lane.sort(key=lambda pair: pair[0].offset)
         for number, other in find_out_of_order_elements([output.offset for _, output in lane]).items():
             input = lane[number][0]
             # Report each input once, even if it is out of order in several topics.
-            if input.id in told:
+            if input.id in reported:
                 continue
-            told.add(input.id)
+            reported.add(input.id)
             (late, after), (early, first) = lane[min(number, other)], lane[max(number, other)]
             yield Finding(
                 REORDERED,

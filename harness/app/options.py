@@ -120,19 +120,19 @@ def reconstruct_app_command(spec: Spec) -> tuple[Spec, list[str]] | None:
 
     Any difference between `spec` and the base spec comes from general test options.
     """
-    told, program = {**IMPLIED_SETTINGS, **spec.settings}, spec.settings.get("app.command")
+    settings, program = {**IMPLIED_SETTINGS, **spec.settings}, spec.settings.get("app.command")
     clusters = {system: name for name, system in SYSTEMS.items()} | {EXISTING_CLUSTER_SYSTEM: ""}
-    if program is None or spec.system not in clusters or not all(told.get(f"app.{n}") for n in REQUIRED):
+    if program is None or spec.system not in clusters or not all(settings.get(f"app.{n}") for n in REQUIRED):
         return None
     if spec.bugs or spec.episodes or spec.workload != "program":
         return None  # `chaos app` has no options for these.
-    given = {name: told[f"app.{name}"] for name in APP_OPTIONS if f"app.{name}" in told}
-    given |= {"system": clusters[spec.system], "expect": told.get("app.promise", "")}
+    given = {name: settings[f"app.{name}"] for name in APP_OPTIONS if f"app.{name}" in settings}
+    given |= {"system": clusters[spec.system], "expect": settings.get("app.promise", "")}
     try:
         test = to_test_options(program, given)
     except UserError:
         return None
-    if test["system"] != spec.system or not test["settings"].items() <= told.items():
+    if test["system"] != spec.system or not test["settings"].items() <= settings.items():
         return None
     words = [str(program)]
     for name, value in given.items():

@@ -50,16 +50,16 @@ class RecordGenerator:
         return value if isinstance(value, str) else value.decode("utf-8", errors="backslashreplace")
 
     def render_value(self, number: int, key: str) -> str | bytes:
-        told = {
+        fields = {
             "id": format_input_id(number),
             "n": number,
             "key": key,
             "amount": input_amount(number),
         }
         if self._function is None:
-            return self._templates[number % len(self._templates)].substitute(told)
+            return self._templates[number % len(self._templates)].substitute(fields)
         try:
-            made = self._function(**told)
+            made = self._function(**fields)
             return made if isinstance(made, (str, bytes)) else json.dumps(made)
         except Exception as error:
             raise UserError(

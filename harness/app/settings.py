@@ -86,12 +86,12 @@ def recheck_settings(
     Setting `sum` clears `count`, and vice versa.
     """
     promises = [each for each in expect if each in [promise.value for promise in DeliveryGuarantee]]
-    told = {f"app.{name}": value for name, value in options.items() if value is not None}
+    settings = {f"app.{name}": value for name, value in options.items() if value is not None}
     for name, other in (("app.sum", "app.count"), ("app.count", "app.sum")):
-        if told.get(name):
-            told.setdefault(other, "")
-    if contract := told.pop("app.contract", ""):
-        told[RECHECK_CONTRACT.name] = contract
+        if settings.get(name):
+            settings.setdefault(other, "")
+    if contract := settings.pop("app.contract", ""):
+        settings[RECHECK_CONTRACT.name] = contract
     if promises:
-        told["app.promise"] = promises[-1]
-    return told, tuple(each for each in expect if each not in promises)
+        settings["app.promise"] = promises[-1]
+    return settings, tuple(each for each in expect if each not in promises)

@@ -33,7 +33,7 @@ def describe_unique_key(
     """
     encoder = msgspec.json.Encoder(enc_hook=str)
     for columns in keys:
-        told = [
+        matching = [
             key_contains_input_id(
                 " ".join(str(row[column]) for column in columns),
                 OutputRecord(encoder.encode(dict(row)).decode()),
@@ -41,6 +41,6 @@ def describe_unique_key(
             )
             for row in rows
         ]
-        if told and all(told):
+        if matching and all(matching):
             return f"the unique key {table}({', '.join(columns)})"
     return ""

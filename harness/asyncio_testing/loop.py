@@ -193,9 +193,11 @@ class TestLoop(StreamLoop):
     def _collect_garbage(self) -> None:
         super()._collect_garbage()
         if self.callbacks > self.most_steps:
-            told = f"{self.callbacks:,} steps in {self.now_ns / 1e9:.3g} s"
+            effort = f"{self.callbacks:,} steps in {self.now_ns / 1e9:.3g} s"
             self.crash(
-                failures.build_nontermination_error(told, self._list_tasks_in_creation_order(), self.holders)
+                failures.build_nontermination_error(
+                    effort, self._list_tasks_in_creation_order(), self.holders
+                )
             )
 
 

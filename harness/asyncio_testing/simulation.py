@@ -36,7 +36,7 @@ class Simulation:
         """Register an invariant that is checked whenever a task has run. The test fails as soon as
         `holds()` returns false.
         """
-        told = what or f"{getattr(holds, '__name__', 'it')}() holds"
+        description = what or f"{getattr(holds, '__name__', 'it')}() holds"
 
         def check_invariant(step: Callable[..., Any]) -> None:
             if self._loop.ended:
@@ -44,7 +44,7 @@ class Simulation:
             try:
                 if holds():
                     return
-                self._loop.crash(Broken(f"invariant violated: {told}"))
+                self._loop.crash(Broken(f"invariant violated: {description}"))
             except Exception as error:
                 self._loop.crash(error)
 

@@ -48,10 +48,10 @@ class TimelineEntry(msgspec.Struct):
 
     def __str__(self) -> str:
         mark = "*" if self.unusual or self.who == "nemesis" else " "
-        told = f"{mark} {self.time_ns / 1e6:9.1f} ms  {self.who}  {self.what}{self.where or ''}"
+        line = f"{mark} {self.time_ns / 1e6:9.1f} ms  {self.who}  {self.what}{self.where or ''}"
         if self.times > 1:
-            told += f"   ({self.times} times)"
-        return told + (f"   <- {', '.join(self.unusual)}" if self.unusual else "")
+            line += f"   ({self.times} times)"
+        return line + (f"   <- {', '.join(self.unusual)}" if self.unusual else "")
 
 
 class TimelineRecorder:
@@ -74,13 +74,13 @@ class TimelineRecorder:
         loop.add_callback_watcher(self._record_task_step)
 
     def format_timeline_lines(self) -> list[str]:
-        told, before = [], 0
+        lines, before = [], 0
         for moment in (*self._early, *self._late):
             if moment.number != before + 1:
-                told.append(f"              ... {moment.number - before - 1} more")
-            told.append(str(moment))
+                lines.append(f"              ... {moment.number - before - 1} more")
+            lines.append(str(moment))
             before = moment.number
-        return told
+        return lines
 
     def _record_deviation(self, decision: int, answer: float) -> None:
         self._unusual.append(DEVIATION_DESCRIPTIONS.get(decision, NAMES[decision]))

@@ -124,8 +124,8 @@ def parse_test_options(
         field = by_name.get(plain)
         if field is None:
             known = [f.key.replace("-", "_") if kind == "option" else f.key for f in sensible]
-            told = make_unknown_name_error(kind, name, known)
-            raise UserError(f"{at}: {told}" if at else str(told))
+            error = make_unknown_name_error(kind, name, known)
+            raise UserError(f"{at}: {error}" if at else str(error))
         if field.name in found:
             raise UserError(
                 f"{at}{'.' * bool(at)}{name}: this option is given twice under different names: remove one of them"

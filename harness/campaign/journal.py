@@ -116,8 +116,8 @@ def hash_run_spec_and_chaos_version(spec: Spec) -> str:
     """
     series = get_chaos_version().split(".")[:2]
     asked = msgspec.structs.replace(spec, chaos_version=".".join([*series, "0"]))
-    told = msgspec.to_builtins(asked)
+    fields = msgspec.to_builtins(asked)
     for name in FIELDS_ADDED_LATER:
-        if told[name] == getattr(_DEFAULT, name):
-            del told[name]
-    return hashlib.sha256(msgspec.json.encode(told)).hexdigest()[:32]
+        if fields[name] == getattr(_DEFAULT, name):
+            del fields[name]
+    return hashlib.sha256(msgspec.json.encode(fields)).hexdigest()[:32]

@@ -222,8 +222,8 @@ class ProcessPool:
         if isinstance(error, BrokenProcessPool | KeyboardInterrupt):
             # The worker was signalled before it installed its handlers, or after its run.
             return None
-        told = future.result()
-        return None if told is None else msgspec.json.decode(told, type=RunLine)
+        outcome = future.result()
+        return None if outcome is None else msgspec.json.decode(outcome, type=RunLine)
 
     def _request_graceful_stop_of_runs(self) -> None:
         """Prevent further runs from starting, and ask the runs in progress to stop gracefully."""
@@ -277,10 +277,10 @@ def _defer_signals(*, forget: bool = False) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    heard: dict[int, None] = {}
+    received: dict[int, None] = {}
 
     def remember_deferred_signal(signum: int, frame: FrameType | None) -> None:
-        heard[signum] = None
+        received[signum] = None
 
     before = {
         number: signal.signal(number, remember_deferred_signal) for number in (signal.SIGINT, signal.SIGTERM)
@@ -291,7 +291,7 @@ def _defer_signals(*, forget: bool = False) -> Iterator[None]:
         for number, do in before.items():
             signal.signal(number, do)
     if not forget:
-        for signum in heard:
+        for signum in received:
             signal.raise_signal(signum)
 
 

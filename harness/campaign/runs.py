@@ -149,8 +149,8 @@ def _find_faults_involved_in_anomaly(
 def run_metrics(results: Iterable[Result]) -> Measures:
     """Compute a run's metrics from the results of its checkers."""
     results = tuple(results)
-    told = [r.measures.get("acknowledged") for r in results]
-    acknowledged = next((number for number in told if isinstance(number, int)), None)
+    counts = [r.measures.get("acknowledged") for r in results]
+    acknowledged = next((number for number in counts if isinstance(number, int)), None)
     kinds = [
         measured
         for r in results

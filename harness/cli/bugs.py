@@ -265,21 +265,21 @@ def _was_bug_caught(proof: BugVerification) -> bool:
 
 def _print_bug_verification_result(proof: BugVerification) -> None:
     seen = [("random", proof.random)] + ([("directed", proof.directed)] if proof.directed else [])
-    told = "  ".join(f"{kind} {_format_detection_stats(one)}" for kind, one in seen if one.runs)
+    stats = "  ".join(f"{kind} {_format_detection_stats(one)}" for kind, one in seen if one.runs)
     outcome = "caught" if _was_bug_caught(proof) else proof.random.outcome
-    click.echo(f"{click.style(f'{outcome:<9}', fg=COLOURS[outcome])} {proof.name:<42} {told}")
+    click.echo(f"{click.style(f'{outcome:<9}', fg=COLOURS[outcome])} {proof.name:<42} {stats}")
     for seed, names in proof.alarms.items():
         click.secho(f"          control run, seed {seed}: {names}", fg="red")
 
 
 def _format_detection_stats(seen: DetectionStats) -> str:
-    told = f"{seen.caught}/{seen.runs}"
+    text = f"{seen.caught}/{seen.runs}"
     if seen.first_seed is not None and seen.caught < seen.runs:
-        told += f" (first seed {seen.first_seed})"
+        text += f" (first seed {seen.first_seed})"
     if seen.median_detection_ops is not None:
-        told += f" (median {seen.median_detection_ops} operations, {seen.median_seconds_until_detection:g} s)"
+        text += f" (median {seen.median_detection_ops} operations, {seen.median_seconds_until_detection:g} s)"
     if seen.misblamed:
-        told += f" (wrongly blamed {seen.misblamed})"
+        text += f" (wrongly blamed {seen.misblamed})"
     if seen.names:
-        told += " " + ", ".join(f"{name} {count}" for name, count in sorted(seen.names.items()))
-    return told
+        text += " " + ", ".join(f"{name} {count}" for name, count in sorted(seen.names.items()))
+    return text

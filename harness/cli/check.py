@@ -61,8 +61,8 @@ def print_models(context: click.Context, option: click.Parameter, wanted: bool) 
     if not wanted or context.resilient_parsing:
         return
     for name, checker in registry.load_available("checkers"):
-        for model, says in checker.models.items():
-            click.echo(f"{model:16}{says}  ({name})")
+        for model, description in checker.models.items():
+            click.echo(f"{model:16}{description}  ({name})")
     context.exit()
 
 
@@ -356,9 +356,9 @@ def _recheck_stored_run(
     except UserError as error:
         # Not an error, because one script may check the runs of several workloads with the same options.
         print_warning(str(error))
-    told, foreign = stored_checker_settings(settings, [registry.load("checkers", name) for name in judges])
+    parsed, foreign = stored_checker_settings(settings, [registry.load("checkers", name) for name in judges])
     scheduled = len(store.read_fault_schedule(folder).faults) if (folder / store.SCHEDULE).exists() else 0
-    judged = msgspec.structs.replace(spec, config={**spec.config, **told})
+    judged = msgspec.structs.replace(spec, config={**spec.config, **parsed})
     result = check_and_explain(judged, system, judges, history, recording, scheduled, asked)
     if before is not None:
         for name in (
@@ -381,21 +381,21 @@ def _recheck_stored_run(
             result.promise = before.promise
             if (result.verdict, len(result.anomalies)) == (before.verdict, len(before.anomalies)):
                 result.remarks = before.remarks
-        if not told:
+        if not parsed:
             copy_rerun_findings(before, result)
     else:
         result.sim_seconds = round(history.end_ns / 1e9, 3)
-        if not (checkers or told):
+        if not (checkers or parsed):
             try:
                 store.write_result(folder, result)
             except UserError as error:
                 # Report the verdict even if it cannot be stored, for example on a full disk.
                 return Outcome(spec, result, folder, (*foreign, str(error)))
-    if told and spec.workload == "program":
+    if parsed and spec.workload == "program":
         # The reproduction command must include the options that were used for this check.
-        if recheck := told.pop(RECHECK_CONTRACT.name, ""):
-            told["app.contract"] = recheck
-        asked_for = {key: value for key, value in {**spec.settings, **told}.items() if value != ""}
+        if recheck := parsed.pop(RECHECK_CONTRACT.name, ""):
+            parsed["app.contract"] = recheck
+        asked_for = {key: value for key, value in {**spec.settings, **parsed}.items() if value != ""}
         result.repro = repro.format_repro_command(msgspec.structs.replace(spec, settings=asked_for))
     return Outcome(spec, result, folder, foreign)
 
@@ -425,5 +425,5 @@ def _build_json_summary_of_check(outcome: Outcome, what: Path) -> RunLine:
     """Return the summary of a checked history, as printed by `--json`. The summary is never marked as
     interrupted. For a standalone history file, its `dir` field holds the file's path.
     """
-    told = summarize_run(outcome)
-    return msgspec.structs.replace(told, dir=told.dir or str(what), interrupted=False)
+    summary = summarize_run(outcome)
+    return msgspec.structs.replace(summary, dir=summary.dir or str(what), interrupted=False)

@@ -275,24 +275,24 @@ def _write_ci_reports(
 ) -> None:
     from ...reports import ci as reports
 
-    told = [msgspec.to_builtins(answer) for answer in answers]
+    encoded = [msgspec.to_builtins(answer) for answer in answers]
     try:
         if junit is not None:
-            junit.write_bytes(reports.render_junit_xml(told))
+            junit.write_bytes(reports.render_junit_xml(encoded))
         if summary is not None:
-            summary.write_text(reports.render_markdown_summary(told, seconds), encoding="utf-8")
+            summary.write_text(reports.render_markdown_summary(encoded, seconds), encoding="utf-8")
         if html is not None:
-            reports.write_html_index_of_test_results(html, told, seconds)
+            reports.write_html_index_of_test_results(html, encoded, seconds)
         step = os.environ.get("GITHUB_STEP_SUMMARY")
         if step:
             with Path(step).open("a", encoding="utf-8") as file:
                 file.write(
-                    reports.render_github_step_summary(told, seconds, reports.SUMMARY_BYTES - file.tell())
+                    reports.render_github_step_summary(encoded, seconds, reports.SUMMARY_BYTES - file.tell())
                 )
     except OSError as error:
         raise UserError(f"cannot write {error.filename}: {error.strerror}") from None
     if os.environ.get("GITHUB_ACTIONS") == "true":
-        for line in reports.render_github_annotations(told):
+        for line in reports.render_github_annotations(encoded):
             click.echo(line)
 
 

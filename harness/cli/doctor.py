@@ -103,8 +103,8 @@ def command(
     if backend is None:
         _print_c_library_status()
         for name, checker in registry.load_available("checkers"):
-            if told := checker.describe_local_support():
-                click.echo(f"checker {name} {told}")
+            if support := checker.describe_local_support():
+                click.echo(f"checker {name} {support}")
     click.echo(f"ready: {', '.join(usable) or 'none'}")
     return VALID if usable else BAD_INPUT
 
@@ -138,17 +138,17 @@ def _run_system_adapter_self_test(
         if (adapter is None or adapter.get("driver") or adapter.supports_workload(name))
         and (plan.driver is None or can_drive(name))
     ]
-    told = {
+    encoded = {
         "workloads": [name for name, one in able if one.requires <= list_capabilities(plan)],
         "faults": list_supported_faults(plan),
     }
     if as_json:
-        click.echo(msgspec.json.encode({"found": findings, **told}))
+        click.echo(msgspec.json.encode({"found": findings, **encoded}))
     else:
         words = {True: "ok", False: "wrong", None: "note"}
         for finding in findings:
             click.echo(f"  {words[finding.good]:<6} {finding.what}")
-        for what, names in told.items():
+        for what, names in encoded.items():
             click.echo(f"{what}: {', '.join(names)}")
         wrong = sum(finding.good is False for finding in findings)
         click.echo(

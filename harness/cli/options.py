@@ -76,10 +76,10 @@ class AliasedOption(click.Option):
         self._former = [f"--{name}" for name in former]
 
     def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        told = self.opts
-        self.opts = [*told, *self._former]
+        spellings = self.opts
+        self.opts = [*spellings, *self._former]
         super().add_to_parser(parser, ctx)
-        self.opts = told
+        self.opts = spellings
 
 
 def with_test_options(
@@ -127,7 +127,7 @@ def with_test_option(name: str, default: Any = None, told: str | None = None) ->
     return _make_click_option(field, getattr(Test(), name) if default is None else default, told)
 
 
-def _make_click_option(field: Field, default: Any, told: str | None) -> Callable[[F], F]:
+def _make_click_option(field: Field, default: Any, help_text: str | None) -> Callable[[F], F]:
     asked = field.asked
     assert asked is not None
     kind: Any = unwrap_annotated_type(field.type)
@@ -143,7 +143,7 @@ def _make_click_option(field: Field, default: Any, told: str | None) -> Callable
         default = f"{default / 1000:g}s"
     if field.name == "nemesis":
         default = (default,)
-    help = told or asked.help
+    help = help_text or asked.help
     return click.option(
         f"--{field.command_line_option_name}",
         field.name,

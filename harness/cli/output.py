@@ -21,13 +21,13 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
     try:
         from ...reports.terminal import format_run_summary
 
-        told = format_run_summary(
+        summary = format_run_summary(
             msgspec.to_builtins(result),
             msgspec.to_builtins(mask_secrets_in_spec(outcome.spec)),
             report,
             colour=sys.stdout.isatty() and not os.environ.get("NO_COLOR"),
         )
-        click.echo(told)
+        click.echo(summary)
     except Exception as error:
         reason = f": {result.reason}" if result.reason else ""
         click.echo(f"{result.verdict.value}{reason}  {outcome.folder or ''}")
@@ -37,8 +37,8 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
 def format_summary_json(summary: Summary) -> str:
     runs: list[dict[str, Any]] = []
     for run in summary.runs:
-        told = msgspec.to_builtins(run)
+        encoded = msgspec.to_builtins(run)
         for inner in ("cleanup", "interrupted", "reached"):
-            told.pop(inner)
-        runs.append(told)
+            encoded.pop(inner)
+        runs.append(encoded)
     return msgspec.json.encode({"verdict": summary.verdict, "reason": summary.reason, "runs": runs}).decode()

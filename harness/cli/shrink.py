@@ -230,8 +230,8 @@ def _load_timeline(folder: Path, anomaly: str) -> list[TimelineEntry]:
     that the timeline does not yet mention.
     """
     result = store.read_result(folder, _StoredResults)
-    told = (a.story for r in result.results for a in r.anomalies if a.name == anomaly and not a.allowed)
-    story = next(told, ())
+    timelines = (a.story for r in result.results for a in r.anomalies if a.name == anomaly and not a.allowed)
+    story = next(timelines, ())
     faults: list[TimelineEntry] = []
     for outage in find_fault_intervals(store.read_run_history(folder)):
         faults.append(TimelineEntry(outage.start, describe_fault_start(outage), op=outage.index))
@@ -258,7 +258,7 @@ def _print_shrink_result(
     failure rates of the original and the minimized run.
     """
     if as_json:
-        told = {
+        summary = {
             "anomaly": shrunk.anomaly,
             "before": shrunk.before,
             "after": shrunk.final_size,
@@ -269,8 +269,8 @@ def _print_shrink_result(
             "test": str(test),
         }
         if often is not None:
-            told |= {"came_back": {"before": often[0], "after": often[1]}}
-        click.echo(msgspec.json.encode(told).decode())
+            summary |= {"came_back": {"before": often[0], "after": often[1]}}
+        click.echo(msgspec.json.encode(summary).decode())
         return
     size = f"reduced to {shrunk.final_size}" if shrunk.is_smaller_than_original else "not reduced"
     click.echo(f"{shrunk.anomaly}: {size}")

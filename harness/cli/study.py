@@ -51,21 +51,21 @@ def command(
     asked = sweeps.read_stored_sweep_definition(folder)
     cells = run_sweep_with_progress(folder, where, cores, quiet=as_json)
     ended_early = sweeps.describe_unfinished_sweep(folder, cells)
-    told = summarize_study(cells)
+    summary = summarize_study(cells)
     code = VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
     if ended_early is not None:
         click.echo(f"chaos: {ended_early}", err=True)
         code = INTERRUPTED
     if as_json:
         click.echo(
-            msgspec.json.encode({"question": asked.question, "answer": told, "dir": str(folder)}).decode()
+            msgspec.json.encode({"question": asked.question, "answer": summary, "dir": str(folder)}).decode()
         )
         return code
     click.secho(asked.question or asked.about, bold=True)
-    for paragraph in told[:-1]:
+    for paragraph in summary[:-1]:
         click.echo(f"  {paragraph}")
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    click.echo(told[-1])
+    click.echo(summary[-1])
     return code
 
 

@@ -254,8 +254,10 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
             click.echo(
                 f"chaos: the report of {path} could not be written: {type(error).__name__}: {error}", err=True
             )
-    told = [msgspec.to_builtins(cell) for cell in cells]
-    click.echo(render_markdown_table(msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), told))
+    encoded = [msgspec.to_builtins(cell) for cell in cells]
+    click.echo(
+        render_markdown_table(msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), encoded)
+    )
     click.echo("Each cell gives the runs with an anomaly, out of all its runs. – means that none was found.")
     for cell in cells:
         if cell.lost is not None and cell.lost.value:

@@ -158,8 +158,8 @@ def _print_cluster_addresses(cluster: LocalCluster, where: Path, as_json: bool) 
         for n in cluster.topology.nodes
     ]
     if as_json:
-        told = {"bootstrap_servers": bootstrap, "dir": str(where), "nodes": nodes}
-        click.echo(msgspec.json.encode(told).decode())
+        summary = {"bootstrap_servers": bootstrap, "dir": str(where), "nodes": nodes}
+        click.echo(msgspec.json.encode(summary).decode())
         return
     click.echo(f"bootstrap servers: {bootstrap}")
     for node in nodes:

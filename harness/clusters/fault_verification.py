@@ -99,14 +99,14 @@ class FaultVerifier:
             return Evidence(True, f"{what}, once it runs")
         if time.monotonic() - self._proved.get(node.name, -VERIFICATION_CACHE_S) < VERIFICATION_CACHE_S:
             return Evidence(True, what)
-        told = await self._request_node_state_report(node)
-        if told is None:
+        report = await self._request_node_state_report(node)
+        if report is None:
             silent = f"{what}: no answer"
             return Evidence(None, silent) if node.hears() else Evidence(True, f"{what}, once it runs")
-        if holds(told):
+        if holds(report):
             self._proved[node.name] = time.monotonic()
-            return Evidence(True, f"{what}; it reports {told[seen]}")
-        return Evidence(False, f"{what}, but it reports {told[seen]}")
+            return Evidence(True, f"{what}; it reports {report[seen]}")
+        return Evidence(False, f"{what}, but it reports {report[seen]}")
 
     async def _request_node_state_report(self, node: ReportingNode) -> NodeReport | None:
         number = next(self._numbers)

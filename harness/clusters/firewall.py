@@ -39,7 +39,7 @@ class Firewall:
 
     def find_working_iptables_binary(self) -> None:
         """Find a working iptables binary. The kernel may support only one of the nft and legacy variants."""
-        told = "it is not installed: apt-get install iptables"
+        reason = "it is not installed: apt-get install iptables"
         for name in ("iptables", "iptables-nft", "iptables-legacy"):
             found = shutil.which(name, path="/usr/sbin:/sbin:/usr/bin:/bin")
             if found is None:
@@ -50,12 +50,12 @@ class Firewall:
             if tried.returncode == 0:
                 self._iptables = found
                 return
-            told = (
+            reason = (
                 tried.stderr.strip().splitlines()[-1]
                 if tried.stderr.strip()
                 else "iptables failed without an error message"
             )
-        raise FirewallError(f"no working iptables found: {told}")
+        raise FirewallError(f"no working iptables found: {reason}")
 
     def cut(self, source: str, how: str) -> None:
         """Block all incoming traffic from `source`, replacing any earlier rules for that address."""

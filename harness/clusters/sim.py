@@ -342,12 +342,12 @@ class SimCluster:
         self._world.network.get_link(source, target).degrade(wanted)
         poor = msgspec.structs.asdict(wanted)
         latency_ms, jitter_ms = poor.pop("latency_ms"), poor.pop("jitter_ms")
-        told = {name: value for name, value in poor.items() if value}
+        active = {name: value for name, value in poor.items() if value}
         self._write_event_to_trace_file(
-            "degrade", source=source, target=target, latency_ms=latency_ms, jitter_ms=jitter_ms, **told
+            "degrade", source=source, target=target, latency_ms=latency_ms, jitter_ms=jitter_ms, **active
         )
         slower = f"{source} to {target} takes {latency_ms:g} to {latency_ms + jitter_ms:g} ms longer"
-        return Evidence(True, ", ".join([slower, *(f"{name} {value:g}" for name, value in told.items())]))
+        return Evidence(True, ", ".join([slower, *(f"{name} {value:g}" for name, value in active.items())]))
 
     async def delay_messages(
         self, source: str, target: str, *, kind: str, latency_ms: float, jitter_ms: float

@@ -23,8 +23,8 @@ def has_recent_tcp_traffic_with_peer(peer: str) -> bool:
     if program is None:
         return False
     asked = [program, "-HOtanoi", "dst", socket.gethostbyname(peer)]
-    said = subprocess.run(asked, capture_output=True, text=True, check=False).stdout
-    return any(parse_connection_idle_seconds(line) < RECENT_TRAFFIC_S for line in said.splitlines())
+    output = subprocess.run(asked, capture_output=True, text=True, check=False).stdout
+    return any(parse_connection_idle_seconds(line) < RECENT_TRAFFIC_S for line in output.splitlines())
 
 
 def parse_connection_idle_seconds(line: str) -> float:

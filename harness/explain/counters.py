@@ -63,7 +63,7 @@ class _ReadModifyWrite(NamedTuple):
 
 
 def _find_read_modify_writes(
-    changes: Iterable[Operation], said: Sequence[DescribedEvent], of_client: ClientAddressMatcher
+    changes: Iterable[Operation], described: Sequence[DescribedEvent], of_client: ClientAddressMatcher
 ) -> Iterator[_ReadModifyWrite]:
     """Yield the read-modify-write cycle of each successful operation whose read and write can be
     identified with certainty.
@@ -71,7 +71,7 @@ def _find_read_modify_writes(
     for change in changes:
         if change.outcome != "ok":
             continue
-        served = list(_select_events_for_operation(change, said, of_client))
+        served = list(_select_events_for_operation(change, described, of_client))
         reads = [s for s in served if isinstance(s.meaning, RequestServed) and not s.meaning.changed]
         writes = [s for s in served if isinstance(s.meaning, RequestServed) and s.meaning.changed]
         if len(reads) == len(writes) == 1 and len(found := set(_replica_values(reads[0]))) == 1:
@@ -79,20 +79,20 @@ def _find_read_modify_writes(
 
 
 def _explain_lost_increment(
-    additions: Sequence[Operation], said: Sequence[DescribedEvent], of_client: ClientAddressMatcher
+    additions: Sequence[Operation], described: Sequence[DescribedEvent], of_client: ClientAddressMatcher
 ) -> list[RankedEntry]:
     """Return timeline steps for two clients that read the same total and then each wrote back their own
     sum.
     """
     from_total: dict[str, _ReadModifyWrite] = {}
-    for one in _find_read_modify_writes(additions, said, of_client):
+    for one in _find_read_modify_writes(additions, described, of_client):
         before = from_total.setdefault(one.total, one)
         if before is one:
             continue
         lost = (
             one
             if _did_any_node_overwrite_value(
-                said,
+                described,
                 _replica_values(one.write),
                 _replica_values(before.write),
             )
@@ -148,13 +148,13 @@ def _replica_values(served: DescribedEvent) -> Sequence[str]:
 
 
 def _did_any_node_overwrite_value(
-    said: Sequence[DescribedEvent], first: Sequence[str], then: Sequence[str]
+    described: Sequence[DescribedEvent], first: Sequence[str], then: Sequence[str]
 ) -> bool:
     """Return True if some node stored one of the values in `first`, and later stored one of the values in
     `then`.
     """
     had: set[str] = set()
-    for one in said:
+    for one in described:
         if isinstance(one.meaning, ValueStored):
             if one.meaning.what in then and one.node in had:
                 return True
@@ -164,17 +164,17 @@ def _did_any_node_overwrite_value(
 
 
 def _explain_retry(
-    additions: Sequence[Operation], said: Sequence[DescribedEvent], of_client: ClientAddressMatcher
+    additions: Sequence[Operation], described: Sequence[DescribedEvent], of_client: ClientAddressMatcher
 ) -> list[RankedEntry]:
     """Return timeline steps for an increment that its client retried and that the servers counted more
     than once.
     """
-    forwarded = [s for s in said if isinstance(s.meaning, IncrementForwarded)]
-    counted = [s for s in said if isinstance(s.meaning, IncrementApplied)]
+    forwarded = [s for s in described if isinstance(s.meaning, IncrementForwarded)]
+    counted = [s for s in described if isinstance(s.meaning, IncrementApplied)]
     for addition in additions:
         asked = [
             s
-            for s in _select_events_for_operation(addition, said, of_client)
+            for s in _select_events_for_operation(addition, described, of_client)
             if isinstance(s.meaning, IncrementForwarded)
         ]
         if len(asked) < 2:
@@ -212,13 +212,15 @@ def _is_applied_increment(counted: DescribedEvent, request: DescribedEvent) -> b
     )
 
 
-def _explain_restart(said: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent]) -> list[RankedEntry]:
+def _explain_restart(
+    described: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent]
+) -> list[RankedEntry]:
     """Return timeline steps for a node that loaded a higher total from disk than it had ever stored."""
-    key = said[0].subject
+    key = described[0].subject
     for reload in reloads:
         had = {
             s.meaning.what: s
-            for s in said
+            for s in described
             if isinstance(s.meaning, ValueStored) and s.node == reload.node and s.time < reload.time
         }
         now = reload.meaning.kept.get(key, "") if isinstance(reload.meaning, StateReloaded) else ""
@@ -233,13 +235,13 @@ def _explain_restart(said: Sequence[DescribedEvent], reloads: Sequence[Described
 
 
 def _select_events_for_operation(
-    operation: Operation, said: Sequence[DescribedEvent], of_client: ClientAddressMatcher
+    operation: Operation, described: Sequence[DescribedEvent], of_client: ClientAddressMatcher
 ) -> Iterator[DescribedEvent]:
     """Yield the events in which a node served or forwarded a request of this operation's client while the
     operation was open.
     """
     end = operation.completion.time if operation.completion is not None else None
-    for one in said:
+    for one in described:
         if one.time < operation.start or (end is not None and one.time > end):
             continue
         if isinstance(one.meaning, RequestServed | IncrementForwarded) and of_client(
@@ -248,5 +250,5 @@ def _select_events_for_operation(
             yield one
 
 
-def _event_entry(said: DescribedEvent) -> RankedEntry:
-    return RankedEntry(TimelineEntry(said.time, said.text, node=said.node))
+def _event_entry(described: DescribedEvent) -> RankedEntry:
+    return RankedEntry(TimelineEntry(described.time, described.text, node=described.node))

@@ -31,21 +31,21 @@ def build_cycle_graph(anomalies: Iterable[Anomaly]) -> MultiDiGraph[str]:
             if not isinstance(cycle, Mapping) or "cycle" not in cycle:
                 continue
             for transaction in cycle["transactions"]:
-                told = {
+                attributes = {
                     name: _format_graph_attribute_value(value)
                     for name, value in transaction.items()
                     if name != "name"
                 }
-                graph.add_node(transaction["name"], **told)
+                graph.add_node(transaction["name"], **attributes)
             for edge in cycle["cycle"]:
                 # Not `key`, which in networkx numbers the edges between two nodes.
                 named = {"kind": edge["kind"], "item": edge.get("key"), "why": edge["why"]}
-                told = {
+                attributes = {
                     name: _format_graph_attribute_value(value)
                     for name, value in named.items()
                     if value is not None
                 }
-                graph.add_edge(edge["from"], edge["to"], anomaly=anomaly.name, **told)
+                graph.add_edge(edge["from"], edge["to"], anomaly=anomaly.name, **attributes)
     return graph
 
 
@@ -76,10 +76,10 @@ def write_cycle_graph(anomalies: Iterable[Anomaly], path: Path) -> None:
 
 
 def _format_graph_as_graphviz_lines(graph: MultiDiGraph[str]) -> Iterable[str]:
-    for name, told in graph.nodes(data=True):
-        yield f"  {json.dumps(name)} [label={json.dumps(name + chr(10) + told.get('operations', ''))}];"
-    for source, target, told in graph.edges(data=True):
-        label = json.dumps(" ".join(filter(None, (told.get("kind"), told.get("item")))))
+    for name, attributes in graph.nodes(data=True):
+        yield f"  {json.dumps(name)} [label={json.dumps(name + chr(10) + attributes.get('operations', ''))}];"
+    for source, target, attributes in graph.edges(data=True):
+        label = json.dumps(" ".join(filter(None, (attributes.get("kind"), attributes.get("item")))))
         yield f"  {json.dumps(source)} -> {json.dumps(target)} [label={label}];"
 
 

@@ -68,11 +68,14 @@ def explain_replica_divergence(
 
 
 def _find_final_replica_values(
-    subject: str, asked: Sequence[str], said: Sequence[DescribedEvent], everywhere: Sequence[DescribedEvent]
+    subject: str,
+    asked: Sequence[str],
+    described: Sequence[DescribedEvent],
+    everywhere: Sequence[DescribedEvent],
 ) -> dict[str, tuple[str, DescribedEvent | None]]:
     """Return each replica's final value and the event in which it stored that value."""
     last: dict[str, tuple[str, DescribedEvent | None]] = dict.fromkeys(asked, ("", None))
-    for one in sorted((*said, *everywhere), key=lambda one: one.time):
+    for one in sorted((*described, *everywhere), key=lambda one: one.time):
         if one.node not in last or not isinstance(one.meaning, ValueStored | StateReloaded):
             continue
         what = one.meaning.what if isinstance(one.meaning, ValueStored) else one.meaning.kept.get(subject, "")
@@ -81,8 +84,9 @@ def _find_final_replica_values(
     return last
 
 
-def _first_stored_time(what: str, said: Sequence[DescribedEvent]) -> int:
+def _first_stored_time(what: str, described: Sequence[DescribedEvent]) -> int:
     """Return the time at which any replica first stored the value `what`, or -1."""
     return next(
-        (one.time for one in said if isinstance(one.meaning, ValueStored) and one.meaning.what == what), -1
+        (one.time for one in described if isinstance(one.meaning, ValueStored) and one.meaning.what == what),
+        -1,
     )

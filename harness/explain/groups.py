@@ -24,7 +24,7 @@ def mark_generation_resets(said: Sequence[DescribedEvent]) -> list[DescribedEven
     increase.
     """
     highest: dict[str, int] = {}
-    told: list[DescribedEvent] = []
+    marked: list[DescribedEvent] = []
     for one in said:
         if isinstance(one.meaning, GenerationStarted):
             before = highest.get(one.subject, 0)
@@ -32,8 +32,8 @@ def mark_generation_resets(said: Sequence[DescribedEvent]) -> list[DescribedEven
             if one.meaning.generation <= before:
                 text = f"{one.text}{GENERATION_RESET_NOTE}{before}"
                 one = _GenerationReset(*msgspec.structs.astuple(msgspec.structs.replace(one, text=text)))
-        told.append(one)
-    return told
+        marked.append(one)
+    return marked
 
 
 def group_entries(said: Sequence[DescribedEvent]) -> list[RankedEntry]:

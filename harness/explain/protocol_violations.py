@@ -49,9 +49,9 @@ class ProtocolViolations:
         self._broken: dict[str, list[tuple[NodeEvent, RuleBroken]]] = {}
         """Maps a partition or key to the violations that nodes reported for it."""
         for event in events:
-            if event.kind in _RULES and isinstance(told := decode_event(event, _RULES), RuleBroken):
-                for place in told.places:
-                    self._broken.setdefault(place, []).append((event, told))
+            if event.kind in _RULES and isinstance(decoded := decode_event(event, _RULES), RuleBroken):
+                for place in decoded.places:
+                    self._broken.setdefault(place, []).append((event, decoded))
 
         self._ended: dict[int, int] = {}
         """The time of each client event, by history index. Empty unless a node reported a violation."""
@@ -197,9 +197,10 @@ def _attribute_anomaly_to_violation(anomaly: Anomaly, proof: ProtocolViolation, 
         instants = {(moment.time, moment.node) for moment in story if moment.op is None}
         texts = {moment.text for moment in story}
         shown = [
-            TimelineEntry(said.time, said.text, node=said.node)
-            for said in describe_events(system, proof.shown)
-            if said.text not in texts and (said.meaning is None or (said.time, said.node) not in instants)
+            TimelineEntry(described.time, described.text, node=described.node)
+            for described in describe_events(system, proof.shown)
+            if described.text not in texts
+            and (described.meaning is None or (described.time, described.node) not in instants)
         ]
         story = tuple(sorted((*story, *shown), key=lambda moment: moment.time))
     return msgspec.structs.replace(

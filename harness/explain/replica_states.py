@@ -62,7 +62,7 @@ def annotate_write_acks(
     A replica that already has a newer value also acknowledges, but keeps its value. The text then names that
     value.
     """
-    told: list[DescribedEvent] = []
+    annotated: list[DescribedEvent] = []
     held: dict[str, str] = {}
     versioned = any(isinstance(one.meaning, ValueStored) and one.meaning.versioned for one in said)
     for one in sorted((*said, *reloads), key=lambda one: one.time):
@@ -79,8 +79,8 @@ def annotate_write_acks(
                 if versioned and held.get(node) and held[node] != holds
             }
             one = msgspec.structs.replace(one, text=one.text + _describe_holders(meaning, other))
-        told.append(one)
-    return told
+        annotated.append(one)
+    return annotated
 
 
 def _describe_holders(served: RequestServed, other: Mapping[str, str]) -> str:

@@ -15,10 +15,10 @@ MAX_PAIRS_IN_SUMMARY = 3
 
 
 def annotate_target_nodes(result: Result, history: History) -> Result:
-    told = {moment.op for found in result.anomalies for moment in found.story if moment.op is not None}
-    if not told:
+    shown = {moment.op for found in result.anomalies for moment in found.story if moment.op is not None}
+    if not shown:
         return result
-    asked = history.get_contacted_nodes(told)
+    asked = history.get_contacted_nodes(shown)
     if not asked:
         return result
     processes = {op.index: op.process for op in history.ops if op.index in asked}
@@ -39,15 +39,15 @@ def _describe_targets(found: Anomaly, asked: Mapping[int, str], processes: Mappi
 
     This often reveals a lagging replica.
     """
-    told: dict[str, None] = {}
+    phrases: dict[str, None] = {}
     nodes = set()
     for moment in found.story:
         if moment.op is not None and (node := asked.get(moment.op)):
             nodes.add(node)
-            told[f"process {processes[moment.op]} used {node}"] = None
-    if len(nodes) < 2 or len(told) > MAX_PAIRS_IN_SUMMARY or any(node in found.summary for node in nodes):
+            phrases[f"process {processes[moment.op]} used {node}"] = None
+    if len(nodes) < 2 or len(phrases) > MAX_PAIRS_IN_SUMMARY or any(node in found.summary for node in nodes):
         return ""
-    return f" ({', '.join(told)})"
+    return f" ({', '.join(phrases)})"
 
 
 def _add_target_node(moment: TimelineEntry, asked: Mapping[int, str]) -> TimelineEntry:

@@ -102,9 +102,9 @@ def add_server_events(
     if not chosen:
         return given
     scene = _TimelineBuilder(chosen, history, context, slots, proofs)
-    told = {id(anomaly): scene.explain_anomaly(anomaly) for anomaly in chosen}
+    explained = {id(anomaly): scene.explain_anomaly(anomaly) for anomaly in chosen}
     return tuple(
-        msgspec.structs.replace(one, anomalies=tuple(told.get(id(a), a) for a in one.anomalies))
+        msgspec.structs.replace(one, anomalies=tuple(explained.get(id(a), a) for a in one.anomalies))
         for one in given
     )
 
@@ -251,27 +251,29 @@ class _TimelineBuilder:
                         beats += explain_read_sources(self._said.get(subject, ()), served)
                     if isinstance(served.meaning, RequestServed) and served.meaning.by:
                         leading.add(served.meaning.by)
-            for said in self._said.get(subject, ()):
-                if isinstance(said.meaning, ValueStored):
-                    nodes.add(said.node)
-                elif isinstance(said.meaning, Holds):
-                    nodes.update(said.meaning.replicas)
+            for described in self._said.get(subject, ()):
+                if isinstance(described.meaning, ValueStored):
+                    nodes.add(described.node)
+                elif isinstance(described.meaning, Holds):
+                    nodes.update(described.meaning.replicas)
         if self._program or any(_is_consumer_group_operation(operation) for operation in operations):
-            before = [said for said in self._groups if said.time < start][-MAX_EARLIER_GROUP_EVENTS:]
+            before = [described for described in self._groups if described.time < start][
+                -MAX_EARLIER_GROUP_EVENTS:
+            ]
             if self._program:
                 # An application's timeline starts with its input, and the group's past does not explain it.
                 before = []
             meanwhile = _select_events_in_time_range(self._groups, start, end + AFTERWARDS_NS)
             beats += group_entries([*before, *meanwhile])
         leaders = [
-            said
-            for said in self._leaders
-            if not leading or (isinstance(said.meaning, Holds) and said.meaning.subject in leading)
+            described
+            for described in self._leaders
+            if not leading or (isinstance(described.meaning, Holds) and described.meaning.subject in leading)
         ]
-        before = [said for said in leaders if said.time < start][-1:]
+        before = [described for described in leaders if described.time < start][-1:]
         meanwhile = _select_events_in_time_range(leaders, start, end)
-        votes = [vote for said in meanwhile for vote in self._get_election_votes(said)]
-        beats += [_convert_event_to_timeline_step(said, TELLING) for said in (*before, *meanwhile)]
+        votes = [vote for described in meanwhile for vote in self._get_election_votes(described)]
+        beats += [_convert_event_to_timeline_step(described, TELLING) for described in (*before, *meanwhile)]
         beats += [_convert_event_to_timeline_step(vote, COLOUR) for vote in votes]
         if anomaly.name == HANGING_TRANSACTION_ANOMALY:
             beats += [beat for subject in subjects for beat in self._find_hanging_transactions(subject)]
@@ -283,9 +285,9 @@ class _TimelineBuilder:
             ]
         if nodes:
             beats += [
-                _convert_event_to_timeline_step(said, COLOUR)
-                for said in self._ring.values()
-                if start <= said.time <= end
+                _convert_event_to_timeline_step(described, COLOUR)
+                for described in self._ring.values()
+                if start <= described.time <= end
             ]
         beats += fault_entries(self._faults, faults_from, end, concerned=nodes)
         steps = [
@@ -301,7 +303,8 @@ class _TimelineBuilder:
         if proof is not None:
             shown = describe_events(self._system, proof.shown, details=subjects)
             beats += [
-                _convert_event_to_timeline_step(self._find_annotated_ack(said), ESSENTIAL) for said in shown
+                _convert_event_to_timeline_step(self._find_annotated_ack(described), ESSENTIAL)
+                for described in shown
             ]
         story = build_short_timeline(beats)
         data = dict(anomaly.data)
@@ -312,26 +315,26 @@ class _TimelineBuilder:
         held = (replica_value_table(s, self._said.get(s, ()), self._reloads, story) for s in subjects)
         if (first := next(filter(None, held), None)) is not None:
             data["copies"] = first
-        told = msgspec.structs.replace(anomaly, story=story, data=data)
+        explained = msgspec.structs.replace(anomaly, story=story, data=data)
         if proof is None or anomaly.allowed:
-            return told
-        return msgspec.structs.replace(told, blame=Blame.SERVER, permitted_by=None, proof=proof.clause)
+            return explained
+        return msgspec.structs.replace(explained, blame=Blame.SERVER, permitted_by=None, proof=proof.clause)
 
     def _get_election_votes(self, elected: DescribedEvent) -> Sequence[DescribedEvent]:
         assert isinstance(elected.meaning, Holds)
         return self._votes.get((elected.meaning.subject, elected.meaning.epoch), ())
 
-    def _find_annotated_ack(self, said: DescribedEvent) -> DescribedEvent:
+    def _find_annotated_ack(self, described: DescribedEvent) -> DescribedEvent:
         """Given a write acknowledgement event, return its annotated copy, which lists the replicas that
         stored the write. Return the event unchanged if it has no such copy.
         """
         same = (
             one
-            for one in self._said.get(said.subject, ())
+            for one in self._said.get(described.subject, ())
             if isinstance(one.meaning, RequestServed)
-            and (one.time, one.node, one.meaning) == (said.time, said.node, said.meaning)
+            and (one.time, one.node, one.meaning) == (described.time, described.node, described.meaning)
         )
-        return next(same, said)
+        return next(same, described)
 
     def _get_anomaly_operations(self, anomaly: Anomaly) -> list[Operation]:
         found = [self._operations[m.op] for m in anomaly.story if m.op in self._operations]
@@ -364,12 +367,12 @@ class _TimelineBuilder:
         if operation.outcome != "ok" or operation.completion is None:
             return []
         found = [
-            said
-            for said in _select_events_in_time_range(
+            described
+            for described in _select_events_in_time_range(
                 self._said.get(subject, ()), operation.start, operation.completion.time
             )
-            if isinstance(said.meaning, RequestServed)
-            and (operation.f in READS) <= (not said.meaning.changed)
+            if isinstance(described.meaning, RequestServed)
+            and (operation.f in READS) <= (not described.meaning.changed)
         ]
         if self._hosts and isinstance(operation.process, int) and self._slots:
             return [
@@ -393,11 +396,11 @@ class _TimelineBuilder:
             for o in self._history.operations
             if o.f == "add" and str(o.invoke.key) == subject and o.start <= end
         ]
-        said = _select_events_up_to_time(self._said.get(subject, ()), end)
+        described = _select_events_up_to_time(self._said.get(subject, ()), end)
         return counters.explain_counter_anomaly(
             name,
             made,
-            said,
+            described,
             _select_events_up_to_time(self._reloads, end),
             self._is_address_of_operation_client,
         )
@@ -426,42 +429,45 @@ class _TimelineBuilder:
         back: dict[tuple[str, str, bool], list[DescribedEvent]] = {}
         """Restarts that lost data, by (value before, value after, whether a client had read the earlier value)."""
         within = _select_events_in_time_range(self._said.get(subject, ()), start, end)
-        times = Counter(said.text for said in within)
-        for said in within:
-            if isinstance(said.meaning, RecordsRemoved):
-                gone = [str(offset) for offset in offsets if said.meaning.contains_offset(offset)]
+        times = Counter(described.text for described in within)
+        for described in within:
+            if isinstance(described.meaning, RecordsRemoved):
+                gone = [str(offset) for offset in offsets if described.meaning.contains_offset(offset)]
                 if gone:
-                    text = f"{said.text} (this removes offset {' and '.join(gone)})"
+                    text = f"{described.text} (this removes offset {' and '.join(gone)})"
                     # Every replica removes the same records. Only the first removal is essential.
-                    what = (said.minor, *map(tuple, said.meaning.offsets))
+                    what = (described.minor, *map(tuple, described.meaning.offsets))
                     weight = COLOUR if what in removed else ESSENTIAL
                     removed.add(what)
-                    beats.append(RankedEntry(TimelineEntry(said.time, text, node=said.node), weight))
+                    beats.append(
+                        RankedEntry(TimelineEntry(described.time, text, node=described.node), weight)
+                    )
                 else:
-                    removing.append(_convert_event_to_timeline_step(said, COLOUR))
+                    removing.append(_convert_event_to_timeline_step(described, COLOUR))
             elif not isinstance(
-                said.meaning, ValueStored | RequestServed | Transacts | IncrementForwarded | IncrementApplied
-            ) and not (self._program and said.minor):
-                kept = isinstance(said.meaning, Holds) and not said.meaning.elected
-                usual = times[said.text] >= ROUTINE_EVENT_COUNT
+                described.meaning,
+                ValueStored | RequestServed | Transacts | IncrementForwarded | IncrementApplied,
+            ) and not (self._program and described.minor):
+                kept = isinstance(described.meaning, Holds) and not described.meaning.elected
+                usual = times[described.text] >= ROUTINE_EVENT_COUNT
                 beats.append(
                     _convert_event_to_timeline_step(
-                        said, COLOUR if said.minor or aside or kept or usual else TELLING
+                        described, COLOUR if described.minor or aside or kept or usual else TELLING
                     )
                 )
         if not any(beat.weight == ESSENTIAL for beat in beats):
             beats += removing
-        for said in _select_events_in_time_range(self._reloads, start, end):
-            assert isinstance(said.meaning, StateReloaded)
+        for described in _select_events_in_time_range(self._reloads, start, end):
+            assert isinstance(described.meaning, StateReloaded)
             before, now = (
-                self._get_replica_value(subject, said.node, said.time - 1),
-                said.meaning.kept.get(subject, ""),
+                self._get_replica_value(subject, described.node, described.time - 1),
+                described.meaning.kept.get(subject, ""),
             )
             if before != now:
-                read = bool(before) and did_return_value(self._said.get(subject, ()), said.node, before)
-                back.setdefault((before, now, read), []).append(said)
+                read = bool(before) and did_return_value(self._said.get(subject, ()), described.node, before)
+                back.setdefault((before, now, read), []).append(described)
         for (before, now, read), nodes in back.items():
-            who = join_names_as_english_list([said.node for said in nodes])
+            who = join_names_as_english_list([described.node for described in nodes])
             starts, has, it = ("restarts", "has", "it") if len(nodes) == 1 else ("restart", "have", "they")
             text = f"{who} {starts} and {has} {now or 'no value'} for {subject}; {it} had {before or 'no value'} before"
             if read:
@@ -474,21 +480,23 @@ class _TimelineBuilder:
         """Return timeline steps for replicas that went back to a version that they had already replaced."""
         beats: list[RankedEntry] = []
         had: dict[str, list[str]] = {}
-        for said in sorted((*self._said.get(subject, ()), *self._reloads), key=lambda one: one.time):
-            if said.time > end:
+        for described in sorted((*self._said.get(subject, ()), *self._reloads), key=lambda one: one.time):
+            if described.time > end:
                 break
-            if isinstance(said.meaning, StateReloaded):
-                had[said.node] = [said.meaning.kept.get(subject, "")]
-            elif isinstance(said.meaning, ValueStored):
-                what, before = said.meaning.what, had.setdefault(said.node, [])
+            if isinstance(described.meaning, StateReloaded):
+                had[described.node] = [described.meaning.kept.get(subject, "")]
+            elif isinstance(described.meaning, ValueStored):
+                what, before = described.meaning.what, had.setdefault(described.node, [])
                 if (
-                    said.meaning.versioned
+                    described.meaning.versioned
                     and what in before[:-1]
                     and what != before[-1]
-                    and said.time >= start
+                    and described.time >= start
                 ):
-                    text = f"{said.node} reverts {subject} from {before[-1] or 'no value'} to {what}"
-                    beats.append(RankedEntry(TimelineEntry(said.time, text, node=said.node), ESSENTIAL))
+                    text = f"{described.node} reverts {subject} from {before[-1] or 'no value'} to {what}"
+                    beats.append(
+                        RankedEntry(TimelineEntry(described.time, text, node=described.node), ESSENTIAL)
+                    )
                 before.append(what)
         return beats
 
@@ -497,14 +505,14 @@ class _TimelineBuilder:
         values (siblings) of a key.
         """
         had: dict[str, str] = {}
-        for said in self._said.get(subject, ()):
-            if not isinstance(said.meaning, ValueStored):
+        for described in self._said.get(subject, ()):
+            if not isinstance(described.meaning, ValueStored):
                 continue
-            what, before = said.meaning.what, had.get(said.node, "")
+            what, before = described.meaning.what, had.get(described.node, "")
             if str(value) in SIBLING.findall(before) and str(value) not in SIBLING.findall(what):
-                text = f"{said.node} changes {subject} from {before} to {what}"
-                return [RankedEntry(TimelineEntry(said.time, text, node=said.node), ESSENTIAL)]
-            had[said.node] = what
+                text = f"{described.node} changes {subject} from {before} to {what}"
+                return [RankedEntry(TimelineEntry(described.time, text, node=described.node), ESSENTIAL)]
+            had[described.node] = what
         return []
 
     def _find_hanging_transactions(self, subject: str) -> list[RankedEntry]:
@@ -514,29 +522,31 @@ class _TimelineBuilder:
         return [
             RankedEntry(
                 TimelineEntry(
-                    said.time, f"{said.text}, and never commits or aborts the transaction", node=said.node
+                    described.time,
+                    f"{described.text}, and never commits or aborts the transaction",
+                    node=described.node,
                 )
             )
-            for said in self._said.get(subject, ())
-            if isinstance(said.meaning, Transacts)
-            and said.meaning.stage == "ongoing"
-            and self._ended.get(said.meaning.id, -1) < said.time
+            for described in self._said.get(subject, ())
+            if isinstance(described.meaning, Transacts)
+            and described.meaning.stage == "ongoing"
+            and self._ended.get(described.meaning.id, -1) < described.time
         ]
 
     def _get_replica_value(self, subject: str, node: str, time: int) -> str:
         return get_replica_value_at_time(subject, self._said.get(subject, ()), self._reloads, node, time)
 
 
-def _convert_event_to_timeline_step(said: DescribedEvent, weight: int) -> RankedEntry:
-    return RankedEntry(TimelineEntry(said.time, said.text, node=said.node), weight)
+def _convert_event_to_timeline_step(described: DescribedEvent, weight: int) -> RankedEntry:
+    return RankedEntry(TimelineEntry(described.time, described.text, node=described.node), weight)
 
 
 def _select_events_in_time_range(
-    said: Sequence[DescribedEvent], start: int, end: int
+    described: Sequence[DescribedEvent], start: int, end: int
 ) -> Sequence[DescribedEvent]:
     """Return the events with `start <= time <= end`. The input must be sorted by time."""
-    first = bisect_right(said, start - 1, key=lambda one: one.time)
-    return said[first : bisect_right(said, end, key=lambda one: one.time)]
+    first = bisect_right(described, start - 1, key=lambda one: one.time)
+    return described[first : bisect_right(described, end, key=lambda one: one.time)]
 
 
 def _iter_record_offsets(operations: Sequence[Operation]) -> Iterator[int]:
@@ -553,8 +563,8 @@ def _iter_record_offsets(operations: Sequence[Operation]) -> Iterator[int]:
             yield from (int(shown[key][0]) for key in sorted(keys & shown.keys()))
 
 
-def _select_events_up_to_time(said: Iterable[DescribedEvent], end: int) -> list[DescribedEvent]:
-    return sorted((one for one in said if one.time <= end), key=lambda one: one.time)
+def _select_events_up_to_time(described: Iterable[DescribedEvent], end: int) -> list[DescribedEvent]:
+    return sorted((one for one in described if one.time <= end), key=lambda one: one.time)
 
 
 def _is_consumer_group_operation(operation: Operation) -> bool:

@@ -446,11 +446,11 @@ class Injector:
 
 
 def _evidence_fields(links: Sequence[Link], evidence: Evidence) -> dict[str, Any]:
-    told: dict[str, Any] = {"verified": evidence.verified}
+    fields: dict[str, Any] = {"verified": evidence.verified}
     if links:
-        told["links"] = [list(link) for link in links]
+        fields["links"] = [list(link) for link in links]
     if evidence.detail:
-        told["detail"] = evidence.detail
+        fields["detail"] = evidence.detail
     if evidence.files:
-        told["files"] = [dict(file) for file in evidence.files]
-    return told
+        fields["files"] = [dict(file) for file in evidence.files]
+    return fields

@@ -17,8 +17,8 @@ def extract_fencing_token(answer: Any, asked: Any = None) -> int | float | None:
     Return None if there is no token, or if the result only echoes the request value `asked`.
     """
     if isinstance(answer, Mapping | Fields):
-        said = dict(answer)
-        return next((extract_fencing_token(said[name]) for name in _NAMES if name in said), None)
+        fields = dict(answer)
+        return next((extract_fencing_token(fields[name]) for name in _NAMES if name in fields), None)
     if asked is not None and str(answer) == str(asked):
         return None
     if isinstance(answer, str) and re.fullmatch("[0-9]+", answer):

@@ -81,8 +81,8 @@ class Recorder:
             self._release_process_id_for_reuse(whose, process)
             raise
         except BaseException as error:
-            told = f"{type(error).__name__}: {error}"
-            self._writer.append(process, "info", f, key=key, value=value, error=told)
+            reason = f"{type(error).__name__}: {error}"
+            self._writer.append(process, "info", f, key=key, value=value, error=reason)
             raise
         if f in _RESULT_REQUIRED and not call.is_told:
             # A dequeue may have removed an unknown element, so the outcome is indeterminate.

@@ -54,14 +54,14 @@ def draw_history(history: History, proof: Collection[int]) -> list[str]:
     names = [f"process {operation.process}" for operation in shown]
     words = [_describe_operation(operation) for operation in shown]
     lines = []
-    for operation, name, said in zip(shown, names, words, strict=True):
+    for operation, name, label in zip(shown, names, words, strict=True):
         begin = step * places[operation.invoke.index]
         ended = operation.completion if operation.outcome != "info" else None
         end = whole if ended is None else step * places[ended.index]
         bar = f"{' ' * begin}|{'-' * (end - begin - 1)}{'…' if ended is None else '|'}"
         mark = ">" if operation in proving else " "
         lines.append(
-            f"{mark} {name:<{max(map(len, names))}}  {said:<{max(map(len, words))}}  {bar}{_OUTCOMES.get(operation.outcome, '')}"
+            f"{mark} {name:<{max(map(len, names))}}  {label:<{max(map(len, words))}}  {bar}{_OUTCOMES.get(operation.outcome, '')}"
         )
     return lines
 
@@ -73,12 +73,12 @@ def _get_event_indices(operation: Operation) -> set[int]:
 def _describe_operation(operation: Operation) -> str:
     asked, answer = operation.invoke.value, operation.value
     if operation.f == "txn" and operation.completion is not None:
-        told = f"T{operation.completion.index} {_format_value(asked if answer is None else answer)}"
+        text = f"T{operation.completion.index} {_format_value(asked if answer is None else answer)}"
     else:
-        told = operation.f if operation.invoke.key is None else f"{operation.f} {operation.invoke.key}"
-        told += "" if asked is None else f" {_format_value(asked)}"
-        told += f" → {_format_value(answer)}" if operation.outcome == "ok" and answer != asked else ""
-    return told if len(told) <= _LONGEST else f"{told[: _LONGEST - 1]}…"
+        text = operation.f if operation.invoke.key is None else f"{operation.f} {operation.invoke.key}"
+        text += "" if asked is None else f" {_format_value(asked)}"
+        text += f" → {_format_value(answer)}" if operation.outcome == "ok" and answer != asked else ""
+    return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"
 
 
 def _format_value(value: Any) -> str:

@@ -59,12 +59,12 @@ def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, .
     left_out = TimelineEntry(
         ordered[dropped[0]].moment.time, f"… {count} less important events after this point are omitted"
     )
-    told = [
+    entries = [
         left_out if place == dropped[0] else ordered[place].moment
         for place in range(len(ordered))
         if place in kept or place == dropped[0]
     ]
-    return tuple(told)
+    return tuple(entries)
 
 
 def _deduplicate_entries(beats: Iterable[RankedEntry]) -> list[RankedEntry]:
@@ -81,20 +81,20 @@ def _merge_rapidly_repeated_entries(ordered: Sequence[RankedEntry]) -> list[Rank
     """Replace rapid repetitions of the same timeline entry with one entry that shows their count. Entries
     that prove the anomaly are never merged.
     """
-    told: list[RankedEntry] = []
+    merged: list[RankedEntry] = []
     last: dict[str, tuple[int, int, int]] = {}
-    """For each text: its position in `told`, the time of its last occurrence, and its count."""
+    """For each text: its position in `merged`, the time of its last occurrence, and its count."""
     for beat in ordered:
         text, time = beat.moment.text, beat.moment.time
         place, before, times = last.get(text, (0, 0, 0))
         if not times or beat.weight == ESSENTIAL or time - before > REPEAT_WINDOW_NS:
-            last[text] = len(told), time, 1
-            told.append(beat)
+            last[text] = len(merged), time, 1
+            merged.append(beat)
             continue
         last[text] = place, time, times + 1
-        again = msgspec.structs.replace(told[place].moment, text=f"{text} ({times + 1} times)")
-        told[place] = msgspec.structs.replace(told[place], moment=again)
-    return told
+        again = msgspec.structs.replace(merged[place].moment, text=f"{text} ({times + 1} times)")
+        merged[place] = msgspec.structs.replace(merged[place], moment=again)
+    return merged
 
 
 def _collapse_repeats(ordered: Sequence[RankedEntry]) -> list[RankedEntry]:
@@ -105,17 +105,17 @@ def _collapse_repeats(ordered: Sequence[RankedEntry]) -> list[RankedEntry]:
     for place, beat in enumerate(ordered):
         if beat.weight != ESSENTIAL:
             places.setdefault(beat.moment.text, []).append(place)
-    between = {place for said in places.values() for place in said[1:-1]}
-    told = []
+    between = {place for positions in places.values() for place in positions[1:-1]}
+    kept = []
     for place, beat in enumerate(ordered):
-        said = places.get(beat.moment.text, [])
-        if len(said) > 2 and place == said[0]:
-            until = ordered[said[-2]].moment.time / 1e9
-            text = f"{beat.moment.text} ({len(said) - 1} times, until {until:.3f} s)"
+        positions = places.get(beat.moment.text, [])
+        if len(positions) > 2 and place == positions[0]:
+            until = ordered[positions[-2]].moment.time / 1e9
+            text = f"{beat.moment.text} ({len(positions) - 1} times, until {until:.3f} s)"
             beat = msgspec.structs.replace(beat, moment=msgspec.structs.replace(beat.moment, text=text))
         if place not in between:
-            told.append(beat)
-    return told
+            kept.append(beat)
+    return kept
 
 
 def fault_entries(

@@ -90,10 +90,10 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode]) -> None:
 def detect_version(*command: str) -> str:
     """Run a command and return the first version number in its output, or an empty string."""
     try:
-        said = subprocess.run(command, capture_output=True, text=True, timeout=VERSION_S).stdout
+        output = subprocess.run(command, capture_output=True, text=True, timeout=VERSION_S).stdout
     except (OSError, subprocess.TimeoutExpired):
         return ""
-    found = re.search(r"\d+(\.\d+)+", said)
+    found = re.search(r"\d+(\.\d+)+", output)
     return found[0] if found else ""
 
 
@@ -161,8 +161,8 @@ async def poll_node_and_emit_state_changes(node: ExternalNode, events: NodeEvent
                 for event in looked:
                     events.write_event(get_event_kind(type(event)), event.fields())
             elif looked is not None:
-                said = looked.fields() if isinstance(looked, Event) else looked
-                if said != last:
-                    last = dict(said)
+                fields = looked.fields() if isinstance(looked, Event) else looked
+                if fields != last:
+                    last = dict(fields)
                     events.write_event(STATE, last)
         await asyncio.sleep(POLL_INTERVAL_S)

@@ -139,12 +139,12 @@ async def verify_clock_offset(system: System, cluster: Cluster, node: str, *, of
     try:
         # Give the supervisor time to apply the new offset.
         await asyncio.sleep(APPLY_DELAY_S)
-        said = await system.read_wall_clock(cluster, node)
+        clock = await system.read_wall_clock(cluster, node)
     except (OSError, DefiniteFailure) as error:
         return Evidence(None, f"{node} did not report its time: {type(error).__name__}: {error}")
-    if said is None:
+    if clock is None:
         return Evidence(None, f"{node} has no way to report its time")
-    ahead_s = said - time.time()
+    ahead_s = clock - time.time()
     return Evidence(
         abs(ahead_s - offset_ms / 1000) <= TOLERANCE_S, f"the clock of {node} is {ahead_s:+.3f} s ahead"
     )

@@ -18,10 +18,10 @@ def main() -> None:
     left: dict[str, str] = {}
     for line in sys.stdin:
         with contextlib.suppress(ValueError):
-            told = json.loads(line)
-            left.pop(told["of"], None)
-            if "undo" in told:
-                left[told["of"]] = told["undo"]
+            message = json.loads(line)
+            left.pop(message["of"], None)
+            if "undo" in message:
+                left[message["of"]] = message["undo"]
     for command in left.values():
         subprocess.run(command, shell=True, check=False, stdin=subprocess.DEVNULL)
 

@@ -30,8 +30,8 @@ class UndoWatchdog:
                 bufsize=0,
             )
         assert self._process.stdin is not None
-        told = {"of": of, "undo": undo} if undo else {"of": of}
-        self._process.stdin.write(json.dumps(told).encode() + b"\n")
+        message = {"of": of, "undo": undo} if undo else {"of": of}
+        self._process.stdin.write(json.dumps(message).encode() + b"\n")
 
     def set_undo_module(self, of: str, module: str, *arguments: str) -> None:
         """Register a Python module to run as the undo command."""

@@ -45,16 +45,16 @@ def space_out_app_faults(schedule: Schedule, copies: Collection[str] = ()) -> Sc
     left_alone: list[tuple[int, int]] = []
     free = 0
     for at_ms, fault in zip([fault.at_ms for fault in own], _interleave_faults(own), strict=True):
-        told = _move_fault_to_start_time(fault, max(at_ms, free), end)
-        if told is None:
+        moved = _move_fault_to_start_time(fault, max(at_ms, free), end)
+        if moved is None:
             continue
-        if named and spared and told.selector == f"one-of({PROGRAM}s)":
-            told = msgspec.structs.replace(told, selector=spared[0])
-        free = told.at_ms + max(told.duration_ms or 0, SESSION_EXPIRY_MS) + RESUME_WORK_MS
-        placed.append(told)
+        if named and spared and moved.selector == f"one-of({PROGRAM}s)":
+            moved = msgspec.structs.replace(moved, selector=spared[0])
+        free = moved.at_ms + max(moved.duration_ms or 0, SESSION_EXPIRY_MS) + RESUME_WORK_MS
+        placed.append(moved)
         if _keeps_process_alive(fault):
-            left_alone.append((told.at_ms, free))
-    placed += [told for fault in others if (told := _move_to_free_time(fault, left_alone, end)) is not None]
+            left_alone.append((moved.at_ms, free))
+    placed += [moved for fault in others if (moved := _move_to_free_time(fault, left_alone, end)) is not None]
     return Schedule(tuple(sorted(placed, key=_get_fault_start_ms)))
 
 

@@ -54,8 +54,8 @@ def _reject_inapplicable_option(
     """
     instead = [judge.suggest_alternative(name, context) for judge in judges]
     if instead and all(instead):
-        told = name if name.startswith("--") else f"--set {name}"
-        raise UserError(f"{told} has no effect with {who}: {instead[0]}")
+        option = name if name.startswith("--") else f"--set {name}"
+        raise UserError(f"{option} has no effect with {who}: {instead[0]}")
 
 
 def _list_models_using_option(option: str) -> list[str]:

@@ -42,16 +42,16 @@ def convert_config_data_to_type(given: Any, kind: type[T], at: str = "") -> T:
         message, _, place = str(error).partition(" - at `$")
         place = place.rstrip("`")
         if unknown := re.search(r"unknown field `(.+)`", message):
-            told = str(
+            problem = str(
                 make_unknown_name_error("key", unknown[1], _list_valid_config_keys_at_path(kind, place))
             )
         elif missing := re.search(r"missing required field `(.+)`", message):
-            told = f"'{missing[1]}' is missing"
+            problem = f"'{missing[1]}' is missing"
         else:
-            told = re.sub(r"`(\w+)`", lambda name: TYPE_DESCRIPTIONS.get(name[1], name[1]), message)
-            told = re.sub(r">= (\d+)$", r">= \1 (at least \1)", told[0].lower() + told[1:])
+            problem = re.sub(r"`(\w+)`", lambda name: TYPE_DESCRIPTIONS.get(name[1], name[1]), message)
+            problem = re.sub(r">= (\d+)$", r">= \1 (at least \1)", problem[0].lower() + problem[1:])
         place = f"{at}{place}".removeprefix(".")
-        raise UserError(f"{place}: {told}" if place else told) from None
+        raise UserError(f"{place}: {problem}" if place else problem) from None
 
 
 def parse_duration_ms(text: str, option: str = "--time-limit") -> int:

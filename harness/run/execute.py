@@ -252,8 +252,8 @@ def check_and_explain(
         )
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
-    told = (event.fields.get("version") for event in recording.events if event.kind == STARTED)
-    result.versions = tuple(dict.fromkeys(str(version) for version in told if version))
+    versions = (event.fields.get("version") for event in recording.events if event.kind == STARTED)
+    result.versions = tuple(dict.fromkeys(str(version) for version in versions if version))
     return result
 
 

@@ -408,13 +408,13 @@ class Runner:
         except TimeoutError:
             down = [name for name in cluster.members if not cluster.running(name)]
             shown = (down or cluster.members)[0]
-            said = await cluster.last_lines(shown)
+            log_tail = await cluster.last_lines(shown)
             raise UserError(
                 f"system '{self._plan.spec.system}' was not ready after {timeout_ms / 1000:g} s"
                 + (f"; not running: {', '.join(down)}" if down else "")
                 + (f" ({self._plan.system.lacking})" if self._plan.system.lacking else "")
                 + ": check the node logs in the run directory, or increase --set ready.timeout.ms"
-                + (f"; last lines of the log of {shown}:\n{said}" if said else "")
+                + (f"; last lines of the log of {shown}:\n{log_tail}" if log_tail else "")
             ) from None
 
     async def _set_up_workload(self, test: Test) -> None:

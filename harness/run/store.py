@@ -85,8 +85,8 @@ def remove_unstarted_run(folder: Path) -> None:
     The directory is kept if it has any output, such as a node log that explains the failure.
     """
     asked = (SPEC, SCHEDULE, Path(read_run_spec(folder).system).name)
-    told = [file for file in folder.rglob("*") if file.is_file() and file.name not in asked]
-    if not any(file.stat().st_size for file in told):
+    files = [file for file in folder.rglob("*") if file.is_file() and file.name not in asked]
+    if not any(file.stat().st_size for file in files):
         remove_run_directory(folder)
 
 

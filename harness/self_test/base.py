@@ -276,19 +276,19 @@ class AdapterSelfTest:
             if (await self._write_key(slot, key, old)).kind != "ok":
                 continue
             for expected, wanted, sets in ((old, new, True), (old, other, False)):
-                said = await self._run_call_on_client_host(
+                response = await self._run_call_on_client_host(
                     slot, client.compare_and_set(key, expected, wanted)
                 )
                 held = (await self._read_key(slot, key)).value
-                if said.kind == "unknown":
+                if response.kind == "unknown":
                     return Finding(
-                        f"compare_and_set at {self._get_node_assigned_to_client(slot)}: {said.why}",
+                        f"compare_and_set at {self._get_node_assigned_to_client(slot)}: {response.why}",
                         good=False,
                     )
-                if (said.kind == "ok" and said.value) != sets or held != new:
+                if (response.kind == "ok" and response.value) != sets or held != new:
                     return Finding(
                         f"compare_and_set at {self._get_node_assigned_to_client(slot)} from {expected} to {wanted}, with current value {old if sets else new}, "
-                        f"returned {said.value!r}, and get then returned {held!r}: compare_and_set must write only if the current value equals the expected one, and must return whether it wrote",
+                        f"returned {response.value!r}, and get then returned {held!r}: compare_and_set must write only if the current value equals the expected one, and must return whether it wrote",
                         good=False,
                     )
             return Finding("compare_and_set writes only if the expected value matches")
@@ -306,14 +306,14 @@ class AdapterSelfTest:
         # Use a separate client for the write, because the reads block the others.
         writer = self._system.client(self._capability, self._cluster, self._hosts[0], self._config)
         key, number = f"{self._prefix}-cut", next(self._numbers)
-        put, *heard = await asyncio.gather(
+        put, *reads = await asyncio.gather(
             self._run_call_on_client_host(0, self._means.write(writer, key, number)),
             *(self._read_key(slot, f"{self._prefix}-0") for slot, _ in pairs),
         )
         await writer.close()
         for slot, at in pairs:
             await self._cluster.heal(self._hosts[slot], at)
-        astray = [at for (_, at), outcome in zip(pairs, heard, strict=True) if outcome.kind == "ok"]
+        astray = [at for (_, at), outcome in zip(pairs, reads, strict=True) if outcome.kind == "ok"]
         if astray:
             return Finding(
                 f"{self._read} at {astray[0]} succeeds although its client is cut off from {astray[0]}: connect to the node "

@@ -28,14 +28,14 @@ async def check_role_function(
     if role is None:
         return None
     settings = {setting.name: config[setting.name] for setting in adapter.settings if setting.name in config}
-    said: dict[str, list[str]] = {}
+    nodes_by_role: dict[str, list[str]] = {}
     for name in list_client_facing_nodes(cluster):
         address = await get_node_address_for_client_host(cluster, name, cluster.topology.clients[0])
         node, thread = Node(name, address.host, address.port, settings), DedicatedThread(f"role of {name}")
         try:
             async with asyncio.timeout(ANSWER_S):
                 asked = role(node) if inspect.iscoroutinefunction(role) else thread.call(role, node)
-                said.setdefault(str(await asked), []).append(name)
+                nodes_by_role.setdefault(str(await asked), []).append(name)
         except Exception as error:
             why = f"{type(error).__name__}: {error}" if str(error) else f"no response within {ANSWER_S:g} s"
             at = find_user_line_in_traceback(error)
@@ -44,10 +44,10 @@ async def check_role_function(
             )
         finally:
             thread.stop()
-    told = ", ".join(f"{word} for {' and '.join(nodes)}" for word, nodes in sorted(said.items()))
-    if any(word.lower() in LEADER_ROLES for word in said):
-        return Finding(f"role returns {told}")
+    summary = ", ".join(f"{word} for {' and '.join(nodes)}" for word, nodes in sorted(nodes_by_role.items()))
+    if any(word.lower() in LEADER_ROLES for word in nodes_by_role):
+        return Finding(f"role returns {summary}")
     return Finding(
-        f"role returns {told}: faults can target a leader only if its role is one of {', '.join(sorted(LEADER_ROLES))}",
+        f"role returns {summary}: faults can target a leader only if its role is one of {', '.join(sorted(LEADER_ROLES))}",
         good=None,
     )

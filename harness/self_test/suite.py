@@ -86,8 +86,8 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         if plan.driver is not None:
             return await check_driver(plan.driver, plan.system, capabilities, cluster, config)
         adapter = getattr(plan.system, "adapter", None)
-        told = None if adapter is None else await check_role_function(adapter, cluster, config)
-        found = [] if told is None else [told]
+        role_result = None if adapter is None else await check_role_function(adapter, cluster, config)
+        found = [] if role_result is None else [role_result]
         for capability in capabilities:
             trial = LockSelfTest if capability == "locks" else AdapterSelfTest
             found += await trial(plan.system, cluster, config, capability).run_checks()

@@ -27,8 +27,8 @@ def patch_datetime(wall_ns: WallClock) -> None:
         ns = wall_ns()
         if ns is None:
             return _get_unpatched_datetime_method(0, cls)(tz)
-        told = cls.fromtimestamp(ns // 10**9, tz or datetime.UTC).replace(microsecond=ns // 1000 % 10**6)
-        return told if tz is not None else told.replace(tzinfo=None)
+        moment = cls.fromtimestamp(ns // 10**9, tz or datetime.UTC).replace(microsecond=ns // 1000 % 10**6)
+        return moment if tz is not None else moment.replace(tzinfo=None)
 
     def simulated_utcnow(cls: Any) -> Any:
         return _get_unpatched_datetime_method(1, cls)() if wall_ns() is None else simulated_now(cls)

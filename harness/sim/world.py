@@ -91,8 +91,8 @@ class World:
         if power_lost:
             process.host.powered = False
         connections = self.network.close_sockets_of_dead_process(process, power_lost=power_lost)
-        for tell in process.on_death:
-            tell()
+        for callback in process.on_death:
+            callback()
         process.on_death.clear()
         return connections
 

@@ -44,9 +44,9 @@ class CheckResult(Result, frozen=True, kw_only=True):
 
 
 def make_check_result(result: Result, history: History, mapping: MappingReport | None = None) -> CheckResult:
-    said = {name: getattr(result, name) for name in result.__struct_fields__}
+    fields = {name: getattr(result, name) for name in result.__struct_fields__}
     answer = CheckResult(
-        **said,
+        **fields,
         picture=tuple(draw_first_violation(history, result.anomalies)),
         mapping=mapping or MappingReport(),
     )

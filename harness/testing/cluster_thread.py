@@ -174,14 +174,14 @@ class ClusterThread:
         validate_fault_definition(fault, self.plan.topology, self.plan.system.view(self.plan.topology))
         resolve_plan(msgspec.structs.replace(self.plan.spec, schedule=Schedule((fault,)), config={}))
         await self._injector.begin(position, fault)
-        told = next(
+        record = next(
             op for op in reversed(self.writer.ops) if op.process == NEMESIS and op.value["fault"] == position
         )
-        if told.type != "ok" or told.value["verified"] is False:
+        if record.type != "ok" or record.value["verified"] is False:
             raise UserError(
-                f"{kind} {fault.selector} did not take effect: {told.error or told.value.get('detail')}"
+                f"{kind} {fault.selector} did not take effect: {record.error or record.value.get('detail')}"
             )
-        hit = tuple(told.value["targets"])
+        hit = tuple(record.value["targets"])
         self._broken[position] = tuple(dict.fromkeys((*nodes, *hit)))
         return hit
 

@@ -74,8 +74,10 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
     """Explain the anomalies when `assert chaos_harness.check(history, model=…).verdict == "valid"` fails."""
     judging = sys.modules.get("chaos_harness.harness.testing.check_result")
-    told = judging.explain_verdict_comparison(left, right) if op == "==" and judging is not None else None
-    return None if told is None else [f"{str(left)!r} == {str(right)!r}", "", *told]
+    explanation = (
+        judging.explain_verdict_comparison(left, right) if op == "==" and judging is not None else None
+    )
+    return None if explanation is None else [f"{str(left)!r} == {str(right)!r}", "", *explanation]
 
 
 @pytest.fixture

@@ -76,11 +76,11 @@ def _run_in_subprocess(spec: Spec, out: str | Path | None) -> RunResult:
             check=False,
         )
         if done.returncode != 0:
-            said = done.stderr.decode(errors="replace").strip()
-            why = said.rpartition("\n")[2]
+            stderr = done.stderr.decode(errors="replace").strip()
+            why = stderr.rpartition("\n")[2]
             if why.startswith(USER_ERROR_PREFIX):
                 raise UserError(why.removeprefix(USER_ERROR_PREFIX))
-            raise RuntimeError(f"the run was aborted with exit code {done.returncode}:\n{said}")
+            raise RuntimeError(f"the run was aborted with exit code {done.returncode}:\n{stderr}")
         folder = Path(msgspec.json.decode(done.stdout)["dir"])
         return store.read_result(folder, RunResult)
 

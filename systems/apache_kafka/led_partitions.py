@@ -34,9 +34,9 @@ class LeaderMonitor:
             for each in topic.partitions:
                 name = f"{topic.name}/{each.partition_index}"
                 in_sync, replicas = ([names[i] for i in ids] for ids in (each.isr_nodes, each.replica_nodes))
-                said = (each.leader_id, each.leader_epoch, sorted(in_sync), replicas)
+                state = (each.leader_id, each.leader_epoch, sorted(in_sync), replicas)
                 if (
-                    self._node.update_if_changed(name, said)
+                    self._node.update_if_changed(name, state)
                     and names.get(each.leader_id) == self._node.file.name
                 ):
                     since_ms = time.monotonic_ns() // 1_000_000

@@ -53,14 +53,14 @@ class KafkaNode(JavaNode):
             listeners["CONTROLLER"] = file.ports["quorum"].listen
         copies = {f"{topic}.replication.factor": config["replication.factor"] for topic in INTERNAL}
         in_sync = {f"{topic}.min.isr": config["min.insync.replicas"] for topic in INTERNAL[1:]}
-        told = (
+        properties = (
             {"advertised.listeners": f"PLAINTEXT://{format_address(file.peers[file.name])}"}
             if self._serves
             else {}
         )
         return {
             **get_setting_values(file, tuple(setting for setting in KAFKA if setting.name not in FEATURES)),
-            **(copies | in_sync | told),
+            **(copies | in_sync | properties),
             "process.roles": config["process.roles"] if self._serves else "controller",
             "node.id": topology.get_node(file.name).id,
             "controller.quorum.voters": ",".join(voters),

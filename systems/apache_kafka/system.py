@@ -79,8 +79,8 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         """Return True if every broker reports that all brokers are in service and all replicas are in
         sync.
         """
-        said = await query_broker_health(cluster)
-        return all(each is not None and each.all_in_service and each.all_in_sync for each in said)
+        health = await query_broker_health(cluster)
+        return all(each is not None and each.all_in_service and each.all_in_sync for each in health)
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None

@@ -30,11 +30,11 @@ def read_servers_file(file: str) -> tuple[ExternalServer, ...]:
     if not file:
         return ()
     try:
-        told = read_toml(Path(file).expanduser())
+        content = read_toml(Path(file).expanduser())
     except UserError as error:
         raise UserError(f"--servers {error}") from None
-    tables = told.pop("servers", None)
-    if told or not isinstance(tables, list) or not tables:
+    tables = content.pop("servers", None)
+    if content or not isinstance(tables, list) or not tables:
         raise UserError(
             f"--servers {file}: expected a [[servers]] table for each server that faults may target"
         )

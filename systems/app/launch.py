@@ -79,7 +79,7 @@ def build_app_environment_variables(config: Mapping[str, Any], places: Mapping[s
     lines.
     """
     output = "OUTPUT_TOPIC" if get_output_kind(config) is OutputKind.TOPICS else "OUTPUT_ADDRESS"
-    told = dict.fromkeys(BOOTSTRAP, places["bootstrap"]) | {
+    variables = dict.fromkeys(BOOTSTRAP, places["bootstrap"]) | {
         "GROUP_ID": places["group"],
         "INPUT_TOPIC": places["input"],
         output: places["output"],
@@ -90,7 +90,7 @@ def build_app_environment_variables(config: Mapping[str, Any], places: Mapping[s
         **dict.fromkeys(("PORT", "SERVER_PORT"), places.get("port", "")),
         "STATE_DIR": places["state_dir"],
     }
-    return {"PYTHONUNBUFFERED": "1"} | {name: value for name, value in told.items() if value}
+    return {"PYTHONUNBUFFERED": "1"} | {name: value for name, value in variables.items() if value}
 
 
 def build_app_command(config: Mapping[str, Any], places: Mapping[str, str]) -> Sequence[str]:

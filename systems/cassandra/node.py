@@ -68,12 +68,12 @@ class CassandraNode(JavaNode):
             for how, names in JDK_INTERNALS.items()
             for each in names
         ]
-        told = {
+        fields = {
             "config": f"file://{self.data}/cassandra.yaml",
             "storagedir": self.data,
             "foreground": "yes",
         } | FAST_START_PROPERTIES
-        properties = [f"-Dcassandra.{name}={value}" for name, value in told.items()]
+        properties = [f"-Dcassandra.{name}={value}" for name, value in fields.items()]
         return self.build_java_command(
             *insides, *properties, "org.apache.cassandra.service.CassandraDaemon", memory_mb=512
         )

@@ -55,8 +55,8 @@ class MemcachedRegister(CachedRegister):
     async def keep(self, key: str, entry: Entry, replaced: str) -> bool:
         data, how = json.dumps(entry), "cas" if replaced else "add"
         command = f"{how} {key} 0 0 {len(data)} {replaced}".rstrip()
-        (said,) = await self._send_command(key, f"{command}\r\n{data}\r\n", "")
-        return said == "STORED"
+        (reply,) = await self._send_command(key, f"{command}\r\n{data}\r\n", "")
+        return reply == "STORED"
 
     async def _send_command(self, key: str, request: str, end: str) -> list[str]:
         """Send a command and return the response lines, up to and including the first that starts with

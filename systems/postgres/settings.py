@@ -49,15 +49,15 @@ SETTINGS: tuple[Setting, ...] = (
 
 
 def describe_guarantees(config: Mapping[str, Any]) -> str:
-    told = ISOLATION_GUARANTEES[str(config["isolation"])]
+    guarantee = ISOLATION_GUARANTEES[str(config["isolation"])]
     if config["reads"] == "standby":
-        told = STANDBY_GUARANTEES.get(str(config["isolation"]), told)
-        told += "; a standby's reads may be stale, and may see independent transactions in another order (long fork)"
+        guarantee = STANDBY_GUARANTEES.get(str(config["isolation"]), guarantee)
+        guarantee += "; a standby's reads may be stale, and may see independent transactions in another order (long fork)"
     if config["synchronous_commit"] == "off":
-        told += "; a crash may lose acknowledged commits"
+        guarantee += "; a crash may lose acknowledged commits"
     if config["standby"] == STREAMING and not does_commit_wait_for_standby(config):
-        told += "; a failover may lose acknowledged commits"
-    return told
+        guarantee += "; a failover may lose acknowledged commits"
+    return guarantee
 
 
 def does_commit_wait_for_standby(config: Mapping[str, Any]) -> bool:

@@ -81,11 +81,11 @@ class PostgresSystem(ExternalSystem):
                 database=DATABASE,
                 ssl=False,
             )
-            said = await connection.fetchval("SELECT extract(epoch FROM clock_timestamp())")
+            seconds = await connection.fetchval("SELECT extract(epoch FROM clock_timestamp())")
             await connection.close()
         except (asyncpg.PostgresError, asyncpg.InterfaceError) as error:
             raise ConnectionError(str(error)) from None
-        return float(said)
+        return float(seconds)
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if all servers accept connections, exactly one is the primary, and the standby has

@@ -44,10 +44,10 @@ class Connection:
             case b"+":
                 return text.decode()
             case b"-":
-                code, _, said = text.decode().partition(" ")
+                code, _, message = text.decode().partition(" ")
                 if code == "UNAVAILABLE":
-                    raise DefiniteFailure(said)
-                raise StoreError(f"{code} {said}")
+                    raise DefiniteFailure(message)
+                raise StoreError(f"{code} {message}")
             case b":":
                 return int(text)
             case b"$":

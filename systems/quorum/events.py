@@ -137,10 +137,10 @@ class ReadAnswered(Event, tag="read-answered"):
     """The number of responses that the settings require (R)."""
 
     def describe(self, node: str) -> str:
-        told = join_names_as_english_list(
+        names = join_names_as_english_list(
             [f"{replica} has {holds or 'nothing'}" for replica, holds in self.found.items()]
         )
-        return f"{node} answers a read of {self.key} from these responses: {told}{_format_missing_responses(self.silent)}"
+        return f"{node} answers a read of {self.key} from these responses: {names}{_format_missing_responses(self.silent)}"
 
     def get_meaning(self, node: str) -> Meaning:
         return RequestServed(self.client, self.found, changed=False)

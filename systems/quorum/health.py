@@ -23,13 +23,13 @@ async def wait_until_serving(cluster: Cluster) -> None:
     """
     while True:
         states = await _query_health_of_all_nodes(cluster)
-        told = [s for s in states if s is not None]
-        led = {number for s in told for number in s.leads}
-        if len(told) == len(states) and len({s.epoch for s in told}) == 1:
-            members = set(told[0].members)
+        reported = [s for s in states if s is not None]
+        led = {number for s in reported for number in s.leads}
+        if len(reported) == len(states) and len({s.epoch for s in reported}) == 1:
+            members = set(reported[0].members)
             if all(
                 not s.changing and set(s.alive) == members and (len(led) == s.ranges or not s.serving)
-                for s in told
+                for s in reported
             ):
                 return
         await asyncio.sleep(POLL_S)

@@ -82,42 +82,46 @@ def make_violation_finder(events: Sequence[NodeEvent]) -> Callable[[str], Protoc
     def find_violation_for_key(key: str) -> ProtocolViolation | None:
         concerned = heapq.merge(of_all_keys, by_key.get(key, ()))
         return _find_first_protocol_violation(
-            [(event, told) for _, event in concerned if (told := decode_event(event, _KINDS)) is not None]
+            [
+                (event, decoded)
+                for _, event in concerned
+                if (decoded := decode_event(event, _KINDS)) is not None
+            ]
         )
 
     return find_violation_for_key
 
 
-def _find_first_protocol_violation(said: _Said) -> ProtocolViolation | None:
+def _find_first_protocol_violation(events: _Said) -> ProtocolViolation | None:
     return (
-        _dropped_hint(said)
-        or _abandoned_hint(said)
-        or _find_hint_replayed_as_new_write(said)
-        or _empty_disk_read(said)
-        or _find_decreasing_timestamp(said)
-        or _find_reused_write_id(said)
-        or _reused_sequence(said)
-        or _replay_after_snapshot(said)
-        or _find_invalid_vote(said)
-        or _find_response_without_quorum(said)
-        or _missed_difference(said)
+        _dropped_hint(events)
+        or _abandoned_hint(events)
+        or _find_hint_replayed_as_new_write(events)
+        or _empty_disk_read(events)
+        or _find_decreasing_timestamp(events)
+        or _find_reused_write_id(events)
+        or _reused_sequence(events)
+        or _replay_after_snapshot(events)
+        or _find_invalid_vote(events)
+        or _find_response_without_quorum(events)
+        or _missed_difference(events)
     )
 
 
-def _abandoned_hint(said: _Said) -> ProtocolViolation | None:
+def _abandoned_hint(events: _Said) -> ProtocolViolation | None:
     """Find a node that left the ring while it still held a hint for another node.
 
     The ring may only be handed over once the leaving node has no hints. This can only be checked if
     `replica.reports` is on.
     """
-    if not any(isinstance(told, WriteAcknowledged) for _, told in said):
+    if not any(isinstance(decoded, WriteAcknowledged) for _, decoded in events):
         return None
     kept: dict[str, dict[str, int]] = {}
     """Holder -> hint target -> ring epoch in which the hint was stored."""
     ring = 0
-    for event, told in said:
+    for event, decoded in events:
         node = event.node
-        match told:
+        match decoded:
             case HintStored(target):
                 kept.setdefault(node, {}).setdefault(target, ring)
             case HintReplayed(target) | HintHandedOn(target) | HintExpired(target) | HintForgotten(target):
@@ -140,7 +144,7 @@ def _abandoned_hint(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_hint_replayed_as_new_write(said: _Said) -> ProtocolViolation | None:
+def _find_hint_replayed_as_new_write(events: _Said) -> ProtocolViolation | None:
     """Find a hint that was delivered with a new version. A hint must keep the version of the original
     write.
     """
@@ -149,8 +153,8 @@ def _find_hint_replayed_as_new_write(said: _Said) -> ProtocolViolation | None:
     acknowledged: set[str] = set()
     kept: dict[str, tuple[NodeEvent, str, str, set[str]]] = {}
     """Node -> its latest `CellKept` event, value and version, and the earlier versions of that value."""
-    for event, told in said:
-        match told:
+    for event, decoded in events:
+        match decoded:
             case WriteAcknowledged(holds=holds):
                 acknowledged.add(holds)
             case CellKept(holds=holds) if holds.endswith(")"):
@@ -175,11 +179,11 @@ def _find_hint_replayed_as_new_write(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _empty_disk_read(said: _Said) -> ProtocolViolation | None:
+def _empty_disk_read(events: _Said) -> ProtocolViolation | None:
     """Find a replica that lost its disk and served a read before it had fetched its ranges again."""
     blank: dict[str, NodeEvent] = {}
-    for event, told in said:
-        match told:
+    for event, decoded in events:
+        match decoded:
             case NodeStarted(blank=True):
                 blank[event.node] = event
             case RangesFetched():
@@ -193,14 +197,14 @@ def _empty_disk_read(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _dropped_hint(said: _Said) -> ProtocolViolation | None:
+def _dropped_hint(events: _Said) -> ProtocolViolation | None:
     """Find a hint that was deleted before it was delivered, transferred to another node or expired."""
     settled: Counter[tuple[str, str]] = Counter()
-    for event, told in said:
+    for event, decoded in events:
         node = event.node
-        match told:
+        match decoded:
             case HintReplayed() | HintHandedOn() | HintExpired():
-                settled[node, told.target] += 1
+                settled[node, decoded.target] += 1
             case HintForgotten(target) if not settled[node, target]:
                 return ProtocolViolation(
                     f"{node} deleted its hint for {target} before {target} had received it", (event,)
@@ -210,12 +214,14 @@ def _dropped_hint(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_decreasing_timestamp(said: _Said) -> ProtocolViolation | None:
+def _find_decreasing_timestamp(events: _Said) -> ProtocolViolation | None:
     """Find a write whose timestamp is lower than that of the previous write from the same coordinator,
     with no restart of the coordinator in between.
     """
     writes = [
-        (told.stamp, event) for event, told in said if isinstance(told, WriteAcknowledged) and told.stamp
+        (decoded.stamp, event)
+        for event, decoded in events
+        if isinstance(decoded, WriteAcknowledged) and decoded.stamp
     ]
     writes.sort(key=lambda write: write[0])
     for ((run, _, earlier), first), ((same, _, later), second) in pairwise(writes):
@@ -226,13 +232,13 @@ def _find_decreasing_timestamp(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_reused_write_id(said: _Said) -> ProtocolViolation | None:
+def _find_reused_write_id(events: _Said) -> ProtocolViolation | None:
     """Find two writes of a key with the same dot (actor ID and counter), which must identify a write
     uniquely.
     """
     named: dict[str, tuple[str, NodeEvent]] = {}
-    for event, told in said:
-        for dot, value in told.dots.items() if isinstance(told, WriteAcknowledged) else ():
+    for event, decoded in events:
+        for dot, value in decoded.dots.items() if isinstance(decoded, WriteAcknowledged) else ():
             other, before = named.setdefault(dot, (value, event))
             if other != value:
                 actor = dot.partition(":")[0].partition("-")[0]
@@ -242,32 +248,32 @@ def _find_reused_write_id(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _reused_sequence(said: _Said) -> ProtocolViolation | None:
+def _reused_sequence(events: _Said) -> ProtocolViolation | None:
     """Find two additions to a counter that have the same replica ID and sequence number. One of them is
     lost when replicas merge their counters.
     """
     counted: dict[tuple[str, int], tuple[NodeEvent, AdditionCounted]] = {}
-    for event, told in said:
-        if not isinstance(told, AdditionCounted):
+    for event, decoded in events:
+        if not isinstance(decoded, AdditionCounted):
             continue
-        before, other = counted.setdefault((told.actor, told.number), (event, told))
+        before, other = counted.setdefault((decoded.actor, decoded.number), (event, decoded))
         if before is event:
             continue
         if before.node == event.node:
-            clause = f"{event.node} added {other.amount} and {told.amount} to the same total: the {other.amount} is lost"
+            clause = f"{event.node} added {other.amount} and {decoded.amount} to the same total: the {other.amount} is lost"
         else:
             clause = (
-                f"{before.node} added {other.amount} and {event.node} added {told.amount} under the same actor and sequence number: "
+                f"{before.node} added {other.amount} and {event.node} added {decoded.amount} under the same actor and sequence number: "
                 "a merge keeps only one of the two"
             )
         return ProtocolViolation(clause, (before, event))
     return None
 
 
-def _replay_after_snapshot(said: _Said) -> ProtocolViolation | None:
+def _replay_after_snapshot(events: _Said) -> ProtocolViolation | None:
     """Find a node that replayed a commit log that its snapshot already included."""
-    for event, told in said:
-        if isinstance(told, CoveredLogReplayed):
+    for event, decoded in events:
+        if isinstance(decoded, CoveredLogReplayed):
             clause = (
                 f"{event.node} replayed log records that its snapshot already included, applying them twice"
             )
@@ -275,19 +281,21 @@ def _replay_after_snapshot(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _find_invalid_vote(said: _Said) -> ProtocolViolation | None:
+def _find_invalid_vote(events: _Said) -> ProtocolViolation | None:
     """Find a vote that violates Raft's rules in the Raft group that stores the key under investigation.
     Nothing is found unless an event identifies that group.
     """
-    ranges = {told.range for _, told in said if isinstance(told, LeaderAnswered)}
+    ranges = {decoded.range for _, decoded in events if isinstance(decoded, LeaderAnswered)}
     return find_vote_violation(
-        (event, told) for event, told in said if isinstance(told, RangeVote) and told.range in ranges
+        (event, decoded)
+        for event, decoded in events
+        if isinstance(decoded, RangeVote) and decoded.range in ranges
     )
 
 
-def _find_response_without_quorum(said: _Said) -> ProtocolViolation | None:
-    for event, told in said:
-        match told:
+def _find_response_without_quorum(events: _Said) -> ProtocolViolation | None:
+    for event, decoded in events:
+        match decoded:
             case WriteAcknowledged(stored=by, wanted=wanted) if len(by) < wanted:
                 what = "acknowledged a write"
             case ReadAnswered(found=by, wanted=wanted) if len(by) < wanted:
@@ -302,14 +310,14 @@ def _find_response_without_quorum(said: _Said) -> ProtocolViolation | None:
     return None
 
 
-def _missed_difference(said: _Said) -> ProtocolViolation | None:
+def _missed_difference(events: _Said) -> ProtocolViolation | None:
     """Find two nodes that still hold different versions of a register after an anti-entropy round between
     them.
 
     A register that changed during the round is ignored. So are runs with a ring change, in which the two
     nodes may not both be replicas.
     """
-    if any(isinstance(told, RingChanged) and told.change for _, told in said):
+    if any(isinstance(decoded, RingChanged) and decoded.change for _, decoded in events):
         return None
     had: dict[str, tuple[str, int]] = {}
     """Node -> its value and the time at which it was stored."""
@@ -318,10 +326,10 @@ def _missed_difference(said: _Said) -> ProtocolViolation | None:
     renewed: set[str] = set()
     """Nodes whose value changed after an anti-entropy round."""
     suspects: list[tuple[NodeEvent, str, str, str]] = []
-    for event, told in said:
+    for event, decoded in events:
         if suspects and event.time > suspects[0][0].time + _EVENT_SKEW_NS:
             break
-        match told:
+        match decoded:
             case CellKept(holds=holds):
                 if event.node in compared:
                     compared.remove(event.node)

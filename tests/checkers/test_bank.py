@@ -28,12 +28,12 @@ def test_every_anomaly_has_a_history_that_shows_it_and_one_that_is_close() -> No
     assert {p.name.split("--")[0] for p in files if ".valid" in p.name} == set(BankChecker.anomalies)
 
 
-def test_who_saw_what_and_how_much_there_is() -> None:
+def test_violation_names_the_reader_and_the_total() -> None:
     [anomaly] = BankChecker().check(read_history(HALF), CheckContext()).anomalies
     assert "process 1 read a total of 17, expected 20: a0 has 7, a1 has 10" in anomaly.summary
 
 
-def test_the_configuration_says_how_much_there_is() -> None:
+def test_total_comes_from_the_configuration() -> None:
     """Also where the first reader was already wrong."""
     config = {"bank.accounts": 2, "bank.balance": 9}
     result = BankChecker().check(read_history(HALF), CheckContext(config=config))
@@ -67,7 +67,7 @@ def test_a_read_that_is_no_balance(tmp_path: Path, value: Any) -> None:
         BankChecker().check(read_history(path), CheckContext())
 
 
-def test_a_bank_that_was_read_once_is_told_beside_others() -> None:
+def test_single_read_is_noted_with_other_banks() -> None:
     def read(key: str) -> list[dict[str, Any]]:
         asked = {"process": 0, "type": "invoke", "f": "read", "key": key}
         return [asked, {**asked, "type": "ok", "value": {"a": 1, "b": 9}}]

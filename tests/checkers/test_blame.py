@@ -77,7 +77,7 @@ def test_a_setting_does_not_excuse_what_it_cannot_cause() -> None:
     assert blame("lost-write", QUIET, context(isolation_level="read_uncommitted")) is Blame.SERVER
 
 
-def test_a_mistake_that_is_switched_on_excuses_nobody_else() -> None:
+def test_injected_bug_excuses_no_other_component() -> None:
     bugs = frozenset({"truncate-to-hw"})
     assert blame("lost-write", QUIET, context(bugs)) is Blame.SERVER
     assert blame("lost-write", QUIET, context(bugs, acks="1")) is Blame.CONFIGURATION
@@ -91,7 +91,7 @@ def power_losses(*events: tuple[str, str, int]) -> History:
     )
 
 
-def test_more_power_losses_at_once_than_promised_are_the_configurations() -> None:
+def test_more_power_losses_at_once_than_guaranteed_are_the_configurations() -> None:
     together = power_losses(
         ("power", "b1", 0), ("power", "b2", 1), ("restart", "b1", 0), ("restart", "b2", 1)
     )
@@ -146,7 +146,7 @@ def faults(*kinds: tuple[str, str]) -> History:
         ("divergence", {"anti.entropy.interval.ms": 0}),
     ],
 )
-def test_a_store_that_is_told_to_is_not_to_blame(anomaly: str, changed: dict[str, Any]) -> None:
+def test_configured_behaviour_is_not_a_server_bug(anomaly: str, changed: dict[str, Any]) -> None:
     assert blame(anomaly, QUIET, store(**changed)) is Blame.CONFIGURATION
     assert blame(anomaly, QUIET, store()) is Blame.SERVER
 
@@ -246,7 +246,7 @@ def test_a_key_that_was_spread_is_the_applications_whatever_else_is_set() -> Non
     assert found.blame is Blame.WORKLOAD
 
 
-def test_what_was_stored_without_a_cause_opens() -> None:
+def test_stored_result_without_a_cause_opens() -> None:
     stored = b'{"name":"lost-write","summary":"x","ops":[1],"blame":"configuration"}'
     found = msgspec.json.decode(stored, type=Anomaly)
     assert (found.blame, found.cause, found.permitted_by) == (Blame.CONFIGURATION, None, None)

@@ -119,7 +119,7 @@ def test_a_mistake_of_the_server_is_excused_by_no_setting(system: str) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("system", ["broker", "quorum"])
-def test_a_mistake_of_the_settings_is_told_with_its_setting(system: str) -> None:
+def test_misconfiguration_names_its_setting(system: str) -> None:
     unnamed = {
         entry.name
         for entry in registry.load("systems", system).catalogue

@@ -105,7 +105,7 @@ def test_transactions_are_their_operations_in_order() -> None:
         (((1, "w", "x", 1), (2, "w", "x", 1), (2, "r", "x", 1)), "written twice"),
     ],
 )
-def test_too_thin_to_tell(steps: tuple[Step, ...], reason: str) -> None:
+def test_too_few_operations(steps: tuple[Step, ...], reason: str) -> None:
     result = CausalChecker().check(history(*steps), CheckContext())
     assert result.verdict is Verdict.UNKNOWN
     assert result.reason is not None
@@ -173,7 +173,7 @@ def agree(steps: list[Step]) -> None:
 
 
 @pytest.mark.parametrize("pattern", [name for name, (found, _) in CASES.items() if found])
-def test_a_history_without_keys_is_told_without_them(pattern: str) -> None:
+def test_history_without_keys_is_described_without_keys(pattern: str) -> None:
     steps = [(process, kind, None, value) for process, kind, _, value in CASES[pattern][1]]
     anomalies = CausalChecker().check(history(*steps), CheckContext()).anomalies
     assert anomalies

@@ -105,9 +105,7 @@ def test_only_a_log_that_lost_something_is_accused(reset_is_told: bool) -> None:
         ({"log.cleanup.policy": "compact"}, "valid"),
     ],
 )
-def test_the_configuration_says_where_consumers_begin_and_what_is_removed(
-    config: Event, verdict: str
-) -> None:
+def test_start_position_and_retention_come_from_the_configuration(config: Event, verdict: str) -> None:
     events = [
         {"process": process, "type": type, "f": f, "key": key, "value": value, "offset": offset}
         for process, f, key, value, offset in ((0, "send", "x", "a", 0), (0, "send", "x", "b", 1))

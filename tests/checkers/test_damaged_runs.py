@@ -102,7 +102,7 @@ def test_a_record_is_gone_that_had_been_polled(produced: History, rng: random.Ra
     assert found <= {"vanished-read", "lost-write"}
 
 
-def test_a_record_stands_there_twice(produced: History, rng: random.Random) -> None:
+def test_duplicated_record(produced: History, rng: random.Random) -> None:
     damaged = append_to_final(produced, rng.choice(final_records(produced, "orders")))
     assert names(LogChecker(), damaged) == {"duplicate"}
 
@@ -118,7 +118,7 @@ def test_two_records_of_one_producer_are_swapped(produced: History, rng: random.
     assert names(LogChecker(), damaged) & {"nonmonotonic-send", "int-nonmonotonic-send"}
 
 
-def test_one_reader_is_told_something_else(produced: History, rng: random.Random) -> None:
+def test_readers_disagree(produced: History, rng: random.Random) -> None:
     polls = [op for op in produced if op.f == "poll" and op.type == "ok" and op.value]
     chosen = rng.choice(polls)
     other = next(r[2] for r in final_records(produced, chosen.value[0][0]) if r[2] != chosen.value[0][2])

@@ -115,7 +115,7 @@ def test_a_repeated_request_can_cause_a_nonlinearizable_history() -> None:
     assert Cause.REPEATED in get_anomaly_definition("nonlinearizable").causes
 
 
-def test_the_first_line_says_that_nothing_was_tested(tmp_path: Path) -> None:
+def test_first_line_reports_that_nothing_was_tested(tmp_path: Path) -> None:
     failures = "0 begins write 1; 0 fails; 1 begins read; 1 crashes"
     done = run_check(tmp_path, told(failures), "--model", "register")
     assert done.exit_code == 0

@@ -49,7 +49,7 @@ def test_the_sentence_names_record_place_witness_and_share() -> None:
     assert anomaly.ops == (2, 3, 9)
 
 
-def test_the_story_has_faults_and_events_of_the_partition() -> None:
+def test_the_timeline_has_faults_and_events_of_the_partition() -> None:
     history = with_fault(read_history(LOST), begins=5, ends=7)
     fields = {"partition": "orders/0", "was": 3, "end": 1}
     events = (

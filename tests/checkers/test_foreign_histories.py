@@ -32,7 +32,7 @@ def judged(path: Path, **options: Any) -> Result:
 
 
 @pytest.mark.parametrize("path", FILES, ids=[f"{p.parent.name}/{p.stem}" for p in FILES])
-def test_history_is_judged_as_its_name_says(path: Path) -> None:
+def test_history_has_the_verdict_in_its_name(path: Path) -> None:
     result = judged(path)
     verdict = path.name.split(".")[-2]
     assert result.verdict == verdict, (result.reason, [a.summary for a in result.anomalies])
@@ -50,7 +50,7 @@ def test_history_is_judged_as_its_name_says(path: Path) -> None:
         ("log/aborted-read--of-a-transaction-that-failed", {"isolation.level": "read_uncommitted"}),
     ],
 )
-def test_what_the_configuration_accounts_for_is_none(name: str, config: dict[str, str]) -> None:
+def test_configuration_accounts_for_the_anomaly(name: str, config: dict[str, str]) -> None:
     path = Path(__file__).parent / "histories" / "foreign" / f"{name}.invalid.edn"
     assert chaos_harness.check(path, model="kafka").verdict == "invalid"
     assert chaos_harness.check(path, model="kafka", config=config).verdict == "valid"
@@ -113,7 +113,7 @@ def test_an_unknown_operation_is_named_with_the_nearest_known_one(
         (done("generate"), {"model": "unique-ids"}),
     ],
 )
-def test_what_a_checker_cannot_follow_is_named(event: list[Event], options: dict[str, Any]) -> None:
+def test_unsupported_operation_is_named(event: list[Event], options: dict[str, Any]) -> None:
     with pytest.raises(UserError, match="operation with index 2"):
         chaos_harness.check([*done(event[0]["f"], type="fail"), *event], **options)
 
@@ -129,12 +129,12 @@ def test_what_a_checker_cannot_follow_is_named(event: list[Event], options: dict
         ),
     ],
 )
-def test_keys_stand_everywhere_or_nowhere(events: list[Event], sentence: str) -> None:
+def test_keys_are_on_all_operations_or_none(events: list[Event], sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         chaos_harness.check(events, model="register")
 
 
-def test_what_files_may_hold_may_stand_in_a_test() -> None:
+def test_events_in_memory_accept_the_file_forms() -> None:
     rows = [
         {"client": 0, "op": "write", "value": 1, "start": 1, "end": 2},
         {"client": 0, "op": "write", "value": 2, "start": 3, "end": 4},
@@ -144,7 +144,7 @@ def test_what_files_may_hold_may_stand_in_a_test() -> None:
     assert not chaos_harness.check([*rows[:2], {**rows[2], "start": 4.5}], model="register")
 
 
-def test_who_acknowledges_what_it_dequeued_takes_it_once() -> None:
+def test_acknowledged_dequeue_counts_once() -> None:
     once = [*done("enqueue", 1), *done("dequeue", None, 1), *done("ack", 1), *done("dequeue")]
     assert chaos_harness.check(once, checker="total-queue")
     assert not chaos_harness.check([*once[:6], *done("ack", 1, process=1)], checker="total-queue")
@@ -163,7 +163,7 @@ def test_who_acknowledges_what_it_dequeued_takes_it_once() -> None:
         ("", "the text '', which was never written"),
     ],
 )
-def test_what_a_recorder_wrote_down_otherwise_is_no_phantom(answer: Any, sentence: str) -> None:
+def test_differently_recorded_value_is_not_a_phantom(answer: Any, sentence: str) -> None:
     with pytest.raises(UserError, match=f"index 2: 'read' returned {sentence}"):
         chaos_harness.check([*done("write", 1), *done("read", None, answer)], model="register")
     events = [*done("txn", [["w", "x", 1]]), *done("txn", [["r", "x", None]], [["r", "x", answer]])]
@@ -185,7 +185,7 @@ def test_what_a_recorder_wrote_down_otherwise_is_no_phantom(answer: Any, sentenc
         ("write", "read", [1], {"checker": "causal"}),
     ],
 )
-def test_rows_of_one_column_are_no_elements_of_nobody(
+def test_single_column_rows_are_not_phantoms(
     put: str, take: str, answer: Any, options: dict[str, str]
 ) -> None:
     with pytest.raises(UserError, match=f"index 2: '{take}' returned (a list|a map|the text)"):
@@ -206,7 +206,7 @@ def test_a_checker_that_is_asked_for_as_a_model_is_named(model: str) -> None:
         chaos_harness.check(done("add", 1), model=model)
 
 
-def test_what_certainly_did_not_happen_need_not_be_known() -> None:
+def test_failed_operation_need_not_be_supported() -> None:
     events = [*done("write", 1), *done("incr", 1, type="fail"), *done("read", None, 1)]
     assert chaos_harness.check(events, model="register").verdict == "valid"
 
@@ -219,7 +219,7 @@ def test_an_unknown_operation_can_be_left_out() -> None:
 
 
 @pytest.mark.parametrize("options", [{"model": "register"}, {"checker": "sessions"}])
-def test_a_write_that_may_have_happened_has_to_say_what_it_wrote(options: dict[str, Any]) -> None:
+def test_indeterminate_write_needs_a_value(options: dict[str, Any]) -> None:
     events = [*done("write", None, 1), *done("write", process=1, type="info"), *done("read", None, 2)]
     with pytest.raises(UserError, match="index 2: 'write' has no value"):
         chaos_harness.check(events, **options)
@@ -234,7 +234,7 @@ def test_a_short_history_fits_with_a_remark_and_proves_nothing_when_strict() -> 
     )
 
 
-def test_what_was_left_undecided_never_fits() -> None:
+def test_undecided_model_is_not_suggested() -> None:
     """A value that was written twice leaves causal consistency open."""
     events = [*done("write", 1), *done("write", 1, process=1), *done("read", None, 1, process=2)]
     assert chaos_harness.check(events, checker="causal").verdict == "unknown"
@@ -253,7 +253,7 @@ def test_an_initial_number_comes_back_as_text_too() -> None:
         assert chaos_harness.check(done("read", None, "7"), initial=7, **options).verdict == "valid"
 
 
-def test_texts_that_were_taken_for_numbers_are_told() -> None:
+def test_numeric_strings_are_noted() -> None:
     events = [*done("add", 1), *done("read", None, ["1"])]
     assert 'read back as strings, such as "1"' in str(chaos_harness.check(events, checker="set").reason)
 
@@ -268,14 +268,14 @@ def test_locks_that_are_named_in_the_value_are_several() -> None:
 
 @pytest.mark.parametrize("options", [{"checker": "lock"}, {"model": "mutex"}, {"model": "lock"}])
 @pytest.mark.parametrize(("yes", "no"), [("true", '"false"'), ("1", "0"), ("null", '"busy"')])
-def test_who_was_perhaps_refused_a_lock_holds_none(options: dict[str, str], yes: str, no: str) -> None:
+def test_possibly_rejected_acquire_holds_no_lock(options: dict[str, str], yes: str, no: str) -> None:
     with pytest.raises(UserError, match=r"index 2: '.*' is ok but returned .*[.] If it was rejected"):
         chaos_harness.check(told(f"0 lock -> {yes}; 1 lock -> {no}; 0 unlock; 1 lock -> {yes}"), **options)
     assert chaos_harness.check(told("0 lock -> 0; 1 lock -> 1"), **options).verdict == "invalid"
 
 
 @pytest.mark.parametrize("options", [{"model": "register"}, {"checker": "sessions"}])
-def test_what_stands_for_an_answer_that_never_came_is_no_value(options: dict[str, str]) -> None:
+def test_placeholder_for_a_missing_result_is_not_a_value(options: dict[str, str]) -> None:
     """As `:timed-out`, where all others say `[key, value]`."""
     events = [*done("write", ["x", 1]), *done("write", ["x", 2], "timed-out", 1, "info")]
     events += [*done("read", ["x", None], "timed-out", 2, "fail"), *done("read", ["x", None], ["x", 2], 3)]
@@ -305,7 +305,7 @@ def test_a_word_for_nothing_that_a_failed_operation_gave_is_an_anomaly(
 
 
 @pytest.mark.parametrize("said", [[], [["append", "x", 1]]])
-def test_who_crashed_halfway_may_have_written_all(said: Any) -> None:
+def test_crashed_transaction_may_have_written_everything(said: Any) -> None:
     events = done("txn", [["append", "x", 1], ["append", "x", 2]], said, type="info")
     for seen, verdict in (([1, 2], "valid"), ([2, 1], "invalid")):
         read = done("txn", [["r", "x", None]], [["r", "x", seen]], 1)
@@ -319,7 +319,7 @@ def test_two_holders_that_may_have_two_locks_are_no_verdict(options: dict[str, s
         chaos_harness.check(told("0 acquire a; 1 acquire b"), **options)
 
 
-def test_the_evidence_has_the_initial_value_as_it_stood_in_the_history() -> None:
+def test_evidence_keeps_the_recorded_initial_value() -> None:
     stale = told('0 txn [["w","x",1]]; 1 txn [["r","x",null]] -> [["r","x",0]]')
     [found] = chaos_harness.check(stale, model="rw-register", initial=0).anomalies
     assert "T3 read x = 0;" in found.summary
@@ -361,7 +361,7 @@ def test_keys_and_values_are_found_in_maps_and_in_what_is_asked(events: list[Eve
 
 @pytest.mark.parametrize("numbered", [False, True])
 @pytest.mark.parametrize("name", ["result", "register"])
-def test_what_stands_in_another_field_is_found_or_named(tmp_path: Path, name: str, numbered: bool) -> None:
+def test_value_in_another_field_is_found_or_named(tmp_path: Path, name: str, numbered: bool) -> None:
     events = [*done("write", 1), *done("write", 2), *done("read", None, 1)]
     for index, event in enumerate(events):
         event |= {"index": index, "time": index} if numbered else {}
@@ -389,7 +389,7 @@ def test_what_stands_in_another_field_is_found_or_named(tmp_path: Path, name: st
         {"fault": 1, "targets": ["n1"], "links": [1]},
     ],
 )
-def test_what_a_nemesis_of_others_says_is_no_matter(tmp_path: Path, value: Any) -> None:
+def test_external_nemesis_events_are_ignored(tmp_path: Path, value: Any) -> None:
     """It may have the names that faults have here."""
     faults = [
         {"process": "nemesis", "type": kind, "f": f, "value": value}
@@ -416,7 +416,7 @@ def test_what_a_nemesis_of_others_says_is_no_matter(tmp_path: Path, value: Any) 
         ('0 txn [["r","x",null]] -> [["r","x",0]]; 0 txn [["w","x",1]]', {"model": "rw-register"}),
     ],
 )
-def test_who_reads_a_0_of_nobody_is_told_of_the_beginning(events: str, options: dict[str, Any]) -> None:
+def test_read_of_unwritten_zero_suggests_an_initial_value(events: str, options: dict[str, Any]) -> None:
     [found] = chaos_harness.check(told(events), **options).anomalies
     assert found.summary.endswith("(if 0 is the initial value, pass --initial 0)")
     assert chaos_harness.check(told(events), initial=0, **options)

@@ -43,7 +43,7 @@ def test_every_anomaly_has_a_history_that_shows_it_and_one_that_is_close() -> No
     assert any(".unknown" in p.name for p in files)
 
 
-def test_what_at_least_once_allows_is_no_violation_and_exactly_once_excludes_it() -> None:
+def test_at_least_once_permits_what_exactly_once_forbids() -> None:
     allowed = judged(REPEATED)
     assert allowed.verdict is Verdict.VALID
     assert [(a.name, a.allowed, a.blame) for a in allowed.anomalies] == [
@@ -56,7 +56,7 @@ def test_what_at_least_once_allows_is_no_violation_and_exactly_once_excludes_it(
     ]
 
 
-def test_an_application_that_bears_no_repetition_is_told_of_one() -> None:
+def test_repetition_is_reported_if_not_tolerated() -> None:
     result = judged(REPEATED, group__once=True)
     assert result.verdict is Verdict.INVALID
     assert [(a.name, a.allowed, a.blame) for a in result.anomalies] == [
@@ -247,7 +247,7 @@ def test_small_histories_against_the_definitions(rng: random.Random) -> None:
     )
 
 
-def test_by_which_commit_a_group_went_back_is_told_and_what_was_read_in_words() -> None:
+def test_regression_names_the_commit_and_the_fetch() -> None:
     """Process 2, whose turn began before the other's, has its commit acknowledged after that one's."""
 
     def turn(generation: int, committed: int | None, **more: Any) -> dict[str, Any]:
@@ -273,7 +273,7 @@ def test_by_which_commit_a_group_went_back_is_told_and_what_was_read_in_words() 
     assert any(text.startswith("process 3 consume → offset 67 of e/0: ok") for text in told)
 
 
-def test_a_member_that_died_is_told_with_what_it_had_and_how_far_it_was() -> None:
+def test_dead_member_is_shown_with_its_assignment_and_position() -> None:
     now = iter(range(1, 100))
     writer = HistoryWriter(None, lambda: next(now))
     writer.append(4, "invoke", "consume", extra={"plan": "crash"})

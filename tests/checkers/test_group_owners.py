@@ -51,7 +51,7 @@ def test_between_two_owners_and_behind_the_last_one() -> None:
     }
 
 
-def test_who_died_owns_nothing_and_who_lives_owns_to_the_end() -> None:
+def test_ownership_ends_with_death_or_the_run() -> None:
     found = history(
         (1, 0, 200, "ok", moves((100.0, "+", "e/0"), (100.0, "+", "e/1"))),
         (1, 201, 500, "info", {}),
@@ -68,6 +68,6 @@ def test_two_at_once_leave_no_gap() -> None:
     assert find_ownership_gaps([(0.0, 1.0), (2.0, 4.0)], 12.0) == [(1.0, 2.0), (4.0, 12.0)]
 
 
-def test_a_history_that_tells_no_moves_measures_none() -> None:
+def test_history_without_moves_has_no_measurement() -> None:
     found = compute_group_metrics(history((1, 0, 400, "ok", {})), EffectStore((), None))
     assert (found["without_an_owner"], found["pauses_without_an_owner"]) == ({}, {})

@@ -61,7 +61,7 @@ def test_the_fewest_that_contradict_each_other_are_shown() -> None:
 @pytest.mark.parametrize(
     ("type", "verdict"), [("ok", Verdict.INVALID), ("fail", Verdict.VALID), ("info", Verdict.VALID)]
 )
-def test_who_asks_again_goes_on_holding_it(type: str, verdict: Verdict) -> None:
+def test_reacquire_extends_the_lease(type: str, verdict: Verdict) -> None:
     """Renewed at 8 ms, the lease of process 0 outlasts its first term."""
     events = [
         (0, 0, "invoke", "acquire"),
@@ -77,7 +77,7 @@ def test_who_asks_again_goes_on_holding_it(type: str, verdict: Verdict) -> None:
 
 
 @pytest.mark.parametrize(("let_go", "verdict"), [(13, Verdict.VALID), (17, Verdict.INVALID)])
-def test_whoever_is_told_that_he_has_it_again_has_it_then(let_go: int, verdict: Verdict) -> None:
+def test_granted_reacquire_holds_from_then(let_go: int, verdict: Verdict) -> None:
     """Process 0 may have lost the lock, which does not run out, after it began to ask anew."""
     events = [
         (0, 0, "invoke", "acquire"),
@@ -118,7 +118,7 @@ def test_too_many_orders_are_unknown_with_their_number(monkeypatch: pytest.Monke
     )
 
 
-def test_what_the_model_of_leases_does_not_ask() -> None:
+def test_lease_model_ignores_other_properties() -> None:
     """To the model, the lock that process 1 was given had run out; it is told no term."""
     events = [
         (0, 0, "invoke", "acquire"),

@@ -18,7 +18,7 @@ from tests.seeds import examples, seeds
 
 @examples(150)
 @given(st.randoms(use_true_random=False), st.integers(5, 120))
-def test_log_checker_is_silent_on_produce(rng: random.Random, steps: int) -> None:
+def test_log_checker_finds_nothing_in_produce(rng: random.Random, steps: int) -> None:
     result = LogChecker().check(produce_history(rng, steps), CheckContext())
     assert result.verdict is not Verdict.INVALID, [a.summary for a in result.anomalies]
     assert not result.anomalies
@@ -26,7 +26,7 @@ def test_log_checker_is_silent_on_produce(rng: random.Random, steps: int) -> Non
 
 @examples(150)
 @given(st.randoms(use_true_random=False), st.integers(5, 150))
-def test_both_checkers_are_silent_on_eos(rng: random.Random, steps: int) -> None:
+def test_both_checkers_find_nothing_in_eos(rng: random.Random, steps: int) -> None:
     history = eos_history(rng, steps)
     for checker in (LogChecker(), ExactlyOnceChecker()):
         result = checker.check(history, CheckContext())

@@ -36,7 +36,7 @@ CASES: list[tuple[str, Callable[..., model.Asked], str | None]] = [
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("config", [{}, STRICT], ids=["as-is", "strict"])
 @pytest.mark.parametrize(("name", "choose", "final"), CASES, ids=[f"{c[0]}-{c[1].__name__}" for c in CASES])
-def test_a_store_that_keeps_its_promises(
+def test_a_store_that_keeps_its_guarantees(
     name: str, choose: Callable[..., model.Asked], final: str | None, config: dict[str, Any]
 ) -> None:
     checker: Checker = registry.load("checkers", name)

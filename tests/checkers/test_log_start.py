@@ -63,9 +63,7 @@ def test_only_what_is_above_the_start_can_be_lost(
         ({}, set()),
     ],
 )
-def test_what_retention_by_time_removes_before_its_time_is_lost(
-    config: dict[str, int], expected: set[str]
-) -> None:
+def test_early_removal_by_retention_is_a_loss(config: dict[str, int], expected: set[str]) -> None:
     """All of it happens within a second."""
     ticks = iter(range(0, 10**9, 50_000_000))
     writer = HistoryWriter(None, lambda: next(ticks))
@@ -95,23 +93,21 @@ def removed_behind_a_transaction(began: int, outcome: Outcome) -> History:
     ("began", "outcome", "expected"),
     [(1, "ok", {"lost-write"}), (0, "ok", set()), (1, "fail", set())],
 )
-def test_what_retention_removes_of_an_open_transaction_is_lost(
-    began: int, outcome: Outcome, expected: set[str]
-) -> None:
+def test_retention_of_an_open_transaction_is_a_loss(began: int, outcome: Outcome, expected: set[str]) -> None:
     """Its first record was gone before the commit was asked for. Afterwards retention may take what it likes."""
     result = LogChecker().check(removed_behind_a_transaction(began, outcome), CheckContext(config={}))
     assert {a.name for a in result.anomalies if not a.allowed} == expected
     assert not expected or "while its transaction was still open" in result.anomalies[0].summary
 
 
-def test_what_went_while_its_transaction_was_open_and_before_its_time_is_lost_once() -> None:
+def test_early_removal_in_an_open_transaction_counts_once() -> None:
     kept = CheckContext(config={"log.retention.ms": 60_000})
     result = LogChecker().check(removed_behind_a_transaction(1, "ok"), kept)
     assert [(a.name, a.affected) for a in result.anomalies] == [("lost-write", 2)]
 
 
 @pytest.mark.parametrize(("f", "blame"), [("clock", Blame.CONFIGURATION), ("pause", Blame.SERVER)])
-def test_who_lets_time_remove_records_leans_on_the_clocks(f: str, blame: Blame) -> None:
+def test_time_retention_depends_on_clocks(f: str, blame: Blame) -> None:
     writer = HistoryWriter(None, lambda: 0)
     writer.append(NEMESIS, "ok", f, value={"fault": 0, "targets": ["b1"]})
     for op in _history(3, [3, 4]).ops:
@@ -122,13 +118,13 @@ def test_who_lets_time_remove_records_leans_on_the_clocks(f: str, blame: Blame) 
     assert [(a.name, a.blame) for a in result.anomalies] == [("lost-write", blame)]
 
 
-def test_without_offsets_nobody_can_tell_what_was_removed() -> None:
+def test_removal_is_undecidable_without_offsets() -> None:
     result = LogChecker().check(_history(3, [3, 4], offsets=False), CheckContext(config={}))
     assert result.verdict is Verdict.UNKNOWN
 
 
 @pytest.mark.parametrize(("told", "expected"), [(True, set()), (False, {"lost-write"})])
-def test_a_poll_that_says_where_the_log_begins_proves_no_loss_below(told: bool, expected: set[str]) -> None:
+def test_no_loss_below_the_polled_log_start(told: bool, expected: set[str]) -> None:
     """Retention overtook the only reader, and there is no final read."""
     writer = HistoryWriter(None, lambda: 0)
     for offset in range(5):

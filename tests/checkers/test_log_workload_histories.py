@@ -50,7 +50,7 @@ def test_whose_it_is() -> None:
     assert blamed("skew", total, hot_key__strategy="two-stage") is Blame.SERVER
 
 
-def test_who_forgets_deletes_at_once_has_a_table_that_shows_them() -> None:
+def test_dropping_tombstones_at_once_leaves_deleted_keys() -> None:
     late = "compaction-resurrected-key--a-reader-came-after-the-tombstone-had-gone.valid"
     assert blamed("compaction", late, log__cleaner__delete__retention__ms=0) is Blame.CONFIGURATION
 

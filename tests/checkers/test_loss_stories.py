@@ -37,7 +37,7 @@ def test_a_killed_leader(golden) -> None:
     ]
 
 
-def test_every_operation_of_the_story_can_be_drawn_between_a_client_and_a_node() -> None:
+def test_every_operation_of_the_timeline_can_be_drawn_between_a_client_and_a_node() -> None:
     anomaly = found(killed_leader())
     by_index = {op.index: op for op in killed_leader().history()}
     arrows = [(by_index[m.op].type, m.node) for m in anomaly.story if m.op is not None and m.node is not None]
@@ -93,7 +93,7 @@ def test_a_leader_that_lost_power_leads_again_with_less(golden) -> None:
     golden("leader-lost-power", format_anomaly(found(run)))
 
 
-def test_what_all_replicas_had_and_lost_with_their_power_was_not_on_one_only() -> None:
+def test_loss_on_all_replicas_is_not_blamed_on_one() -> None:
     """Acknowledged as acks=all asks, and gone everywhere at once: nobody who follows has anything to truncate."""
     run = Scenario()
     run.leads(1, "b1", 0, 0)
@@ -139,7 +139,7 @@ def test_a_paused_leader_has_not_answered() -> None:
 
 
 @pytest.mark.parametrize("returned", [True, False])
-def test_who_had_nothing_to_truncate_had_not_acknowledged(returned: bool) -> None:
+def test_replica_without_truncation_had_not_acknowledged(returned: bool) -> None:
     """Two believed to lead. The one that came back and had nothing beyond its successor's log did not have the
     record; of one that did not come back nothing is known, and no cause is named."""
     run = Scenario()
@@ -176,7 +176,7 @@ def test_other_records_at_the_same_offsets_are_no_cause() -> None:
     )
 
 
-def test_of_many_moments_those_that_matter_are_told_and_the_others_counted() -> None:
+def test_timeline_keeps_key_steps_and_counts_the_rest() -> None:
     run = killed_leader()
     for number in range(20):
         at = 310 + number
@@ -206,7 +206,7 @@ def test_malformed_events_are_no_evidence() -> None:
     assert "b9: somebody-elses-word (partition orders/0, why 1 2)" in [m.text for m in anomaly.story]
 
 
-def test_who_was_killed_together_with_the_holder_is_named() -> None:
+def test_node_killed_with_the_holder_is_named() -> None:
     run = Scenario()
     run.leads(1, "b1", 0, 0)
     run.send(100, 110, 3, "3:0", 0)
@@ -218,7 +218,7 @@ def test_who_was_killed_together_with_the_holder_is_named() -> None:
 
 
 @pytest.mark.parametrize(("led_by", "told"), [("b1", True), ("b2", False)])
-def test_who_took_a_record_up_again_is_told_where_it_is_certain(led_by: str, told: bool) -> None:
+def test_refetched_record_is_reported_only_if_certain(led_by: str, told: bool) -> None:
     """`3:0` stands at 0 and 2: the second time behind `4:0` and before `5:0`."""
     run = Scenario()
     run.leads(1, "b1", 0, 0)

@@ -112,7 +112,7 @@ def judged(checker: str, history: History, **config: object) -> Result:
 @pytest.mark.parametrize("promise", ["at-most-once", "at-least-once", "exactly-once"])
 @examples(300)
 @given(seeds, st.integers(5, 40))
-def test_a_queue_keeps_its_promise_where_some_order_does(promise: str, seed: int, steps: int) -> None:
+def test_a_queue_keeps_its_guarantee_where_some_order_does(promise: str, seed: int, steps: int) -> None:
     history = of_a_queue(random.Random(seed), steps)
     legal = all(can_be(element, history, promise) for element in range(4))
     result = judged("total-queue", history, queue_delivery=promise)

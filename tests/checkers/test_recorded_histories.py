@@ -20,7 +20,7 @@ ALLOWED = {"unseen"}
 
 
 @pytest.mark.parametrize("path", FILES, ids=[f"{p.parent.name}/{p.stem}" for p in FILES])
-def test_history_is_judged_as_its_name_says(path: Path) -> None:
+def test_history_has_the_verdict_in_its_name(path: Path) -> None:
     checker: Checker = registry.load("checkers", path.parent.name)
     anomaly = path.name.split("--")[0]
     verdict = path.name.split(".")[-2]

@@ -62,7 +62,7 @@ LATE = history(
 )
 
 
-def test_an_element_that_comes_late_is_told_and_is_a_violation_where_the_set_claims_more() -> None:
+def test_late_element_violates_only_a_stronger_set() -> None:
     found = SetFullChecker().check(LATE, CheckContext())
     assert found.verdict is Verdict.VALID
     assert [(a.name, a.allowed) for a in found.anomalies] == [("stale-read", True)]
@@ -93,7 +93,7 @@ def test_a_linearizable_counter_may_not_answer_what_is_old() -> None:
     assert [a.name for a in strict.anomalies] == ["counter-under"]
 
 
-def test_a_read_that_no_write_explains_is_told_once() -> None:
+def test_unexplained_read_is_reported_once() -> None:
     events = history(
         (0, "invoke", "write", 1),
         (0, "fail", "write", 1),

@@ -70,7 +70,7 @@ def test_an_input_that_was_skipped_after_an_abort(golden) -> None:
     golden("skipped-input", format_anomaly(anomaly))
 
 
-def test_an_input_whose_transaction_nobody_lived_to_tell_of() -> None:
+def test_transaction_without_a_recorded_outcome() -> None:
     run = Scenario()
     sent(run, 100, "7:0", 0)
     sent(run, 120, "7:1", 1)
@@ -95,7 +95,7 @@ def test_an_input_that_was_done_again(golden) -> None:
     ]
 
 
-def test_events_of_the_neighbours_under_the_same_id_are_not_told() -> None:
+def test_other_transactions_of_the_same_id_are_omitted() -> None:
     story = found(skipped_input(), "eos-loss").story
     assert sum("CompleteAbort" in m.text or "has aborted" in m.text for m in story) == 1
     run = skipped_input()

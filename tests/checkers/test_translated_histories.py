@@ -131,7 +131,7 @@ def list_values(events):
         ("csv", "process,type,f,value,status\n0,ok,read,1,timeout\n"),
     ],
 )
-def test_what_json_cannot_express_is_left_to_the_general_reader(format, text, tmp_path):
+def test_non_json_values_use_the_general_reader(format, text, tmp_path):
     (tmp_path / "history").write_text(text)
     assert translation.translate_to_json_lines(tmp_path / "history", format) is None
 

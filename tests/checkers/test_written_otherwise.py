@@ -22,7 +22,7 @@ def judged(tmp_path: Path, text: str, **options: Any) -> str:
 @pytest.mark.parametrize(
     "field", ["client", "client_id", "clientId", "threadName", "worker", "session", "pid", "Goroutine"]
 )
-def test_who_acts_may_be_called_otherwise(field: str) -> None:
+def test_process_field_aliases(field: str) -> None:
     for releases, verdict in ((0, "valid"), (1, "invalid")):
         events = [
             {field: who, "type": kind, "f": f}
@@ -85,7 +85,7 @@ APPENDS = {
 
 
 @pytest.mark.parametrize("model", APPENDS)
-def test_a_set_does_not_tell_the_order_of_a_list(tmp_path: Path, model: str) -> None:
+def test_set_does_not_establish_list_order(tmp_path: Path, model: str) -> None:
     *appends, read = APPENDS[model]
     with pytest.raises(UserError, match="returns a set, which loses the order"):
         judged(tmp_path, edn(*appends, read.format("#{3 5}")), model=model)
@@ -106,7 +106,7 @@ def test_a_set_may_be_a_value_whatever_its_order(tmp_path: Path, model: str, wri
         assert judged(tmp_path, edn(write.format("#{2 1}"), read.format(seen)), model=model) == verdict
 
 
-def test_registers_of_one_key_are_judged_apart_from_those_of_another(tmp_path: Path) -> None:
+def test_registers_of_one_key_are_checked_apart_from_those_of_another(tmp_path: Path) -> None:
     """As YugabyteDB's tests write them, by `jepsen.independent`."""
     writes = "write; [7 [[:w 0 1] [:w 1 2]]]; [7 [[:w 0 1] [:w 1 2]]]"
     read = "read; [{0} [[:r 0 nil] [:r 1 nil]]]; [{0} [[:r 0 {1}] [:r 1 {2}]]]"
@@ -137,7 +137,7 @@ def test_an_account_that_is_closed_has_nothing() -> None:
         (("OK", "OK", "OK"), "valid"),
     ],
 )
-def test_who_increments_may_be_told_the_sum(
+def test_increment_may_return_the_total(
     options: dict[str, str], answers: tuple[Any, ...], verdict: str
 ) -> None:
     events = [
@@ -181,7 +181,7 @@ def increments(answers: Sequence[Any], read: Any = None, *, at_once: bool = Fals
         ((1, 2, 3, 3), 4, "invalid"),
     ],
 )
-def test_what_was_read_tells_sums_from_numbers_of_rows(
+def test_reads_distinguish_totals_from_row_counts(
     options: dict[str, str], answers: tuple[int, ...], read: int, verdict: str
 ) -> None:
     assert chaos_harness.check(increments(answers, read), **options).verdict == verdict
@@ -259,7 +259,7 @@ def rows(*steps: tuple[str, Any, Any]) -> dict[str, list[dict[str, Any]]]:
 
 
 @pytest.mark.parametrize("form", rows())
-def test_who_asks_with_a_value_is_answered_too(tmp_path: Path, form: str) -> None:
+def test_request_with_a_value_also_has_a_result(tmp_path: Path, form: str) -> None:
     model = tmp_path / "inventory.py"
     model.write_text(INVENTORY)
     for wanted, verdict in ((3, "valid"), (2, "invalid")):
@@ -324,7 +324,7 @@ def test_an_error_of_rust_is_no_answer() -> None:
         assert chaos_harness.check(returned(*puts, *reads), model="register").verdict == verdict
 
 
-def test_a_number_that_says_that_nothing_was_there_is_named() -> None:
+def test_sentinel_for_absence_is_named() -> None:
     taken = "0 enqueue 1; 0 dequeue -> 1; 0 dequeue -> %s"
     assert chaos_harness.check(told(taken % "null"), model="queue").verdict == "valid"
     assert chaos_harness.check(told(taken % 7), model="queue").verdict == "invalid"
@@ -340,7 +340,7 @@ def test_fields_that_were_written_one_by_one_are_keys() -> None:
     assert chaos_harness.check(told(written + '{"y":3}'), model="register").verdict == "invalid"
 
 
-def test_a_put_of_a_version_may_be_refused() -> None:
+def test_a_put_of_a_version_may_be_rejected() -> None:
     steps = [("Put", "a", {"Err": "OK"}), ("Put", "b", {"Err": "ErrVersion"})]
     for seen, verdict in (("a", "valid"), ("b", "invalid")):
         events = [

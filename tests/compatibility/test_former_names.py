@@ -25,7 +25,7 @@ def said(script: str, folder: Path, *options: str) -> subprocess.CompletedProces
 
 
 @pytest.mark.long
-def test_former_names_are_the_modules_of_today_and_told_once(tmp_path: Path) -> None:
+def test_old_names_import_current_modules_with_one_notice(tmp_path: Path) -> None:
     run = said(
         "import harness.workload, harness.sim.loop, systems.kafka.client\n"
         "from chaos_harness.harness.sim import loop\n"
@@ -69,7 +69,9 @@ def test_a_package_of_ones_own_wins_and_misses_modules_in_pythons_words(tmp_path
 
 
 @pytest.mark.long
-def test_a_folder_without_init_is_nobodys_package_and_misses_modules_in_pythons_words(tmp_path: Path) -> None:
+def test_a_directory_without_init_is_nobodys_package_and_misses_modules_in_pythons_words(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "harness").mkdir()
     (tmp_path / "harness" / "mine.py").write_text("")
     run = said("import harness.mine, harness.workload, harness.other", tmp_path)

@@ -13,7 +13,7 @@ PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "custom-models.md"
 
 
 @pytest.mark.long
-def test_the_failure_tells_the_story(tmp_path: Path) -> None:
+def test_failure_shows_the_timeline(tmp_path: Path) -> None:
     section = PAGE.read_text()
     model, test = re.findall(r"```python\n(.*?)```", section, flags=re.DOTALL)
     (tmp_path / "inventory.py").write_text(model)

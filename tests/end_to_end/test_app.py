@@ -86,7 +86,7 @@ def python(tmp_path: Path, text: str) -> str:
 
 
 @pytest.mark.real
-def test_a_program_that_ends_at_once_is_told_with_its_log(tmp_path: Path) -> None:
+def test_immediate_exit_is_reported_with_the_log(tmp_path: Path) -> None:
     told = app(python(tmp_path, "import sys; sys.exit('no price list')"), "--out", tmp_path / "runs")
     assert told.exit_code == 2, told.output
     assert "the application exited immediately with exit code 1" in told.stderr
@@ -94,7 +94,7 @@ def test_a_program_that_ends_at_once_is_told_with_its_log(tmp_path: Path) -> Non
 
 
 @pytest.mark.real
-def test_a_program_that_does_nothing_is_told_and_leaves_nothing(tmp_path: Path) -> None:
+def test_idle_program_is_reported_and_leaves_nothing(tmp_path: Path) -> None:
     """Not even what it has started itself, in a session of its own."""
     text = (
         "import subprocess, sys, time\n"
@@ -113,7 +113,7 @@ def test_a_program_that_does_nothing_is_told_and_leaves_nothing(tmp_path: Path) 
     ("example", "code", "cause"),
     [("exactly_once", 0, None), ("commits_first", 1, "committed-first")],
 )
-def test_a_wrong_program_is_caught_with_its_cause_and_a_right_one_is_silent(
+def test_faulty_program_is_diagnosed_and_correct_one_is_valid(
     example: str, code: int, cause: str | None, tmp_path: Path
 ) -> None:
     """Both are killed when an offset has been committed, and before they hear of it."""

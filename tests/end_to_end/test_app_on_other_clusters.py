@@ -115,7 +115,7 @@ resume = "kill -CONT {pid}"
             assert Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "T"
 
 
-def test_links_between_servers_of_somebody_s_own_are_cut_by_their_commands(tmp_path: Path) -> None:
+def test_links_between_own_servers_are_cut_by_their_commands(tmp_path: Path) -> None:
     """That it stopped anything is seen by who takes whom for gone."""
     folder = tmp_path / "theirs"
     folder.mkdir()

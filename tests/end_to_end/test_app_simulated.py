@@ -58,7 +58,7 @@ def test_a_simulated_service_is_tried_from_its_own_repository(words: list[str], 
 
 
 @pytest.mark.long
-def test_many_silent_seeds_leave_no_runs_behind(tmp_path: Path) -> None:
+def test_valid_seeds_leave_no_runs_behind(tmp_path: Path) -> None:
     """Each is there again whenever its seed is."""
     (tmp_path / "billing.py").write_text(SERVICE)
     asked = (

@@ -51,7 +51,7 @@ def refused(run: Result, *sentences: str) -> None:
         ("list settings --system brokr", "did you mean 'broker'?"),
     ],
 )
-def test_one_line_that_says_what_to_do(words: str, sentence: str) -> None:
+def test_error_is_one_line_with_the_fix(words: str, sentence: str) -> None:
     refused(call(*words.split()), sentence)
 
 
@@ -102,7 +102,7 @@ def run_folder(recorded: Path, tmp_path: Path) -> Path:
 
 
 @pytest.mark.long
-def test_a_torn_last_line_is_told_and_the_rest_is_judged(run_folder: Path) -> None:
+def test_torn_last_line_is_reported_and_the_rest_is_checked(run_folder: Path) -> None:
     history = run_folder / "history.jsonl"
     history.write_bytes(history.read_bytes()[:-7])
     run = call("check", run_folder)

@@ -93,7 +93,7 @@ def test_two_open_operations_of_one_process_are_named_with_their_line(tmp_path: 
     assert "line 5" in told.output
 
 
-def test_who_names_no_model_is_told_those_that_fit(tmp_path: Path) -> None:
+def test_missing_model_lists_those_that_fit(tmp_path: Path) -> None:
     told = check(as_json(tmp_path / "history.jsonl", False))
     assert told.exit_code == 2
     assert "its operations fit --model cas-register or kv" in told.output

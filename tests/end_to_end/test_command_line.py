@@ -219,7 +219,7 @@ def test_two_processes_agree(out: Path) -> None:
 
 
 @pytest.mark.long
-def test_check_judges_again_and_changes_nothing(out: Path) -> None:
+def test_check_checks_again_and_changes_nothing(out: Path) -> None:
     chaos_test(out, "--nemesis", "toy-kill", "--bug", "amnesia")
     folder = out / "latest"
     before = (folder / "result.json").read_bytes()
@@ -233,7 +233,7 @@ def test_check_judges_again_and_changes_nothing(out: Path) -> None:
 
 
 @pytest.mark.long
-def test_what_a_checker_had_failed_at_is_judged_anew(out: Path) -> None:
+def test_run_is_rechecked_after_a_checker_failure(out: Path) -> None:
     chaos_test(out)
     path = out / "latest" / "result.json"
     stored = json.loads(path.read_text())
@@ -309,7 +309,7 @@ def test_debug_shows_where_a_mistake_was_noticed() -> None:
 
 
 @pytest.mark.long
-def test_a_future_version_of_a_run_is_told(out: Path) -> None:
+def test_future_run_version_is_rejected(out: Path) -> None:
     chaos_test(out)
     spec = out / "latest" / "spec.json"
     spec.write_text(spec.read_text().replace('"version": 1', '"version": 9'))
@@ -356,7 +356,7 @@ HELP = "import sys; sys.argv = ['chaos', '--help']; from chaos_harness.harness.c
 
 
 @pytest.mark.long
-def test_ctrl_c_ends_a_run_early_and_judges_it(out: Path) -> None:
+def test_ctrl_c_ends_a_run_early_and_checks_it(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--nemesis", "toy-kill", "--out", out, "--json")
     running = process(*words)
     wait_for_lines(out, 2_000)
@@ -401,7 +401,7 @@ def test_sigterm_ends_a_campaign_and_keeps_what_is_done(out: Path, whole_group: 
 
 
 @pytest.mark.long
-def test_ctrl_c_twice_stops_at_once_and_still_judges(out: Path) -> None:
+def test_ctrl_c_twice_stops_at_once_and_still_checks(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--set", "bag.mischief=spin")
     running = process(*words, "--concurrency", "1", "--out", out, "--json")
     wait_for_lines(out, 300)
@@ -530,7 +530,7 @@ def children(pid: int) -> list[int]:
 
 
 @pytest.mark.long
-def test_kill_9_loses_no_line_and_check_judges_what_is_there(out: Path) -> None:
+def test_kill_9_loses_no_line_and_check_checks_what_is_there(out: Path) -> None:
     words = ("test", *BAG, "--time-limit", "30m", "--nemesis", "toy-kill", "--out", out)
     running = process(*words)
     folder = wait_for_lines(out, 2_000)

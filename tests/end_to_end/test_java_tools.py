@@ -173,9 +173,7 @@ def test_a_users_quota_is_kept_beside_the_one_of_his_client(tools: Tools) -> Non
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
-def test_what_java_compresses_others_read_and_the_other_way_round(
-    cluster: Up, tools: Tools, codec: str
-) -> None:
+def test_compression_interoperates_with_java(cluster: Up, tools: Tools, codec: str) -> None:
     topic = tools.topic(f"java-{codec}")
     lines = [f"{codec} {number} " + "x" * 50 for number in range(100)]
     given = "\n".join(lines) + "\n"

@@ -92,7 +92,7 @@ def test_a_topic_is_created_grown_configured_and_deleted(cluster: Up, admin: Any
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_what_one_compresses_the_other_reads(cluster: Up, admin: Any, codec: str) -> None:
+def test_compression_interoperates(cluster: Up, admin: Any, codec: str) -> None:
     topic = create(admin, f"python-{codec}")
     lines = [f"{codec} {number} " + "x" * 50 for number in range(100)]
     send(cluster, topic, *lines, compression_type=codec, linger_ms=50)
@@ -170,7 +170,7 @@ def test_transactions_commit_abort_and_fence(cluster: Up, admin: Any) -> None:
         producer.close()
 
 
-def test_what_an_administrator_looks_at(cluster: Up, admin: Any) -> None:
+def test_admin_queries(cluster: Up, admin: Any) -> None:
     topic = create(admin, "looked-at")
     send(cluster, topic, "a", "b", enable_idempotence=True)
     assert sorted(b["broker_id"] for b in admin.describe_cluster()["brokers"]) == [1, 2, 3]
@@ -191,7 +191,7 @@ def test_what_an_administrator_looks_at(cluster: Up, admin: Any) -> None:
     assert admin.list_transactions() is not None
 
 
-def test_what_is_not_configured_is_an_error_and_no_closed_connection(admin: Any) -> None:
+def test_unconfigured_feature_returns_an_error(admin: Any) -> None:
     from kafka.admin import ACLFilter, ACLOperation, ACLPermissionType, ResourcePatternFilter
     from kafka.admin import ACLResourcePatternType as Pattern
     from kafka.admin import ResourceType as Resource

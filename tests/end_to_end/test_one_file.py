@@ -33,7 +33,7 @@ def test_a_majority_keeps_its_word(tmp_path: Path) -> None:
     assert "this run tried no kill and no pause: next, try `--nemesis kill+partition+pause`" in said
 
 
-def test_whoever_answers_is_no_majority(tmp_path: Path) -> None:
+def test_responding_minority_is_not_a_majority(tmp_path: Path) -> None:
     code, said = run(tmp_path, SHELF, "register", ALONE, settings="sloppy=true")
     assert code == 1, said
     assert set(anomalies(tmp_path)) & {"lost-write", "nonlinearizable", "stale-read"}
@@ -53,7 +53,7 @@ def test_queues_and_leases(tmp_path: Path, workload: str, journal: str, found: l
 
 
 @pytest.mark.parametrize("apart", [True, False])
-def test_nodes_that_find_each_other_are_cut_off_or_it_is_told(tmp_path: Path, apart: bool) -> None:
+def test_self_discovering_nodes_are_partitioned_or_reported(tmp_path: Path, apart: bool) -> None:
     """By the ports that they really have. Where each has a network of its own, those lead over the links, too."""
     if apart and not can_create_namespaces():
         pytest.skip("this machine allows no network namespaces")

@@ -304,7 +304,7 @@ def test_offsets_by_time(clients: Clients) -> None:
     assert consumer.offsets_for_times(asked, timeout=PATIENCE_S)[0].offset == 4
 
 
-def test_what_the_broker_does_not_do_is_an_error_and_no_closed_connection(clients: Clients) -> None:
+def test_unsupported_request_returns_an_error(clients: Clients) -> None:
     topic = clients.topic("kept")
     admin = clients.admin
     with pytest.raises(KafkaException, match=r"(?i)unknown"):

@@ -100,7 +100,7 @@ def _partitions(admin: AdminClient, topic: str) -> int:
     return len(admin.list_topics(topic, timeout=PATIENCE_S).topics[topic].partitions)
 
 
-def test_a_topic_grows_and_is_deleted_and_its_name_begins_anew(cluster: Up, admin: AdminClient) -> None:
+def test_a_topic_grows_and_is_deleted_and_its_name_begins_again(cluster: Up, admin: AdminClient) -> None:
     create(admin, "grows")
     send(cluster, "grows", ("k", "1"), ("k", "2"))
     admin.create_partitions([NewPartitions("grows", 4)])["grows"].result(timeout=PATIENCE_S)
@@ -167,7 +167,7 @@ def test_a_table_takes_no_record_without_a_key(cluster: Up, admin: AdminClient) 
     assert errors[0] is not None and errors[0].name() == "INVALID_RECORD"
 
 
-def test_what_an_administrator_looks_at(cluster: Up, admin: AdminClient) -> None:
+def test_admin_queries(cluster: Up, admin: AdminClient) -> None:
     create(admin, "looked-at")
     send(cluster, "looked-at", ("a", "1"), ("b", "2"), enable_idempotence=True)
     described = admin.describe_cluster(request_timeout=PATIENCE_S).result(timeout=PATIENCE_S)

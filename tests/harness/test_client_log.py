@@ -18,7 +18,7 @@ def lines(folder: Path) -> list[str]:
     return (folder / NAME).read_text().splitlines()
 
 
-def test_a_line_says_when_and_whose(tmp_path: Path) -> None:
+def test_line_has_the_time_and_host(tmp_path: Path) -> None:
     context = contextvars.copy_context()
     context.run(CURRENT_HOST.set, "client-3")
     with capture_client_log(tmp_path) as handler:
@@ -58,13 +58,13 @@ def test_a_flood_is_cut_off_and_counted(tmp_path: Path) -> None:
     assert lines(tmp_path)[-1].endswith("more messages were omitted")
 
 
-def test_a_message_that_cannot_be_formatted_is_no_error_of_who_logs(tmp_path: Path) -> None:
+def test_formatting_error_does_not_reach_the_caller(tmp_path: Path) -> None:
     with capture_client_log(tmp_path):
         log.error("%d apples", "many")
     assert "'%d apples' cannot be formatted" in lines(tmp_path)[0]
 
 
-def test_a_full_disk_is_no_error_of_who_logs() -> None:
+def test_full_disk_does_not_reach_the_caller() -> None:
     handler = ClientLog(Path("/dev/full"))
     for _ in range(1_000):
         handler.handle(logging.makeLogRecord({"msg": "x" * 100, "levelno": logging.ERROR}))

@@ -32,7 +32,7 @@ def source(folder: Path, text: str) -> Path:
 
 
 @pytest.mark.long
-def test_what_was_built_is_kept_and_a_changed_file_is_built_again(tmp_path: Path, cache: Path) -> None:
+def test_build_is_cached_until_the_file_changes(tmp_path: Path, cache: Path) -> None:
     for answer in (1, 2):
         library = native.library(source(tmp_path, f"int answer(void) {{ return {answer}; }}"))
         if library is None:

@@ -28,7 +28,7 @@ def call(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.long
-def test_a_run_is_judged_and_reported(data: Path) -> None:
+def test_a_run_is_checked_and_reported(data: Path) -> None:
     run = call("check", "run")
     assert run.returncode == 1, run.stdout
     assert run.stdout.startswith("invalid: duplicate ×2, in 465 operations (463 ok, 2 fail, 0 info)")

@@ -33,7 +33,7 @@ def test_a_store_of_ones_own_is_tested_on_real_processes(installed: Installed, p
 
 
 @pytest.mark.parametrize("library", ["httpx", "aiohttp", "blocking"])
-def test_whoever_is_cut_off_hears_nothing_whatever_it_dials_with(
+def test_partition_blocks_every_client_library(
     installed: Installed, programs: Path, tmp_path: Path, library: str
 ) -> None:
     """All clients ask one node only, and lose it for eight seconds."""
@@ -51,8 +51,6 @@ def test_whoever_is_cut_off_hears_nothing_whatever_it_dials_with(
     assert [op for op in history.operations if op.outcome == "ok" and op.start > healed.time]
 
 
-def test_a_system_and_a_workload_that_need_a_missing_program_say_so(
-    installed: Installed, programs: Path
-) -> None:
+def test_missing_program_is_reported(installed: Installed, programs: Path) -> None:
     told = installed.run("chaos", "list", "workloads", "--system", "rabbitmq", cwd=programs)
     assert "amqp-queue" in told

@@ -302,7 +302,7 @@ def test_messages_are_slowed_by_the_kinds_that_the_system_names() -> None:
     assert all("kinds" not in f.params for f in unnamed.faults)
 
 
-def test_nobody_wipes_a_voter() -> None:
+def test_voter_is_never_wiped() -> None:
     """A controller that forgets its vote may vote twice."""
     assert not [
         f for s in _runs("wipe") for f in s.faults if "controller" in f.selector or f.selector == "all"

@@ -91,7 +91,7 @@ def test_a_directed_schedule_shows_its_anomaly(
     ],
     ids=["inversion", "clock-ahead", "late-replica"],
 )
-def test_its_safe_twin_is_silent(schedule: Schedule, workload: str, asked: dict[str, Any]) -> None:
+def test_safe_control_is_valid(schedule: Schedule, workload: str, asked: dict[str, Any]) -> None:
     result = run(schedule, workload, **asked)
     assert result.verdict is Verdict.VALID, result.reason or [a.summary for a in result.anomalies]
     assert result.faults["bitten"] == len(schedule.faults)

@@ -133,7 +133,7 @@ def test_an_input_with_the_transactions_that_took_it() -> None:
         {"replicas": {"partition": "o/0", "offset": 1, "rows": [{"node": "b1", "told": []}]}},
     ],
 )
-def test_what_has_another_shape_is_no_picture(data: Any) -> None:
+def test_unexpected_shape_has_no_table(data: Any) -> None:
     assert replica_table(data) is None
     assert transaction_table(data) is None
 
@@ -156,7 +156,7 @@ def copies(*rows: tuple[int, list[str]]) -> dict[str, Any]:
     return {"copies": {"subject": "x", "nodes": ["n1", "n2"], "rows": told}}
 
 
-def test_what_replicas_had_is_told_where_it_changes() -> None:
+def test_replica_contents_are_shown_at_changes() -> None:
     found = build_replica_values_table(copies((1, ["", ""]), (2, ["5", ""]), (3, ["5", ""]), (4, ["", ""])))
     assert found is not None
     assert [(row.time, [(cell.text, cell.changed) for cell in row.cells]) for row in found.rows] == [
@@ -176,7 +176,7 @@ def lost(name: str, *offsets: int) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("offsets", "follows"), [((7,), "lost-write"), ((7, 9), "")])
-def test_the_same_loss_seen_from_elsewhere_stands_behind_it(offsets: tuple[int, ...], follows: str) -> None:
+def test_same_loss_is_grouped_under_the_first(offsets: tuple[int, ...], follows: str) -> None:
     found = group_anomalies_by_name(
         [lost("vanished-read", *offsets), lost("lost-write", 7, 8)],
         index_evidence((), ()),
@@ -186,7 +186,7 @@ def test_the_same_loss_seen_from_elsewhere_stands_behind_it(offsets: tuple[int, 
     assert (found[1].follows.of if found[1].follows else "") == follows
 
 
-def test_the_strip_shows_the_offset_that_is_told_of() -> None:
+def test_strip_shows_the_described_offset() -> None:
     """Other instances of the same anomaly lie before it."""
 
     def sent(index: int, offset: int) -> Operation:

@@ -160,7 +160,7 @@ def test_a_witness_leads_to_the_list_and_to_the_timeline(opened: Opened, report:
     assert "witness of anomaly 1" in page.find_element(By.ID, "pinned").text
 
 
-def test_further_instances_are_folded_until_somebody_asks(opened: Opened, report: Path) -> None:
+def test_further_instances_are_collapsed(opened: Opened, report: Path) -> None:
     page = opened(report)
     assert page.find_element(By.CSS_SELECTOR, "#anomaly-0 svg").is_displayed()
     assert page.find_element(By.CSS_SELECTOR, "#anomaly-1 .sentence").is_displayed()
@@ -223,7 +223,7 @@ def test_a_hostile_history_runs_nothing(opened: Opened, tmp_path: Path) -> None:
     assert page.execute_script("return document.images.length") == 0
 
 
-def test_an_empty_folder_has_the_page_too(opened: Opened, tmp_path: Path) -> None:
+def test_an_empty_directory_has_the_page_too(opened: Opened, tmp_path: Path) -> None:
     page = opened(write_report(tmp_path))
     assert "Unknown" in page.find_element(By.ID, "verdict").text
     assert "history.jsonl is missing" in page.find_element(By.CSS_SELECTOR, ".missing").text

@@ -49,7 +49,7 @@ def test_all_of_a_name_must_have_it() -> None:
     assert map_to_causes({"lost-write": [one, two], "duplicate": [one]})
 
 
-def test_a_weaker_promise_hangs_under_linearizability() -> None:
+def test_a_weaker_guarantee_hangs_under_linearizability() -> None:
     assert map_to_causes({"ryw-violation": [found("b", 2)], "nonlinearizable": [found("a", 1)]}).keys() == {
         "ryw-violation"
     }
@@ -68,7 +68,7 @@ def test_the_headline_names_causes_first() -> None:
     )
 
 
-def test_what_no_setting_permits_comes_first() -> None:
+def test_unpermitted_anomaly_comes_first() -> None:
     given = [
         {"name": "lost-write", "ops": [1], "blame": "configuration", **choice("acks")},
         {"name": "dual-ownership", "ops": [2], "blame": "server"},
@@ -80,7 +80,7 @@ def test_what_no_setting_permits_comes_first() -> None:
     assert severity_sort_key("lost-write") < severity_sort_key("dual-ownership")
 
 
-def test_the_step_that_decided_it_is_told_where_nothing_proves_more() -> None:
+def test_decisive_step_is_shown_without_stronger_evidence() -> None:
     step = {"time": 4_000_000, "text": "b1 compacts table/0"}
     given = {
         "name": "duplicate",

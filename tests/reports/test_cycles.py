@@ -42,7 +42,7 @@ def test_boxes_do_not_overlap_and_every_edge_joins_two_of_them(count: int) -> No
             assert apart_x or apart_y
 
 
-def test_what_is_not_on_a_key_of_the_cycle_is_counted() -> None:
+def test_operations_on_other_keys_are_counted() -> None:
     picture = build_cycle_diagram(cycle("T1", "T2"))
     assert picture is not None
     assert [line.text for line in picture.boxes[0].lines] == ["read x = [1 2]", "and 1 more"]
@@ -63,5 +63,5 @@ def test_what_is_not_on_a_key_of_the_cycle_is_counted() -> None:
         cycle(*(f"T{n}" for n in range(MAX_TRANSACTIONS + 1))),
     ],
 )
-def test_what_has_not_the_expected_shape_is_no_picture(data: Any) -> None:
+def test_unexpected_shape_has_no_diagram(data: Any) -> None:
     assert build_cycle_diagram(data) is None

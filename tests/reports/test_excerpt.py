@@ -27,7 +27,7 @@ def clients(operations: int, open_for: int) -> History:
 
 
 @given(st.integers(1, 40), st.integers(0, 5), st.sets(st.integers(0, 90), max_size=3), st.integers(1, 20))
-def test_what_is_near_is_there_and_whole(operations: int, open_for: int, found: set[int], most: int) -> None:
+def test_nearby_operations_are_complete(operations: int, open_for: int, found: set[int], most: int) -> None:
     history = clients(operations, open_for)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(excerpt, "MAX_OPERATIONS_SHOWN", most)

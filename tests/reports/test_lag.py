@@ -60,6 +60,6 @@ def test_a_transaction_that_was_not_committed_gives_nothing() -> None:
     assert [(line.name, line.most, line.last) for line in shown.lines] == [("the pipelines", 4, 0)]
 
 
-def test_nothing_is_drawn_where_nobody_consumes() -> None:
+def test_no_chart_without_consumers() -> None:
     assert build_lag_chart(history(*SENDS).operations, [], 20_000) is None
     assert build_lag_chart(history(("consume", {"value": []})).operations, [], 20_000) is None

@@ -105,7 +105,7 @@ def test_a_partition_is_a_lane_of_leaders_and_isrs() -> None:
     ]
 
 
-def test_what_happened_to_a_partition_is_marked_on_it_and_the_rest_on_the_node() -> None:
+def test_events_are_marked_on_their_partition_or_node() -> None:
     events = [
         changed(10, "b1", 0, "b1 b2"),
         changed(11, "b2", 0, "b1 b2", "__transaction_state/0"),
@@ -160,7 +160,7 @@ def read(index: int, records: list[Any], start: int, end: int) -> Operation:
     return Operation(invoke, done)
 
 
-def test_a_strip_shows_who_saw_what_and_where_nothing_was() -> None:
+def test_strip_shows_readers_values_and_gaps() -> None:
     final = read(10, [["t/0", 4, "a"], ["t/0", 6, "z"]], 0, 8)
     found = build_offset_table([send(0, "x", 5), send(2, "y", 6, process=2)], [final])
     assert found is not None
@@ -208,7 +208,7 @@ def test_a_final_read_long_after_everything_is_left_out_of_the_view() -> None:
 
 
 @pytest.mark.long
-def test_coordinators_of_a_run_without_faults_are_handed_over_to_nobody(tmp_path: Path) -> None:
+def test_coordinators_do_not_move_without_faults(tmp_path: Path) -> None:
     """Those of transactions and those of groups are others, also where their partitions have the same number."""
     outcome = execute_spec(Spec(workload="eos", seed=1, time_limit_ms=2_000), root=tmp_path)
     assert outcome.folder is not None

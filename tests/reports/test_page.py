@@ -55,7 +55,7 @@ class Elements(HTMLParser):
         return [a["id"] or "" for _, a in self.tags if "id" in a]
 
 
-def test_an_invalid_run_says_what_was_promised_found_and_how_to_see_it_again(run: Path) -> None:
+def test_invalid_run_shows_guarantee_findings_and_repro(run: Path) -> None:
     shown = build_report_template_data(read_run_directory(run))
     assert shown.verdict == "invalid"
     assert shown.headline == "lost-write × 2, in 2,647 operations under 4 faults."
@@ -70,7 +70,7 @@ def test_an_invalid_run_says_what_was_promised_found_and_how_to_see_it_again(run
     assert {s.name for s in shown.not_reached} == {"unclean-election", "late-delivery"}
 
 
-def test_an_invalid_run_without_a_promise_says_what_the_verdict_rests_on(tmp_path: Path) -> None:
+def test_invalid_run_without_a_guarantee_shows_its_basis(tmp_path: Path) -> None:
     folder = write_sample(tmp_path / "run", operations=100)
     result = json.loads((folder / "result.json").read_text())
 
@@ -94,7 +94,7 @@ def test_an_invalid_run_without_a_promise_says_what_the_verdict_rests_on(tmp_pat
     )
 
 
-def test_a_witness_tells_its_story_with_numbers_that_the_picture_shares(run: Path) -> None:
+def test_witness_steps_and_diagram_share_numbers(run: Path) -> None:
     witness = build_report_template_data(read_run_directory(run)).violations[0].witnesses[0]
     assert [s.number for s in witness.story] == list(range(1, 7))
     assert [s.time for s in witness.story] == sorted(s.time for s in witness.story)
@@ -169,7 +169,7 @@ def test_without_data_the_page_stays_small(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_whatever_is_missing_or_damaged_is_said_on_top_of_the_same_page(
+def test_missing_or_damaged_files_are_reported_at_the_top(
     tmp_path: Path, name: str, damage: bytes | None, said: str
 ) -> None:
     folder = write_sample(tmp_path / "run", operations=200)
@@ -182,7 +182,7 @@ def test_whatever_is_missing_or_damaged_is_said_on_top_of_the_same_page(
     assert {"verdict", "timeline", "operations", "configuration"} <= set(elements.ids())
 
 
-def test_a_run_that_was_never_judged_is_unknown(tmp_path: Path) -> None:
+def test_a_run_that_was_never_checked_is_unknown(tmp_path: Path) -> None:
     folder = write_sample(tmp_path / "run", operations=200)
     (folder / "result.json").unlink()
     shown = build_report_template_data(read_run_directory(folder))
@@ -190,7 +190,7 @@ def test_a_run_that_was_never_judged_is_unknown(tmp_path: Path) -> None:
     assert sum(shown.ops.values()) == len(shown.data.ops.index)
 
 
-def test_an_interrupted_run_says_so(tmp_path: Path) -> None:
+def test_interrupted_run_is_marked(tmp_path: Path) -> None:
     folder = write_sample(tmp_path / "run", operations=200, verdict="valid")
     result = json.loads((folder / "result.json").read_text())
     (folder / "result.json").write_text(json.dumps(result | {"interrupted": True}))
@@ -201,7 +201,7 @@ def test_an_interrupted_run_says_so(tmp_path: Path) -> None:
     )
 
 
-def test_what_became_of_the_cluster_stands_at_the_top(tmp_path: Path) -> None:
+def test_cluster_failure_is_at_the_top(tmp_path: Path) -> None:
     folder = write_sample(tmp_path, operations=200, verdict="unknown")
     result = json.loads((folder / "result.json").read_text())
     result["problems"] = [
@@ -264,7 +264,7 @@ def test_nothing_from_a_run_becomes_markup_or_script(tmp_path: Path) -> None:
     assert "{{7*7}}" in elements.text, "a value is no template"
 
 
-def test_the_same_folder_gives_the_same_page(run: Path) -> None:
+def test_the_same_directory_gives_the_same_page(run: Path) -> None:
     assert render_report(build_report_template_data(read_run_directory(run))) == render_report(
         build_report_template_data(read_run_directory(run))
     )

@@ -85,7 +85,7 @@ def test_an_excerpt_keeps_the_nearest_lines_in_order_of_time():
         ('{"level":"warn","msg":"recovered from panic: none"}', False),
     ],
 )
-def test_panics_are_told_from_ordinary_errors(tmp_path, line, is_failure):
+def test_panics_are_distinguished_from_errors(tmp_path, line, is_failure):
     write_logs(tmp_path, [(1, "n1", "starting\n"), (2, "n1", f"{line}\n")])
     expected = (LogLine("n1", 2 * SECOND, line),) if is_failure else ()
     assert find_server_failures(tmp_path, ["n1", "never-started"]) == expected

@@ -29,7 +29,7 @@ def test_valid_is_one_line_of_what_was_checked_and_how_hard_it_was_tried() -> No
     )
 
 
-def test_invalid_names_the_worst_first_and_says_how_to_see_it_again() -> None:
+def test_invalid_lists_the_worst_first_with_a_repro() -> None:
     found = [
         anomaly("duplicate", "x twice"),
         anomaly("lost-write", "42 is gone"),
@@ -45,13 +45,13 @@ def test_invalid_names_the_worst_first_and_says_how_to_see_it_again() -> None:
     ]
 
 
-def test_what_the_configuration_allows_is_not_counted() -> None:
+def test_permitted_anomalies_are_not_counted() -> None:
     found = [anomaly("lost-write", "allowed", allowed=True), anomaly("duplicate", "x twice")]
     result = RESULT | {"verdict": "invalid", "results": [{"checker": "log", "anomalies": found}]}
     assert format_run_summary(result, {}, None).startswith("invalid: duplicate ×1,")
 
 
-def test_unknown_says_why_and_what_would_settle_it() -> None:
+def test_unknown_gives_the_reason_and_advice() -> None:
     result = RESULT | {"verdict": "unknown", "reason": "only 3 of 90 operations succeeded"}
     text = format_run_summary(result, {}, None)
     assert text.startswith("unknown: only 3 of 90 operations succeeded\n")

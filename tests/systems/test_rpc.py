@@ -73,7 +73,7 @@ def test_a_call_that_times_out_takes_its_connection_down_and_the_next_dials_agai
     run(scenario)
 
 
-def test_nobody_listens_and_then_somebody_does() -> None:
+def test_listener_appears_later() -> None:
     async def scenario() -> None:
         server, address = await listening(lambda m: Answer(m.number))
         server.close()
@@ -113,7 +113,7 @@ def test_one_way_messages_arrive_without_an_answer() -> None:
     "garbage",
     [b"GET / HTTP/1.1\r\n\r\n", PREAMBLE + b"\xff" * 9, PREAMBLE + b"\0\0\0\x06\1\0\0\0\1\xc1"],
 )
-def test_what_is_no_frame_ends_the_connection(garbage: bytes) -> None:
+def test_invalid_frame_ends_the_connection(garbage: bytes) -> None:
     async def scenario() -> None:
         server, address = await listening(lambda m: Answer(m.number))
         reader, writer = await asyncio.open_connection(address.host, address.port)

@@ -172,7 +172,7 @@ def test_after_the_fault_nothing_new_is_late_but_it_waits_behind_what_is() -> No
     simulated(scenario)
 
 
-def test_who_gives_up_on_a_late_message_takes_it_back() -> None:
+def test_abandoned_late_message_is_withdrawn() -> None:
     """The call times out and aborts its connection: what had not left never does."""
 
     async def scenario(cluster: SimCluster, inbox: list[Any]) -> None:

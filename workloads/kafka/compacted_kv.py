@@ -313,13 +313,13 @@ class _ViewReader:
                     view.rows.pop(key, None)
                 view.positions[TopicPartition(record.topic, record.partition)] = record.offset + 1
         hidden = {str(p): marks[p] for p, end in ends.items() if marks[p] > end}
-        told: dict[str, Any] = {"hidden": hidden} if hidden else {}
+        details: dict[str, Any] = {"hidden": hidden} if hidden else {}
         return ok(
             {key: list(row) for key, row in sorted(view.rows.items())},
             ends={str(p): end for p, end in ends.items()},
             reached=await self._has_read_all_partitions_to_end(ends),
             isolation=self._isolation,
-            **told,
+            **details,
             **extra,
         )
 

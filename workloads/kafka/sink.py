@@ -254,25 +254,25 @@ class _Pipeline:
             await self._close_consumer()
             self._claim = claim
         written: list[Record] = []
-        told: dict[str, Any] = {}
+        extra: dict[str, Any] = {}
         try:
-            return await self._poll_records_and_write_rows(op, written, told)
+            return await self._poll_records_and_write_rows(op, written, extra)
         except PROGRAMMING_ERRORS:
             raise
         except _Crash as crash:
-            return info(f"crashed: {crash}", value=[format_record_for_history(r) for r in written], **told)
+            return info(f"crashed: {crash}", value=[format_record_for_history(r) for r in written], **extra)
         except Exception as error:
             if not written:
-                return fail(describe_error(error), retire=True, **told)
-            return info(describe_error(error), value=[format_record_for_history(r) for r in written], **told)
+                return fail(describe_error(error), retire=True, **extra)
+            return info(describe_error(error), value=[format_record_for_history(r) for r in written], **extra)
 
     async def _poll_records_and_write_rows(
-        self, op: Invocation, written: list[Record], told: dict[str, Any]
+        self, op: Invocation, written: list[Record], extra: dict[str, Any]
     ) -> Completion:
-        consumer = await self._ensure_consumer(int(op.key), told)
+        consumer = await self._ensure_consumer(int(op.key), extra)
         records = await consumer.poll(timeout_ms=300, max_records=20)
         if not records:
-            return ok([], outcome="empty", **await self._get_consumer_progress_fields(op, consumer), **told)
+            return ok([], outcome="empty", **await self._get_consumer_progress_fields(op, consumer), **extra)
         await _crash_or_stall_if_planned(op, "polled")
         moved = {p: (self._next[p], offset) for p, offset in _get_offsets_to_commit(records).items()}
         named = {str(p): move for p, move in moved.items()}
@@ -285,26 +285,28 @@ class _Pipeline:
             return fail("somebody else has moved on: fenced by the offsets in the database", retire=True)
         await _crash_or_stall_if_planned(op, "written")
         if self._mode != "offsets":
-            await self._commit_consumer_offsets(consumer, {p: after for p, (_, after) in moved.items()}, told)
+            await self._commit_consumer_offsets(
+                consumer, {p: after for p, (_, after) in moved.items()}, extra
+            )
         self._next.update({p: after for p, (_, after) in moved.items()})
         value = [format_record_for_history(record) for record in records]
         position = format_offsets_for_history(sorted(self._next.items()))
         try:
             await _crash_or_stall_if_planned(op, "committed")
         except _Crash as crash:
-            return ok(value, retire=True, outcome="committed", position=position, crashed=str(crash), **told)
-        return ok(value, outcome="committed", position=position, **told)
+            return ok(value, retire=True, outcome="committed", position=position, crashed=str(crash), **extra)
+        return ok(value, outcome="committed", position=position, **extra)
 
     @staticmethod
     async def _commit_consumer_offsets(
-        consumer: Consumer, offsets: Mapping[TopicPartition, int], told: dict[str, Any]
+        consumer: Consumer, offsets: Mapping[TopicPartition, int], extra: dict[str, Any]
     ) -> None:
         commit = {"offsets": format_offsets_for_history(sorted(offsets.items())), "outcome": "unknown"}
-        told["commits"] = [commit]
+        extra["commits"] = [commit]
         await consumer.commit(offsets)
         commit["outcome"] = "ok"
 
-    async def _ensure_consumer(self, pipeline: int, told: dict[str, Any]) -> Consumer:
+    async def _ensure_consumer(self, pipeline: int, extra: dict[str, Any]) -> Consumer:
         if self._consumer is None:
             own = [p for p in self._partitions if p.partition % self._count == pipeline]
             consumer = await self._log.consumer(group=GROUP)
@@ -316,7 +318,7 @@ class _Pipeline:
                     consumer.seek(partition, offset)
             else:
                 self._next = await consumer.seek_to_committed()
-                told["resumed"] = format_offsets_for_history(sorted(self._next.items()))
+                extra["resumed"] = format_offsets_for_history(sorted(self._next.items()))
             self._consumer = consumer
         return self._consumer
 

@@ -50,9 +50,9 @@ def find_redeliveries(
 def group_inputs_by_key(known: Observations) -> dict[tuple[str, str], list[Input]]:
     """Return the inputs of each (partition, key) in offset order, without duplicates."""
     found: dict[tuple[str, str], list[Input]] = {}
-    told: set[str] = set()
+    seen: set[str] = set()
     for each in sorted(known.inputs, key=lambda input: (input.place, input.offset)):
-        if each.id not in told:
-            told.add(each.id)
+        if each.id not in seen:
+            seen.add(each.id)
             found.setdefault((each.place, str(each.key)), []).append(each)
     return found

@@ -32,19 +32,19 @@ def find_pending_in_totals(
 
     The list is empty if other inputs are missing.
     """
-    said = _get_latest_totals(known)
-    if not known.windows and 2 * sum(len(parts) > 1 for parts in said.values()) <= len(said):
+    latest = _get_latest_totals(known)
+    if not known.windows and 2 * sum(len(parts) > 1 for parts in latest.values()) <= len(latest):
         return [], None
-    told: Places = {}
+    accounted: Places = {}
     left: Places = {}
     for (place, key), inputs in group_inputs_by_key(known).items():
         sums = [0.0, *accumulate(known.worth[each.id] for each in inputs)]
-        come_to = sum(said.get(key, {}).values())
+        come_to = sum(latest.get(key, {}).values())
         if come_to not in sums:
             return [], None
-        told.setdefault(place, []).extend(inputs[: sums.index(come_to)])
+        accounted.setdefault(place, []).extend(inputs[: sums.index(come_to)])
         left.setdefault(place, []).extend(inputs[sums.index(come_to) :])
-    open, why = _select_trailing(told, left, known)
+    open, why = _select_trailing(accounted, left, known)
     if open and why is None and len(left) == 1 and len({known.worth[each.id] for each in open}) == 1:
         why = (
             f"{len(open)} inputs are missing from the counts, and may be lost or in windows that are still open: to find out, "
@@ -59,31 +59,31 @@ def find_pending_inputs(known: Observations, lost: Collection[str]) -> tuple[lis
     """
     if not known.windows:
         return [], None
-    told: Places = {input.place: [] for input in known.inputs}
+    accounted: Places = {input.place: [] for input in known.inputs}
     left: Places = {input.place: [] for input in known.inputs}
     for input in known.inputs:
-        (left if input.id in lost else told)[input.place].append(input)
-    return _select_trailing(told, left, known)
+        (left if input.id in lost else accounted)[input.place].append(input)
+    return _select_trailing(accounted, left, known)
 
 
 def _get_latest_totals(known: Observations) -> Mapping[str, Mapping[str, float]]:
     """Return the latest value of each total, grouped by key and then by time window or period (such as an
     hour).
     """
-    said: dict[str, dict[str, float]] = {}
+    latest: dict[str, dict[str, float]] = {}
     for total in sorted(known.totals or (), key=lambda each: each.offset):
-        said.setdefault(total.key, {})[f"{total.part} {total.slot}"] = total.value
-    return said
+        latest.setdefault(total.key, {})[f"{total.part} {total.slot}"] = total.value
+    return latest
 
 
-def _select_trailing(told: Places, left: Places, known: Observations) -> tuple[list[Input], str | None]:
+def _select_trailing(accounted: Places, left: Places, known: Observations) -> tuple[list[Input], str | None]:
     """Return the inputs that have no output, provided that they are the last inputs of their partitions;
     otherwise return an empty list. Also return a message if these inputs make the run inconclusive.
     """
     open = [each for inputs in left.values() for each in inputs]
     if len(open) < INPUTS or len({each.key for each in open}) < KEYS:
         return [], None
-    if not all(inputs and _are_trailing(told[place], inputs, known) for place, inputs in left.items()):
+    if not all(inputs and _are_trailing(accounted[place], inputs, known) for place, inputs in left.items()):
         return [], None
     if known.windows == 1 or 2 * len(open) > len(known.inputs):
         return open, describe_inputs_in_open_windows(open)
@@ -95,12 +95,14 @@ def describe_inputs_in_open_windows(missing: Sequence[Input]) -> str:
     return f"{len(missing)} inputs at the end are missing, and {why}"
 
 
-def _are_trailing(told: Sequence[Input], left: Sequence[Input], known: Observations) -> bool:
+def _are_trailing(accounted: Sequence[Input], left: Sequence[Input], known: Observations) -> bool:
     """Return True if the inputs without an output are the last inputs of the partition. Inputs sent at
     nearly the same time may be in either order.
     """
-    if not told:
+    if not accounted:
         return True
     first = min(left, key=lambda each: each.offset)
     since = known.sends[first.id].start
-    return all(each.offset < first.offset or known.sends[each.id].start - since < NEAR_NS for each in told)
+    return all(
+        each.offset < first.offset or known.sends[each.id].start - since < NEAR_NS for each in accounted
+    )

@@ -58,23 +58,23 @@ def compute_expected_window_totals(known: Observations) -> ExpectedWindowTotals 
     inputs = {each.id: each for each in known.inputs}
     if 2 * len(totals) <= len(known.totals or ()) or not inputs.keys() <= known.stamps.keys():
         return None
-    said = _get_latest_window_totals(totals)
+    latest = _get_latest_window_totals(totals)
     alone = any(each.end is None for each in spans)
     ways = [
         (_count_correct_windows(grid, begun, known, sure=not alone), grid, begun)
-        for grid in _candidate_windows({*spans}, said, known)
-        for begun in ([said, _reindex_totals_by_window_start(said, grid)] if alone else [said])
+        for grid in _candidate_windows({*spans}, latest, known)
+        for begun in ([latest, _reindex_totals_by_window_start(latest, grid)] if alone else [latest])
     ]
     if not ways:
         return None
-    right, grid, said = max(ways, key=lambda way: way[0])
+    right, grid, latest = max(ways, key=lambda way: way[0])
     guessed = alone and grid.max_windows_per_timestamp > 1
-    if right <= (MIN_FIT_FOR_GUESSED_SIZE if guessed else 0.5) * len(said):
+    if right <= (MIN_FIT_FOR_GUESSED_SIZE if guessed else 0.5) * len(latest):
         return None
     last = (
         None
         if _has_repeated_totals([*totals, *known.sampled_snapshots_of_totals])
-        else last_closed_windows(grid, said, known)
+        else last_closed_windows(grid, latest, known)
     )
     due: dict[str, float] = {}
     untold = []
@@ -98,17 +98,17 @@ def _get_latest_window_totals(totals: Iterable[Total]) -> dict[Cell, float]:
         of = total.key, total.span.start, total.place
         if of not in last or last[of].offset < total.offset:
             last[of] = total
-    said: dict[Cell, float] = {}
+    latest: dict[Cell, float] = {}
     for (key, start, _), total in last.items():
-        said[key, start] = max(total.value, said.get((key, start), total.value))
-    return said
+        latest[key, start] = max(total.value, latest.get((key, start), total.value))
+    return latest
 
 
-def _reindex_totals_by_window_start(said: Mapping[Cell, float], grid: WindowGrid) -> dict[Cell, float]:
+def _reindex_totals_by_window_start(latest: Mapping[Cell, float], grid: WindowGrid) -> dict[Cell, float]:
     """Re-index the totals by window start, assuming that the single timestamp in each output is the
     window's end.
     """
-    return {(key, end - grid.size): value for (key, end), value in said.items()}
+    return {(key, end - grid.size): value for (key, end), value in latest.items()}
 
 
 def _has_repeated_totals(totals: Sequence[Total]) -> bool:
@@ -121,7 +121,9 @@ def _has_repeated_totals(totals: Sequence[Total]) -> bool:
     return 2 * sum(len(each) > 1 for each in values.values()) > len(values)
 
 
-def _candidate_windows(spans: set[Span], said: Mapping[Cell, float], known: Observations) -> list[WindowGrid]:
+def _candidate_windows(
+    spans: set[Span], latest: Mapping[Cell, float], known: Observations
+) -> list[WindowGrid]:
     """Return the combinations of window size and window interval that could have produced the outputs. If
     the outputs state only each window's start, the size is estimated from how many times the totals count
     each input.
@@ -133,14 +135,14 @@ def _candidate_windows(spans: set[Span], said: Mapping[Cell, float], known: Obse
         return []
     if (hop := infer_interval_between_windows(spans)) == 0:
         return [WindowGrid(start, size, size) for size in COMMON_WINDOW_SIZES_MS]
-    times = int(sum(said.values()) / due)
+    times = int(sum(latest.values()) / due)
     return [
         WindowGrid(start, hop, hop * n) for n in range(max(1, times), min(2 * times + 3, MAX_OVERLAP) + 1)
     ]
 
 
 def _count_correct_windows(
-    grid: WindowGrid, said: Mapping[Cell, float], known: Observations, *, sure: bool
+    grid: WindowGrid, latest: Mapping[Cell, float], known: Observations, *, sure: bool
 ) -> int:
     """Count the windows whose total equals the sum of their inputs, assuming the window size and interval
     in `grid`.
@@ -153,9 +155,9 @@ def _count_correct_windows(
         for start in grid.iter_window_starts(known.stamps[id]):
             cell = str(input.key), start
             cells[cell] = cells.get(cell, 0) + known.worth[id]
-    off = [value - cells.get(cell, 0) for cell, value in said.items()]
-    if sure and said.keys() <= cells.keys() and (min(off) >= 0 or max(off) <= 0):
-        return len(said)
+    off = [value - cells.get(cell, 0) for cell, value in latest.items()]
+    if sure and latest.keys() <= cells.keys() and (min(off) >= 0 or max(off) <= 0):
+        return len(latest)
     return off.count(0)
 
 
@@ -174,8 +176,8 @@ def last_closed_windows(
     last: dict[str, int] = {}
     for lane, own in lanes.items():
         keys = {str(each.key) for each in own}
-        if told := [start for key, start in said if key in keys]:
-            last[lane] = max(told)
+        if starts := [start for key, start in said if key in keys]:
+            last[lane] = max(starts)
     latest = {lane: max(known.stamps[each.id] for each in own) for lane, own in lanes.items()}
     ways = []
     for over in (latest, dict.fromkeys(lanes, min(latest.values()))):

@@ -70,10 +70,10 @@ def compare_final_totals(
         known = parts.setdefault(total.key, {})
         if total.part not in known or known[total.part].value < total.value:
             known[total.part] = total
-    said = {key: _sum_partial_totals([*known.values()]) for key, known in parts.items()}
+    reported = {key: _sum_partial_totals([*known.values()]) for key, known in parts.items()}
     found = []
     for key, sum in sorted(due.items()):
-        if key not in said:
+        if key not in reported:
             found.append(
                 Finding(
                     LOST,
@@ -83,7 +83,7 @@ def compare_final_totals(
                 )
             )
             continue
-        value, where = said[key]
+        value, where = reported[key]
         if not _can_inputs_add_up_to_total(value, sum, open.get(key, ())):
             name, how = (LOST, "less") if value < sum else (DOUBLED, "more")
             wrong = f"the total of key {key} is {abs(value - sum):g} {how} than the sum of its inputs: {value:g} {where}, not {sum:g}"
@@ -147,12 +147,12 @@ def detect_increments(
     """
     if any(total.part for total in totals):
         return None
-    said: dict[str, list[Total]] = {}
+    by_key: dict[str, list[Total]] = {}
     for total in sorted(totals, key=lambda each: (each.place, each.offset)):
-        said.setdefault(total.key, []).append(total)
+        by_key.setdefault(total.key, []).append(total)
     fitting = [
         key
-        for key, own in said.items()
+        for key, own in by_key.items()
         if key in due
         and not _can_inputs_add_up_to_total(own[-1].value, due[key], ())
         and (
@@ -166,8 +166,8 @@ def detect_increments(
         )
     ]
     # A key with a single record fits both interpretations.
-    telling = [key for key in due if len(said.get(key, ())) != 1]
-    return mark_totals_as_increments(totals) if 2 * len(fitting) > len(telling) else None
+    informative = [key for key in due if len(by_key.get(key, ())) != 1]
+    return mark_totals_as_increments(totals) if 2 * len(fitting) > len(informative) else None
 
 
 def mark_totals_as_increments(totals: Sequence[Total]) -> list[Total]:
@@ -181,11 +181,11 @@ def count_mismatches(totals: Sequence[Total], worth: Mapping[str, Sequence[Numbe
 
     Repeated and skipped inputs cause mismatches under both interpretations, but they are rare.
     """
-    said: dict[str, list[Number]] = {}
+    by_key: dict[str, list[Number]] = {}
     for total in sorted(totals, key=lambda each: (each.place, each.offset)):
-        said.setdefault(total.key, []).append(total.value)
+        by_key.setdefault(total.key, []).append(total.value)
     running = changes = 0
-    for key, values in said.items():
+    for key, values in by_key.items():
         rises = [after - before for before, after in pairwise([0, *values])]
         running += _count_wrong_increments(
             [rise if rise > 0 else -math.inf for rise in rises], worth.get(key, ())

@@ -69,7 +69,7 @@ def extract_time_window_identifier(record: OutputRecord) -> str:
     """Return text that identifies the time window of an output record, taken from its fields and key.
     Return an empty string if the record names no window.
     """
-    told = [
+    parts = [
         f"{name}={json.dumps(value)}"
         for text in (record.value, record.key or "")
         for name, value in _iter_window_fields(text)
@@ -78,7 +78,7 @@ def extract_time_window_identifier(record: OutputRecord) -> str:
         _SHOWN.search(record.key or ""),
         split_windowed_key(record.key or ""),
     )
-    return " ".join([*told, *([shown[0]] if shown else []), *(f"@{time}" for time in times)])
+    return " ".join([*parts, *([shown[0]] if shown else []), *(f"@{time}" for time in times)])
 
 
 def parse_window_start_and_end(record: OutputRecord) -> Span | None:

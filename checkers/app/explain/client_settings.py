@@ -98,13 +98,13 @@ def detect_client_library(program: ClientActivity, client: str) -> str:
     """Identify a client's library from its reported software name or its default client id. Return an
     empty string if it is unknown.
     """
-    said = [
+    reported = [
         named.software for _, named in program.iter_events_of_type(ClientIdentified) if named.client == client
     ]
     known = {**{name: name for name in SAFE_SETTINGS[ClientMisconfiguration.AUTO_COMMIT]}, **CLIENT_ALIASES}
-    for told in (*said, client):
+    for label in (*reported, client):
         for sign, name in known.items():
-            if told.lower().startswith(sign):
+            if label.lower().startswith(sign):
                 return name
     # kafka-go puts its import path into the client id of a reader, and gives a writer no client id.
     reads = program.iter_events_of_type(Read)

@@ -111,7 +111,7 @@ def _writes_before_commit(known: Observations, program: ClientActivity) -> bool:
         for id in output.of:
             first[id] = min(acknowledged, first.get(id, acknowledged))
     commits = _advancing_commits(program)
-    telling = set()
+    observed = set()
     for input in known.inputs:
         times, offsets = commits.get(input.place, ((), ()))
         number = bisect_right(offsets, input.offset)
@@ -119,8 +119,8 @@ def _writes_before_commit(known: Observations, program: ClientActivity) -> bool:
             continue
         if times[number] < first[input.id]:
             return False
-        telling.add((input.place, number))
-    return len(telling) >= MIN_ORDERED_COMMITS
+        observed.add((input.place, number))
+    return len(observed) >= MIN_ORDERED_COMMITS
 
 
 def _advancing_commits(

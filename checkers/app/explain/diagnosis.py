@@ -175,10 +175,10 @@ def describe_output_writes(finding: Finding, program: ClientActivity) -> list[Ra
 
 
 def describe_offset_commit(commit: Committed, input: Input) -> str:
-    told = f"group {commit.group} commits offset {commit.offsets[input.place]} of {input.place}"
+    text = f"group {commit.group} commits offset {commit.offsets[input.place]} of {input.place}"
     if commit.producer_id >= 0:
-        return f"{told} in a transaction: {input.id} counts as processed once the transaction commits"
-    return f"{told}: {input.id} counts as processed"
+        return f"{text} in a transaction: {input.id} counts as processed once the transaction commits"
+    return f"{text}: {input.id} counts as processed"
 
 
 def make_anomaly_timeline_entry(time: int, text: str) -> RankedEntry:

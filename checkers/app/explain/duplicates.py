@@ -83,8 +83,8 @@ def diagnose_duplicate_output(
                     return None
             elif not _were_producers_concurrent(first.producer_id, second.producer_id, program):
                 return None
-            told = f"{who} both wrote the output: one instance was presumed dead but kept running"
-            return _diagnose_no_transaction(told, kind, beats)
+            context = f"{who} both wrote the output: one instance was presumed dead but kept running"
+            return _diagnose_no_transaction(context, kind, beats)
         if second.producer_id >= 0:
             return Diagnosis(
                 "retried-by-another",
@@ -106,16 +106,16 @@ def diagnose_duplicate_output(
             time, f"{read.client} reads {input.place} again from offset {read.offset}"
         ),
     )
-    if (anew := diagnose_new_group(input, time, beats, around.whole)) is not None:
-        return anew
+    if (regrouped := diagnose_new_group(input, time, beats, around.whole)) is not None:
+        return regrouped
     done = first_commit_past(input, program)
     if done is not None and get_commit_effective_time(done, program) < time:
         return _diagnose_backward_commit(input, time, program, beats)
     if done is not None:
         beats.append(RankedEntry(TimelineEntry(done[0], describe_offset_commit(done[1], input)), TELLING))
-    told = f"the input's output was acknowledged at {format_seconds(first_ns)}, but its offset was not yet committed when it was read again at {format_seconds(time)}"
+    context = f"the input's output was acknowledged at {format_seconds(first_ns)}, but its offset was not yet committed when it was read again at {format_seconds(time)}"
     if not (first.transactional and second.transactional):
-        return _diagnose_no_transaction(told, kind, beats)
+        return _diagnose_no_transaction(context, kind, beats)
     outside = [
         commit
         for _, commit in program.iter_events_of_type(Committed)
@@ -124,7 +124,7 @@ def diagnose_duplicate_output(
     if outside:
         return Diagnosis(
             "offsets-outside",
-            f"{told}: offsets are committed outside the transactions",
+            f"{context}: offsets are committed outside the transactions",
             f"commit the offsets inside the transaction: {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, kind)}",
             tuple(beats),
         )
@@ -132,7 +132,7 @@ def diagnose_duplicate_output(
         if not any(first_ns < rebalanced <= time for rebalanced, _ in program.dealt):
             return None
         return _diagnose_rewind(input, again[:1], first, program, beats[::2])
-    return _diagnose_unfenced_producers(input, first, second, program, beats, f"{told}: ")
+    return _diagnose_unfenced_producers(input, first, second, program, beats, f"{context}: ")
 
 
 def diagnose_backward_seek(
@@ -241,10 +241,10 @@ def _diagnose_repeat_in_record(input: Input, output: Output, program: ClientActi
     )
 
 
-def _diagnose_no_transaction(told: str, software: str, beats: Sequence[RankedEntry]) -> Diagnosis:
+def _diagnose_no_transaction(context: str, software: str, beats: Sequence[RankedEntry]) -> Diagnosis:
     return Diagnosis(
         ClientMisconfiguration.NO_TRANSACTION,
-        told,
+        context,
         f"write outputs and offsets in one transaction, with {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, software)}; or make the write "
         "idempotent (upsert by key) and test with --expect at-least-once",
         tuple(beats),
@@ -279,14 +279,14 @@ def _diagnose_rewind(
     if not back:
         return None
     time, read = back[-1]
-    told = f"the consumer rewound to offset {read.offset} at {format_seconds(time)}, while {input.id} was still being processed"
+    text = f"the consumer rewound to offset {read.offset} at {format_seconds(time)}, while {input.id} was still being processed"
     beats = [
         make_anomaly_timeline_entry(time, f"{read.client} rewinds to offset {read.offset} of {input.place}"),
         *beats,
     ]
     if not first.transactional:
-        return _diagnose_no_transaction(told, detect_client_library(program, first.client), beats)
-    return _diagnose_double_commit(input, (first.producer_id,), told, program, beats)
+        return _diagnose_no_transaction(text, detect_client_library(program, first.client), beats)
+    return _diagnose_double_commit(input, (first.producer_id,), text, program, beats)
 
 
 def _diagnose_unfenced_producers(
@@ -295,17 +295,21 @@ def _diagnose_unfenced_producers(
     second: Wrote,
     program: ClientActivity,
     beats: Sequence[RankedEntry],
-    told: str = "",
+    context: str = "",
 ) -> Diagnosis:
     producers = (first.producer_id, second.producer_id)
     who = f"two producers, {first.producer_id} and {second.producer_id}, each processed the input in a transaction"
     return _diagnose_double_commit(
-        input, producers, f"{told}{who}, and neither fenced the other", program, beats
+        input, producers, f"{context}{who}, and neither fenced the other", program, beats
     )
 
 
 def _diagnose_double_commit(
-    input: Input, producers: Sequence[int], told: str, program: ClientActivity, beats: Sequence[RankedEntry]
+    input: Input,
+    producers: Sequence[int],
+    context: str,
+    program: ClientActivity,
+    beats: Sequence[RankedEntry],
 ) -> Diagnosis:
     """Explain why two transactions both committed the offset of the same input, which Kafka's fencing of
     producers should prevent.
@@ -331,14 +335,14 @@ def _diagnose_double_commit(
     if commits and all(commit.member for _, commit in commits):
         return Diagnosis(
             "kept-in-hand",
-            told,
+            context,
             "in the client's rebalance callback, commit the open transaction and discard the remaining buffered records when "
             "partitions are revoked, and abort the transaction when partitions are lost",
             tuple(beats),
         )
     return Diagnosis(
         "unfenced",
-        told,
+        context,
         "pass the consumer group's metadata when you send offsets to the transaction (KIP-447); if the client cannot, use "
         "one transactional id per input partition, shared by all instances",
         tuple(beats),

@@ -46,8 +46,8 @@ def diagnose_external_duplicate(finding: Finding, around: DiagnosisContext) -> D
     if len(reads) < 2:
         return _diagnose_retried_write(input, places, program) if reads else None
     (first, before), (again, after) = reads[:2]
-    if (anew := diagnose_new_group(input, again, (), around.whole)) is not None:
-        return anew
+    if (regrouped := diagnose_new_group(input, again, (), around.whole)) is not None:
+        return regrouped
     done = first_commit_past(input, program)
     if done is not None and done[0] < again:
         return None

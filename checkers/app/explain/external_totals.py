@@ -104,9 +104,9 @@ class ExternalTotalsAnalyzer:
         if key not in self._first_redelivery_by_key:
             return None
         time, read, inputs = self._first_redelivery_by_key[key]
-        told = f"{_describe_miscounted_inputs(key, inputs, self._known)} already counted when {read.partition} was read again from offset {read.offset}"
+        text = f"{_describe_miscounted_inputs(key, inputs, self._known)} already counted when {read.partition} was read again from offset {read.offset}"
         beats = _input_timeline(MiscountedRange(0, 0, time, read), inputs, self._known)
-        return Diagnosis("", f"{told} at {format_seconds(time)}", "", beats)
+        return Diagnosis("", f"{text} at {format_seconds(time)}", "", beats)
 
     @cached_property
     def _first_redelivery_by_key(self) -> dict[str, tuple[int, Read, Sequence[Input]]]:
@@ -185,9 +185,9 @@ def _double_counted_ranges(
                     high = index.get(_add_per_key_sums(column.sums[low], rest), low)
                     if high > low:
                         odd = (low > begins) + (high != reached)
-                        told = (*known, MiscountedRange(low, high, time, read, odd))
+                        extended = (*known, MiscountedRange(low, high, time, read, odd))
                         # The same ranges in a different order are the same explanation.
-                        whole.setdefault(tuple(sorted((each.low, each.high) for each in told)), told)
+                        whole.setdefault(tuple(sorted((each.low, each.high) for each in extended)), extended)
                     # A killed instance stopped at `reached`; a paused one went on to count its buffered
                     # records.
                     for end in _iter_range_ends(column, low, max(reached, low + 1), rest):
@@ -258,10 +258,10 @@ def _subtract_per_key_sums(one: Sums, other: Sums) -> Sums:
 def _diagnose_inputs_counted_twice(
     key: str, found: Sequence[MiscountedRange], column: PartitionSums, known: Observations
 ) -> Diagnosis | None:
-    told = _first_miscounted_range(key, found, column)
-    if told is None:
+    miscount = _first_miscounted_range(key, found, column)
+    if miscount is None:
         return None
-    stretch, inputs = told
+    stretch, inputs = miscount
     others = sum(str(each.key) == key for part in found for each in column.inputs[part.low : part.high])
     more = others - len(inputs)
     return Diagnosis(
@@ -282,10 +282,10 @@ def _diagnose_skipped_inputs(
     known: Observations,
     program: ClientActivity,
 ) -> Diagnosis | None:
-    told = _first_miscounted_range(key, found, column)
-    if told is None:
+    miscount = _first_miscounted_range(key, found, column)
+    if miscount is None:
         return None
-    stretch, inputs = told
+    stretch, inputs = miscount
     done = first_commit_past(inputs[0], program)
     if done is None or done[0] > stretch.read_ns:
         return None

@@ -125,10 +125,10 @@ def _committed_on_revoke(input: Input, done: tuple[int, Committed], around: Diag
     )
 
 
-def _build_skipped_input_diagnosis(told: str, beats: Sequence[RankedEntry]) -> Diagnosis:
+def _build_skipped_input_diagnosis(text: str, beats: Sequence[RankedEntry]) -> Diagnosis:
     return Diagnosis(
         "left-out",
-        told,
+        text,
         "look for an ignored error, such as a write whose result is never awaited; if the application filters some inputs on "
         "purpose, declare the filter with --where or --contract",
         tuple(beats),

@@ -84,8 +84,8 @@ def find_miscounted_inputs(
                 ):
                     how, last, over_ns = MiscountKind.WRITTEN_OVER, *newer
                 found = Miscount(inputs[low], high - low, how, time, read, last[1], last[0], last[2], over_ns)
-                told = first or (found if (how is MiscountKind.TWICE) == (due > 0) else None)
-                ways.setdefault((now, told.input.id if told else ""), told)
+                miscount = first or (found if (how is MiscountKind.TWICE) == (due > 0) else None)
+                ways.setdefault((now, miscount.input.id if miscount else ""), miscount)
     right = [first for (off, _), first in ways.items() if off == due]
     return right[0] if len(right) == 1 else None
 

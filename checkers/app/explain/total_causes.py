@@ -66,13 +66,13 @@ def _diagnose_inputs_counted_twice(
     found: Miscount, beats: list[RankedEntry], program: ClientActivity
 ) -> Diagnosis:
     kind = detect_client_library(program, found.wrote.client)
-    told = (
+    text = (
         f"{_describe_miscounted_inputs(found)} counted twice: the total written at {format_seconds(found.written_ns)} included it, its offset was not yet "
         f"committed, and it was read again at {format_seconds(found.read_ns)}"
     )
     return Diagnosis(
         ClientMisconfiguration.NO_TRANSACTION,
-        told,
+        text,
         f"write totals and offsets in one transaction, with {fixing_setting(ClientMisconfiguration.NO_TRANSACTION, kind)}",
         tuple(beats),
     )

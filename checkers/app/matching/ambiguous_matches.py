@@ -31,15 +31,17 @@ def evaluate_candidates(
     The result is empty if every record names one input in the same field. For a topic that lacks a candidate
     field, that topic's usual field is used instead.
     """
-    told = [_find_input_ids_by_field(record) for record in records]
+    ids_by_field = [_find_input_ids_by_field(record) for record in records]
     usual = {
-        topic: _find_id_fields([places for places, of in zip(told, topics, strict=True) if of == topic])
+        topic: _find_id_fields(
+            [places for places, of in zip(ids_by_field, topics, strict=True) if of == topic]
+        )
         for topic in {*topics}
     }
     if all(
         len({id for ids in places.values() for id in ids}) < 2
         and (not places or not usual[topic] or {*places} & {*usual[topic]})
-        for places, topic in zip(told, topics, strict=True)
+        for places, topic in zip(ids_by_field, topics, strict=True)
     ):
         return {}
 
@@ -49,15 +51,15 @@ def evaluate_candidates(
     return {
         place: [
             places.get(choose_input_id_field_for_topic(place, topic), ())
-            for places, topic in zip(told, topics, strict=True)
+            for places, topic in zip(ids_by_field, topics, strict=True)
         ]
         for place in dict.fromkeys(place for topic in dict.fromkeys(topics) for place in usual[topic])
     }
 
 
-def _find_id_fields(told: Sequence[Mapping[str, tuple[str, ...]]]) -> list[str]:
+def _find_id_fields(ids_by_field: Sequence[Mapping[str, tuple[str, ...]]]) -> list[str]:
     """Return the fields that hold an input id in more than two thirds of the records that have any id."""
-    naming = [places for places in told if places]
+    naming = [places for places in ids_by_field if places]
     counts = Counter(place for places in naming for place in places if place)
     return [place for place, count in counts.items() if 3 * count > 2 * len(naming)]
 
@@ -75,8 +77,8 @@ def keep_common_findings(
     if not found[first]:
         return [], None
     least = min(found, key=lambda place: len(found[place]))
-    told = [_FindingSet(findings) for findings in found.values()]
-    common = [each for each in found[least] if all(each in findings for findings in told)]
+    finding_sets = [_FindingSet(findings) for findings in found.values()]
+    common = [each for each in found[least] if all(each in findings for findings in finding_sets)]
     differ = any(len(findings) != len(common) for findings in found.values())
     return common, min(others, key=lambda place: len(found[place])) if differ else None
 

@@ -147,21 +147,21 @@ def _drop_deleted_ids(
             last[partition, record.key] = max(offset, last.get((partition, record.key), 0))
     if not last:
         return outputs
-    said = [bool(records[each.place, each.offset].value) for each in outputs]
+    has_value = [bool(records[each.place, each.offset].value) for each in outputs]
     keys = [records[each.place, each.offset].key for each in outputs]
     stands = [
         there and each.offset >= last.get((each.place, key), 0)
-        for each, there, key in zip(outputs, said, keys, strict=True)
+        for each, there, key in zip(outputs, has_value, keys, strict=True)
     ]
-    told = {id for each, there in zip(outputs, said, strict=True) if there for id in each.of}
+    live_ids = {id for each, there in zip(outputs, has_value, strict=True) if there for id in each.of}
     now: dict[str, set[str | None]] = {}
     for each, there, key in zip(outputs, stands, keys, strict=True):
         for id in each.of if there else ():
             now.setdefault(id, set()).add(key)
 
     def counts_as_output_of_input(id: str, number: int) -> bool:
-        if not said[number]:
-            return tombstones and id not in told
+        if not has_value[number]:
+            return tombstones and id not in live_ids
         return stands[number] or not now.get(id, set()) - {keys[number]}
 
     return [

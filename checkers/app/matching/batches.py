@@ -65,15 +65,19 @@ def detect_batch_bounds(
     """
     there = {each.id for each in inputs}
     lost = there - {id for ids in named for id in ids}
-    said = [_find_input_id_fields(record, numbers=bool(expression)) for record in records] if lost else []
-    said = [each for each in said if each]
-    counts = Counter(place for each in said for place in each)
-    usual = [place for place, count in counts.items() if 3 * count > 2 * len(said)]
+    id_fields = (
+        [_find_input_id_fields(record, numbers=bool(expression)) for record in records] if lost else []
+    )
+    id_fields = [each for each in id_fields if each]
+    counts = Counter(place for each in id_fields for place in each)
+    usual = [place for place, count in counts.items() if 3 * count > 2 * len(id_fields)]
     scattered = None
     for first, last in permutations(usual, 2):
         if expression not in ("", first, last):
             continue
-        ends = [[each.get(first, each.get(last, "")), each.get(last, each.get(first, ""))] for each in said]
+        ends = [
+            [each.get(first, each.get(last, "")), each.get(last, each.get(first, ""))] for each in id_fields
+        ]
         if not there.issuperset(id for pair in ends for id in pair):
             continue
         found = expand_batches(ends, inputs)

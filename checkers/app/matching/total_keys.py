@@ -52,16 +52,16 @@ def find_key_expressions(records: Sequence[OutputRecord], known: Collection[str]
     ):
         return ["key"]
     fields = [_collect_string_fields(record) for record in records]
-    told: dict[str, list[str | None]] = {}
+    key_values: dict[str, list[str | None]] = {}
     for place in dict.fromkeys(place for each in fields for place in each):
         there = [number for number, each in enumerate(fields) if place in each]
         keys = map_output_texts_to_input_keys([fields[number][place] for number in there], known)
         found = {number: key for number, key in zip(there, keys, strict=True) if key in known}
         if found:
-            told[place] = [found.get(number) for number in range(len(fields))]
+            key_values[place] = [found.get(number) for number in range(len(fields))]
     ways: list[str] = []
-    for place, named in told.items():
-        if all(named != told[other] for other in ways):
+    for place, named in key_values.items():
+        if all(named != key_values[other] for other in ways):
             ways.append(place)
     return ways
 

@@ -26,8 +26,8 @@ def check_priority_queue(calls: Calls, initial: Any) -> bool | None:
     Return None if this fast path does not apply, or if only a crashed removal, which may have removed any
     value, could explain the history.
     """
-    told = sort_and_deduplicate(np.concatenate((calls.asked, calls.answered))).tolist()
-    if any(type(calls.values[code]) not in (int, float, NoneType) for code in told):
+    times = sort_and_deduplicate(np.concatenate((calls.asked, calls.answered))).tolist()
+    if any(type(calls.values[code]) not in (int, float, NoneType) for code in times):
         return None  # The values are not plain numbers, for example [priority, element].
     found = pair_insertions_with_removals(calls, initial, "insert", "delete-min")
     if not isinstance(found, ContainerContents):

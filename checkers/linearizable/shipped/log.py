@@ -32,8 +32,8 @@ def _parse_offset_from_append_result(value: Any, answer: Any) -> int | None:
     """Return the offset from an append's result, which is a number or `[offset, value]`. Return None for
     -1 or an echo of the value.
     """
-    told = answer[0] if isinstance(answer, tuple) and answer[1:] == (value,) else answer
-    return told if type(told) is int and told != value and told >= 0 else None
+    offset = answer[0] if isinstance(answer, tuple) and answer[1:] == (value,) else answer
+    return offset if type(offset) is int and offset != value and offset >= 0 else None
 
 
 def _get_log_entry_at_offset(entries: tuple[Any, ...], place: int) -> Any:

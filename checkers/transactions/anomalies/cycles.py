@@ -273,17 +273,17 @@ class CycleSearch:
         """Record a cycle under its anomaly name, keeping only the shortest cycles that share no
         transaction.
         """
-        told = tuple(
+        steps = tuple(
             Step(int(self.names[s.source]), int(self.names[s.target]), s.kind, s.edge) for s in cycle
         )
-        members = {step.source for step in told}
+        members = {step.source for step in steps}
         known = self.found.setdefault(name, [])
         overlapping = [c for c in known if members & {step.source for step in c}]
-        if any(len(c) <= len(told) for c in overlapping):
+        if any(len(c) <= len(steps) for c in overlapping):
             return
         self.found[name] = [c for c in known if c not in overlapping]
         if len(self.found[name]) < MAX_COMPONENTS:
-            self.found[name].append(told)
+            self.found[name].append(steps)
 
 
 _CLASSES_WITHOUT_ADJACENT_RW: Final[tuple[tuple[str, int, Mode], ...]] = (

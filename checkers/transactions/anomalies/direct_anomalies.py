@@ -45,8 +45,8 @@ class DirectAnomalies:
         shown.extend(_take_first_anomalies(told, MAX_INSTANCES_SHOWN - len(shown)))
 
 
-def _take_first_anomalies(told: Iterable[DirectAnomaly], count: int) -> Iterator[DirectAnomaly]:
-    for number, direct in enumerate(told):
+def _take_first_anomalies(candidates: Iterable[DirectAnomaly], count: int) -> Iterator[DirectAnomaly]:
+    for number, direct in enumerate(candidates):
         if number >= count:
             return
         yield direct

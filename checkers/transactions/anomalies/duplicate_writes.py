@@ -98,14 +98,14 @@ def exclude_ambiguous_keys(
     # Report only the first duplicate pair of each key.
     _, pairs = np.unique(key[order][1:][same], return_index=True)
     places = np.flatnonzero(same)[pairs]
-    told = [
+    notes = [
         _describe_duplicate_write(txns, model, int(write[order[p]]), int(write[order[p + 1]]))
         for p in places
         if int(key[order[p]]) not in decided
     ]
     doubled = np.zeros(len(txns.keys), dtype=np.bool_)
     doubled[key[order][1:][same]] = True
-    return _filter_micro_operations(txns, ~doubled[txns.key]), told
+    return _filter_micro_operations(txns, ~doubled[txns.key]), notes
 
 
 def _drop_retried_failures(txns: Transactions) -> Transactions:

@@ -19,7 +19,7 @@ def report_bad_elements(
 ) -> None:
     known = orders.write >= 0
     again = known & ~orders.mask_first_appends(txns)
-    for name, place, told in (
+    for name, place, wording in (
         ("garbage-read", ~known, "which was never appended"),
         ("duplicate-elements", again, "twice"),
     ):
@@ -27,7 +27,7 @@ def report_bad_elements(
         directs.record_anomaly_occurrences(
             name,
             len(where),
-            (_describe_bad_element(txns, orders, name, int(p), told) for p in where),
+            (_describe_bad_element(txns, orders, name, int(p), wording) for p in where),
         )
 
 
@@ -74,7 +74,7 @@ def key_at_position(orders: ListVersionOrders, place: int) -> int:
 
 
 def _describe_bad_element(
-    txns: Transactions, orders: ListVersionOrders, name: str, place: int, told: str
+    txns: Transactions, orders: ListVersionOrders, name: str, place: int, wording: str
 ) -> DirectAnomaly:
     key = key_at_position(orders, place)
     op = int(orders.shown_by[key])
@@ -86,7 +86,7 @@ def _describe_bad_element(
         name,
         (txn, *by),
         (op, *(() if write < 0 else (write,))),
-        f"{txns.format_transaction_name(txn)} read {format_key(txns.keys[key])} = {format_list(txns.get_list_returned_by_read(op))} with {value!r} in it, {told}",
+        f"{txns.format_transaction_name(txn)} read {format_key(txns.keys[key])} = {format_list(txns.get_list_returned_by_read(op))} with {value!r} in it, {wording}",
     )
 
 

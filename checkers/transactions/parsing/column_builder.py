@@ -117,10 +117,10 @@ class TransactionsBuilder:
             self._retired.add(process)
         else:
             self._completed[txn] = position
-        is_said, told = isinstance(value, (list, tuple)), value is not None
+        is_said, has_value = isinstance(value, (list, tuple)), value is not None
         if value is None or (outcome != OK and not (self._log and is_said)):
             value = self._decode(asked) or (value if is_said else None)
-        self._add_micro_operations(txn, position, process, value, outcome == OK or self._log, told=told)
+        self._add_micro_operations(txn, position, process, value, outcome == OK or self._log, told=has_value)
 
     def _add_micro_operations(
         self, txn: int, position: int, process: Process, value: Any, reads_count: bool, *, told: bool = True

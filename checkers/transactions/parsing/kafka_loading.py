@@ -127,8 +127,8 @@ def _parse_non_transactional_send(op: Op, offsets: ObservedOffsets) -> Iterator[
     `offsets`.
     """
     values = op.value if isinstance(op.value, list) else [op.value]
-    told = op.extra.get("offsets") or [op.extra.get("offset")]
+    recorded = op.extra.get("offsets") or [op.extra.get("offset")]
     for place, value in enumerate(values):
-        if op.type != "invoke" and place < len(told):
-            offsets.record_value_seen_at_offset(str(op.key), told[place], value)
+        if op.type != "invoke" and place < len(recorded):
+            offsets.record_value_seen_at_offset(str(op.key), recorded[place], value)
         yield "send", str(op.key), value

@@ -56,10 +56,10 @@ def _are_micro_operation_lists(values: list[Any]) -> bool:
     """Return True if there is at least one non-null value and every non-null value is a list of
     micro-operations.
     """
-    told = [value for value in values if value is not None]
-    return bool(told) and all(
+    present = [value for value in values if value is not None]
+    return bool(present) and all(
         isinstance(value, list) and all(isinstance(micro, list) and len(micro) == 3 for micro in value)
-        for value in told
+        for value in present
     )
 
 
@@ -71,14 +71,14 @@ def normalize_transactions(
     `initial` is the initial value of every register. Raise `UserError` if that value is also written to a key
     from which it is read.
     """
-    txns, told = (txns, None) if strict_types else _parse_numeric_strings(txns)
+    txns, note = (txns, None) if strict_types else _parse_numeric_strings(txns)
     if initial is None:
-        return txns, told
+        return txns, note
     if model != "rw-register":
         raise UserError(
             f"--initial {initial}: the lists of {model} always start empty; only rw-register supports an initial value"
         )
-    return _initial_reads_to_nil(txns, initial), told
+    return _initial_reads_to_nil(txns, initial), note
 
 
 def reject_mixed_types(txns: Transactions, initial: Any) -> None:

@@ -63,7 +63,7 @@ def read_compose_services(path: Path) -> tuple[Service, ...]:
     features.
     """
     services = _load_service_definitions(path)
-    found = tuple(_parse_service(path, str(name), said) for name, said in services.items())
+    found = tuple(_parse_service(path, str(name), definition) for name, definition in services.items())
     for service in found:
         for other in service.container.after:
             if other not in services:
@@ -128,20 +128,20 @@ def _list_service_names(text: bytes) -> list[str]:
         return []
 
 
-def _parse_service(path: Path, name: str, said: Any, *, needs_port: bool = True) -> Service:
+def _parse_service(path: Path, name: str, definition: Any, *, needs_port: bool = True) -> Service:
     where = f"{path}: service '{name}'"
-    if not isinstance(said, Mapping):
-        raise UserError(f"{where}: expected a mapping, got {said!r}")
-    for key in said:
+    if not isinstance(definition, Mapping):
+        raise UserError(f"{where}: expected a mapping, got {definition!r}")
+    for key in definition:
         if key not in SUPPORTED_KEYS | IGNORED_KEYS and not str(key).startswith("x-"):
             raise UserError(f"{where}: '{key}' is not supported: remove it")
-        if said[key] is not None and not isinstance(said[key], VALUE_TYPES.get(key, object)):
+        if definition[key] is not None and not isinstance(definition[key], VALUE_TYPES.get(key, object)):
             raise UserError(
                 f"{where}: '{key}' has the wrong type: look up the type of this key in the Docker Compose file reference"
             )
     ports = [
-        *_parse_container_ports(where, said.get("ports") or ()),
-        *_parse_container_ports(where, said.get("expose") or ()),
+        *_parse_container_ports(where, definition.get("ports") or ()),
+        *_parse_container_ports(where, definition.get("expose") or ()),
     ]
     if needs_port and not ports:
         raise UserError(f'{where} has no port, so chaos cannot detect when it is up: add expose: ["8080"]')
@@ -149,34 +149,34 @@ def _parse_service(path: Path, name: str, said: Any, *, needs_port: bool = True)
         name,
         ports[0] if ports else 0,
         Container(
-            image=_parse_service_image(path, where, name, said),
-            command=_parse_service_command(said.get("command")),
-            entrypoint=_parse_service_command(said.get("entrypoint")),
-            environment=_stringify_variables(said.get("environment") or {}),
-            files=tuple(_parse_bind_mounts(path, where, said.get("volumes") or ())),
-            user=str(said.get("user") or ""),
-            folder=str(said.get("working_dir") or ""),
-            names=tuple(_iter_service_host_names(said)),
-            after=tuple(map(str, said.get("depends_on") or ())),
-            volumes=tuple(_iter_volume_targets(said.get("volumes") or ())),
-            hostname=str(said.get("hostname") or ""),
+            image=_parse_service_image(path, where, name, definition),
+            command=_parse_service_command(definition.get("command")),
+            entrypoint=_parse_service_command(definition.get("entrypoint")),
+            environment=_stringify_variables(definition.get("environment") or {}),
+            files=tuple(_parse_bind_mounts(path, where, definition.get("volumes") or ())),
+            user=str(definition.get("user") or ""),
+            folder=str(definition.get("working_dir") or ""),
+            names=tuple(_iter_service_host_names(definition)),
+            after=tuple(map(str, definition.get("depends_on") or ())),
+            volumes=tuple(_iter_volume_targets(definition.get("volumes") or ())),
+            hostname=str(definition.get("hostname") or ""),
         ),
     )
 
 
-def _parse_service_image(path: Path, where: str, service: str, said: Mapping[str, Any]) -> Image:
-    build = said.get("build")
+def _parse_service_image(path: Path, where: str, service: str, definition: Mapping[str, Any]) -> Image:
+    build = definition.get("build")
     if build is None:
-        if not said.get("image"):
+        if not definition.get("image"):
             raise UserError(f"{where} has neither image nor build")
-        return Image(str(said["image"]))
+        return Image(str(definition["image"]))
     build = {"context": build} if isinstance(build, str) else build
     for key in build:
         if key not in BUILD_KEYS and not str(key).startswith("x-"):
             raise UserError(
                 f"{where}: build: '{key}' is not supported: build the image yourself and set the service's 'image' key"
             )
-    name = str(said.get("image") or f"{path.resolve().parent.name.lower()}-{service.lower()}")
+    name = str(definition.get("image") or f"{path.resolve().parent.name.lower()}-{service.lower()}")
     return Image(
         name,
         str((path.parent / build.get("context", ".")).resolve()),
@@ -186,27 +186,27 @@ def _parse_service_image(path: Path, where: str, service: str, said: Mapping[str
     )
 
 
-def _parse_container_ports(where: str, said: Iterable[Any]) -> Iterable[int]:
+def _parse_container_ports(where: str, declared: Iterable[Any]) -> Iterable[int]:
     """Yield the container-side TCP port of entries such as `8080:80`, `127.0.0.1:8080:80/tcp`, `80` or
     `target: 80`.
     """
-    for port in said:
-        told = str(port.get("target") if isinstance(port, Mapping) else port)
-        inside, _, protocol = told.rpartition(":")[2].partition("/")
+    for port in declared:
+        target = str(port.get("target") if isinstance(port, Mapping) else port)
+        inside, _, protocol = target.rpartition(":")[2].partition("/")
         if isinstance(port, Mapping):
             protocol = port.get("protocol", "")
         first = inside.partition("-")[0]
         if not first.isdecimal():
-            raise UserError(f"{where}: expected a port, got {told!r}")
+            raise UserError(f"{where}: expected a port, got {target!r}")
         if protocol in ("", "tcp"):
             yield int(first)
 
 
-def _parse_bind_mounts(path: Path, where: str, said: Iterable[Any]) -> Iterable[tuple[str, str, str]]:
+def _parse_bind_mounts(path: Path, where: str, declared: Iterable[Any]) -> Iterable[tuple[str, str, str]]:
     """Yield (host path, container path, mode) for each bind mount. Data in named volumes stays in the
     container and is removed with it.
     """
-    for volume in said:
+    for volume in declared:
         if isinstance(volume, Mapping):
             source, target = str(volume.get("source", "")), str(volume.get("target", ""))
             mode = "ro" if volume.get("read_only") in (True, "true") else "rw"
@@ -243,8 +243,8 @@ def _iter_volume_targets(mounts: Iterable[Any]) -> Iterable[str]:
 def _reject_shared_volumes(path: Path, services: Mapping[Any, Any]) -> None:
     """Raise `UserError` if two services share a named volume. Each node must have its own disk."""
     owners: dict[str, str] = {}
-    for name, said in services.items():
-        for volume in said.get("volumes") or ():
+    for name, definition in services.items():
+        for volume in definition.get("volumes") or ():
             source = str(volume.get("source", "") if isinstance(volume, Mapping) else volume).partition(":")[
                 0
             ]
@@ -255,22 +255,22 @@ def _reject_shared_volumes(path: Path, services: Mapping[Any, Any]) -> None:
                 )
 
 
-def _iter_service_host_names(said: Mapping[str, Any]) -> Iterable[str]:
-    yield from (str(said[key]) for key in ("container_name", "hostname") if said.get(key))
-    networks = said.get("networks")
+def _iter_service_host_names(definition: Mapping[str, Any]) -> Iterable[str]:
+    yield from (str(definition[key]) for key in ("container_name", "hostname") if definition.get(key))
+    networks = definition.get("networks")
     for network in networks.values() if isinstance(networks, Mapping) else ():
         yield from map(str, network.get("aliases") or ()) if isinstance(network, Mapping) else ()
 
 
-def _parse_service_command(said: Any) -> tuple[str, ...] | None:
-    return None if said is None else tuple(map(_format_yaml_scalar, said))
+def _parse_service_command(declared: Any) -> tuple[str, ...] | None:
+    return None if declared is None else tuple(map(_format_yaml_scalar, declared))
 
 
-def _stringify_variables(said: Mapping[str, Any]) -> dict[str, str]:
+def _stringify_variables(declared: Mapping[str, Any]) -> dict[str, str]:
     """Convert a Compose mapping of variables to a dictionary of strings, omitting variables without a
     value.
     """
-    return {str(key): _format_yaml_scalar(value) for key, value in said.items() if value is not None}
+    return {str(key): _format_yaml_scalar(value) for key, value in declared.items() if value is not None}
 
 
 def _format_yaml_scalar(value: Any) -> str:

@@ -26,10 +26,10 @@ def load_compose_services(adapter: Adapter) -> tuple[Service, ...]:
     """Return the services of the adapter's Compose file, if it has one. Raises `UserError` if that file is
     invalid.
     """
-    told = adapter.get("compose")
-    if told is None:
+    declared = adapter.get("compose")
+    if declared is None:
         return ()
-    path = adapter.folder / str(told)
+    path = adapter.folder / str(declared)
     versions = tuple(file.stat().st_mtime_ns for file in (path, path.parent / ".env") if file.exists())
     return _read_services_cached(path, (versions, frozenset(os.environ.items())))
 
@@ -74,9 +74,9 @@ def build_node_definitions(adapter: Adapter, count: int, ports: Mapping[str, int
 
 def list_container_images(adapter: Adapter) -> Sequence[Image]:
     if found := load_compose_services(adapter):
-        told = [service.container.image for service in found]
+        images = [service.container.image for service in found]
         # If one service builds an image and others refer to it by name, keep the build definition.
-        return tuple({image.name: image for image in sorted(told, key=lambda image: image.folder)}.values())
+        return tuple({image.name: image for image in sorted(images, key=lambda image: image.folder)}.values())
     image = adapter.get("image")
     if image is None:
         return ()

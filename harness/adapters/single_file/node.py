@@ -70,14 +70,14 @@ class AdapterNode:
             return None
         try:
             if inspect.iscoroutinefunction(role):
-                said = await role(self._node)
+                reported = await role(self._node)
             else:
-                said = await self._thread.call(role, self._node)
+                reported = await self._thread.call(role, self._node)
         except Exception:
             # The node may be down or partitioned. `chaos doctor` reports bugs in `role`.
             return None
-        if said is not None and (self._said is None or self._said.role != str(said)):
-            self._said = RoleReported(str(said), time.monotonic_ns() // 1_000_000)
+        if reported is not None and (self._said is None or self._said.role != str(reported)):
+            self._said = RoleReported(str(reported), time.monotonic_ns() // 1_000_000)
         return self._said
 
 

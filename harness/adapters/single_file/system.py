@@ -169,9 +169,11 @@ class SingleFileSystem(ExternalSystem):
         client = self._create_operator_client(cluster, node)
         self.lacking = f"lead({node}) has not returned"
         try:
-            while (said := await self._send_health_check_request(client, "lead", limit_s=None)) is not True:
-                if said is not SILENT and said is not REFUSED:
-                    self.lacking = f"lead({node}) returned {said!r} instead of True"
+            while (
+                response := await self._send_health_check_request(client, "lead", limit_s=None)
+            ) is not True:
+                if response is not SILENT and response is not REFUSED:
+                    self.lacking = f"lead({node}) returned {response!r} instead of True"
                 await asyncio.sleep(POLL_S)
         finally:
             await client.close()
@@ -263,9 +265,9 @@ class SingleFileSystem(ExternalSystem):
                 self._learned.zero_is_token = True
 
     async def _build_not_ready_error(self, cluster: Cluster, node: str, why: str) -> UserError:
-        said = await cluster.last_lines(node)
-        silent = said.strip() in ("", EMPTY_LOG)
-        log = f"; {node} has logged nothing" if silent else f"; the end of the log of {node}:\n{said}"
+        log_tail = await cluster.last_lines(node)
+        silent = log_tail.strip() in ("", EMPTY_LOG)
+        log = f"; {node} has logged nothing" if silent else f"; the end of the log of {node}:\n{log_tail}"
         return UserError(f"{self.adapter.path}: {why}{log}")
 
     async def recovered(self, cluster: Cluster) -> None:
@@ -300,10 +302,10 @@ class SingleFileSystem(ExternalSystem):
                 await client.close()
 
     async def _adapter_reports_ready(self, client: AdapterClient) -> bool:
-        said = await self._send_health_check_request(client, "ready")
-        if not said:
-            self.lacking, self._at = f"ready({client.node}) returned {said!r}", client.node
-        return said not in (SILENT, REFUSED) and bool(said)
+        response = await self._send_health_check_request(client, "ready")
+        if not response:
+            self.lacking, self._at = f"ready({client.node}) returned {response!r}", client.node
+        return response not in (SILENT, REFUSED) and bool(response)
 
     async def _is_write_visible(self, clients: Mapping[str, AdapterClient]) -> bool:
         if self._written is None or time.monotonic() > self._written[1] + REWRITE_PROBE_AFTER_S:
@@ -311,10 +313,10 @@ class SingleFileSystem(ExternalSystem):
             self._written, self._doubt = None, None
             for client in clients.values():
                 if (
-                    said := await self._send_health_check_request(client, "put", PROBE, value)
+                    response := await self._send_health_check_request(client, "put", PROBE, value)
                 ) is not REFUSED:
                     self._written = value, time.monotonic()
-                    self._doubt = (self.lacking, self._at) if said is SILENT else None
+                    self._doubt = (self.lacking, self._at) if response is SILENT else None
                     break
         if self._written is None:
             return False
@@ -332,17 +334,19 @@ class SingleFileSystem(ExternalSystem):
         A node that definitely rejects the read counts as healthy, because many stores serve reads only from
         the leader.
         """
-        said = []
+        responses = []
         for client in clients.values():
-            said.append(await self._send_health_check_request(client, read, *arguments))
-            if read == "acquire" and self._is_token(said[-1]):
-                await self._send_health_check_request(client, "release", PROBE, said[-1])
-        if SILENT in said or all(each is REFUSED for each in said):
+            responses.append(await self._send_health_check_request(client, read, *arguments))
+            if read == "acquire" and self._is_token(responses[-1]):
+                await self._send_health_check_request(client, "release", PROBE, responses[-1])
+        if SILENT in responses or all(each is REFUSED for each in responses):
             return False
-        behind = [node for node, each in zip(clients, said, strict=True) if each not in (REFUSED, wanted)]
+        behind = [
+            node for node, each in zip(clients, responses, strict=True) if each not in (REFUSED, wanted)
+        ]
         if wanted is not None and behind:
-            self._reject_stringified_value(said, wanted)
-            got = said[[*clients].index(behind[0])]
+            self._reject_stringified_value(responses, wanted)
+            got = responses[[*clients].index(behind[0])]
             self.lacking = f"{read} at {behind[0]} returns {got!r} instead of {wanted!r}, which is the most recently written value"
             if got is None:
                 self.lacking += ": check that the adapter function does not catch and hide exceptions"
@@ -355,11 +359,11 @@ class SingleFileSystem(ExternalSystem):
             return bool(self._learned.zero_is_token)
         return bool(result) and result not in (SILENT, REFUSED)
 
-    def _reject_stringified_value(self, said: Sequence[Any], wanted: Any) -> None:
+    def _reject_stringified_value(self, results: Sequence[Any], wanted: Any) -> None:
         """Raise `UserError` if the adapter returns a written value converted to a string. The checkers
         would wrongly report that string as a value that was never written.
         """
-        for value in said:
+        for value in results:
             text = value.decode(errors="replace") if isinstance(value, bytes) else value
             if isinstance(text, str) and text.strip('"') == str(wanted):
                 raise UserError(
@@ -409,8 +413,8 @@ class AdapterClusterView:
             return self._members
         if function in ("outside", "outside-isr"):
             return ()
-        told = [name for name, role in self._roles.items() if role in LEADER_ROLES]
-        leader = told[-1] if told else self._learned.leader
+        leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
+        leader = leaders[-1] if leaders else self._learned.leader
         if leader is None:
             raise RoleUnknownError(function)
         if function == "followers":

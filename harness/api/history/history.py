@@ -339,10 +339,10 @@ def build_history(events: Iterable[Op | Mapping[str, Any]]) -> History:
     for number, event in enumerate(events, start=1):
         if not isinstance(event, Op):
             try:
-                told = to_json_value({"index": number - 1, "time": number - 1, **event})
+                fields = to_json_value({"index": number - 1, "time": number - 1, **event})
             except TypeError as error:
                 raise UserError(f"line {number}: not an operation: {error}") from None
-            event = _parse_event(told, number)
+            event = _parse_event(fields, number)
         ops.append(event)
     ops, remarks = renumber_after_info(ops, lambda position: f"line {position + 1}")
     before: Op | None = None

@@ -77,10 +77,10 @@ def convert_map_to_pair(value: Any) -> Any:
     """Convert a `{key, value}` or `{old, new}` map to a two-element list. Return other values unchanged."""
     if not isinstance(value, Mapping | Fields):
         return value
-    said = dict(value)
+    fields = dict(value)
     for first, second in _NAMES:
-        if first in said and said.keys() <= {first, second}:
-            pair = (said[first], convert_map_to_pair(said.get(second)))
+        if first in fields and fields.keys() <= {first, second}:
+            pair = (fields[first], convert_map_to_pair(fields.get(second)))
             return pair if isinstance(value, Fields) else list(pair)
     return value
 
@@ -91,17 +91,21 @@ def map_to_cas_pair(value: Any) -> Any:
     """
     if not isinstance(value, Mapping | Fields):
         return value
-    said = dict(value)
+    fields = dict(value)
     kind = tuple if isinstance(value, Fields) else list
-    if said.keys() == {"key", "value"}:
-        return kind((said["key"], map_to_cas_pair(said["value"])))
-    found = find_compare_and_set_fields(said)
+    if fields.keys() == {"key", "value"}:
+        return kind((fields["key"], map_to_cas_pair(fields["value"])))
+    found = find_compare_and_set_fields(fields)
     if found is None:
         return convert_map_to_pair(value)
     *names, old, new = found
-    rest = said.keys() - {*names}
+    rest = fields.keys() - {*names}
     return (
-        kind((old, new)) if not rest else kind((said["key"], kind((old, new)))) if rest == {"key"} else value
+        kind((old, new))
+        if not rest
+        else kind((fields["key"], kind((old, new))))
+        if rest == {"key"}
+        else value
     )
 
 

@@ -135,12 +135,12 @@ def summarize_sweep(folder: Path) -> list[Cell]:
     """Summarize the sweep's finished runs per combination of configuration and nemesis. Write the
     summaries to `summary.json` and return them.
     """
-    told = summarize_cells(read_stored_sweep_definition(folder), Table(folder).read_rows())
+    cells = summarize_cells(read_stored_sweep_definition(folder), Table(folder).read_rows())
     try:
-        write_atomically(folder / SUMMARY, store.encode_pretty_json(told))
+        write_atomically(folder / SUMMARY, store.encode_pretty_json(cells))
     except OSError as error:
         raise UserError(f"cannot write {folder / SUMMARY}: {error.strerror}") from None
-    return told
+    return cells
 
 
 class RunDirectoryPruner:

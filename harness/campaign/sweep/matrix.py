@@ -190,14 +190,14 @@ def build_sweep_matrix_from_dict(given: Mapping[str, Any], folder: Path = Path()
 
 def normalize_nemesis_options(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the options with `nemeses` derived from a comma-separated `nemesis` or from a `schedule`."""
-    told = {key: value for key, value in given.items() if key.removeprefix("--") != "nemesis"}
+    options = {key: value for key, value in given.items() if key.removeprefix("--") != "nemesis"}
     if any(key.removeprefix("--") == "schedule" and value is not None for key, value in given.items()):
-        told["nemeses"] = ["schedule"]
-    elif len(told) < len(given) and "nemeses" not in told:
-        nemesis = next(value for key, value in given.items() if key not in told)
+        options["nemeses"] = ["schedule"]
+    elif len(options) < len(given) and "nemeses" not in options:
+        nemesis = next(value for key, value in given.items() if key not in options)
         columns = ",".join(map(str, nemesis)) if isinstance(nemesis, (list, tuple)) else str(nemesis)
-        told["nemeses"] = list(dict.fromkeys(name.strip() for name in columns.split(",")))
-    return told
+        options["nemeses"] = list(dict.fromkeys(name.strip() for name in columns.split(",")))
+    return options
 
 
 def apply_options_to_matrix(matrix: Matrix, given: Mapping[str, Any]) -> Matrix:
@@ -216,11 +216,11 @@ def apply_options_to_matrix(matrix: Matrix, given: Mapping[str, Any]) -> Matrix:
 
 
 def _parse_configuration_row(given: Any, at: str) -> Row:
-    told = convert_config_data_to_type(given, dict[str, Any], at)
-    own = {key: told[key] for key in ("name", "predict") if key in told}
-    others = {key: value for key, value in told.items() if key not in {*own, "changes"}}
+    row = convert_config_data_to_type(given, dict[str, Any], at)
+    own = {key: row[key] for key in ("name", "predict") if key in row}
+    others = {key: value for key, value in row.items() if key not in {*own, "changes"}}
     changes = parse_test_options(
-        {**others, **told.get("changes", {})}, Test, at=at, without=MATRIX_ONLY_FIELDS
+        {**others, **row.get("changes", {})}, Test, at=at, without=MATRIX_ONLY_FIELDS
     )
     of_row = {key: changes.pop(key) for key in ("settings", "bugs") if key in changes}
     return msgspec.structs.replace(convert_config_data_to_type(own, Row, at), **of_row, changes=changes)

@@ -121,9 +121,9 @@ async def _apply_clock_drift_periodically(clock: HostClock) -> None:
                 clock.apply_accumulated_drift()
 
 
-def _send_message_to_harness(told: dict[str, Any]) -> None:
+def _send_message_to_harness(message: dict[str, Any]) -> None:
     with contextlib.suppress(OSError):
-        sys.stdout.write(msgspec.json.encode(told).decode() + "\n")
+        sys.stdout.write(msgspec.json.encode(message).decode() + "\n")
         sys.stdout.flush()
 
 

@@ -99,17 +99,17 @@ class AgentClient:
             return
         *lines, self._unread = (self._unread + data).split(b"\n")
         for line in lines:
-            told = msgspec.json.decode(line)
-            if "id" not in told:
-                self._heard(told)
+            message = msgspec.json.decode(line)
+            if "id" not in message:
+                self._heard(message)
                 continue
-            answer = self._answers.get(told["id"])
+            answer = self._answers.get(message["id"])
             if answer is None or answer.done():
                 continue
-            if "error" in told:
-                answer.set_exception(AgentError(f"{self._node}: {told['error']}"))
+            if "error" in message:
+                answer.set_exception(AgentError(f"{self._node}: {message['error']}"))
             else:
-                answer.set_result(told["result"])
+                answer.set_result(message["result"])
 
 
 async def await_all_then_raise_first_error(work: Iterable[Awaitable[None]]) -> None:

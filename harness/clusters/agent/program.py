@@ -134,9 +134,9 @@ class NodeProcess:
         """Send a control request, such as a clock change, to the node's process. Requests that must
         survive a restart are also sent to every later process of the node.
         """
-        told = control.decode(request.encode())
-        self._standing.remember_if_persistent(told)
-        self._send_control_request(told)
+        decoded = control.decode(request.encode())
+        self._standing.remember_if_persistent(decoded)
+        self._send_control_request(decoded)
 
     def _send_control_request(self, request: control.Request) -> None:
         if self._process is not None and self._process.stdin is not None:

@@ -63,12 +63,12 @@ def convert_docker_errors(doing: str) -> Iterator[None]:
     try:
         yield
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-        said = getattr(error, "explanation", None) or str(error)
+        reason = getattr(error, "explanation", None) or str(error)
         advice = (
             ": remove the leftovers of earlier runs with chaos doctor --clean"
-            if "address pool" in said
+            if "address pool" in reason
             else ""
         )
         raise UserError(
-            f"the Docker engine could not {doing}: {' '.join(str(said).split())}{advice}"
+            f"the Docker engine could not {doing}: {' '.join(str(reason).split())}{advice}"
         ) from None

@@ -102,8 +102,8 @@ def _build_image(
         if isinstance(broken, docker.errors.BuildError):
             for part in broken.build_log:
                 lines += str(part.get("stream") or part.get("error") or "").splitlines()
-        said = [line for line in lines if line.strip()][-LAST_BUILD_LINES:]
-        raise UserError("\n".join([str(error), *(f"    {line}" for line in said)])) from None
+        tail = [line for line in lines if line.strip()][-LAST_BUILD_LINES:]
+        raise UserError("\n".join([str(error), *(f"    {line}" for line in tail)])) from None
 
 
 def _pull_image(client: Any, name: str, what: str, advice: str) -> Any:
@@ -114,9 +114,9 @@ def _pull_image(client: Any, name: str, what: str, advice: str) -> Any:
         repository, tag = docker.utils.parse_repository_tag(name)
         return client.images.pull(repository, tag or "latest")
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-        said = getattr(error, "explanation", None) or str(error)
+        reason = getattr(error, "explanation", None) or str(error)
         raise UserError(
-            f"{what} is not available locally and cannot be pulled ({' '.join(str(said).split())}): {advice}"
+            f"{what} is not available locally and cannot be pulled ({' '.join(str(reason).split())}): {advice}"
         ) from None
 
 

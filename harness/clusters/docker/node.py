@@ -238,10 +238,10 @@ class DockerNode(NodeHandle):
         except docker.errors.APIError:
             if self.running:
                 raise
-        told = await asyncio.to_thread(self._container.wait, timeout=RESPONSE_TIMEOUT_S)
+        status = await asyncio.to_thread(self._container.wait, timeout=RESPONSE_TIMEOUT_S)
         await self._wait_until_output_is_logged()
         self.paused = False
-        return int(told["StatusCode"])
+        return int(status["StatusCode"])
 
     async def pause(self, paused: bool) -> Evidence:
         """Pause or resume the container, and verify the result from the state that Docker reports."""
@@ -275,8 +275,8 @@ class DockerNode(NodeHandle):
         await asyncio.to_thread(self._container.update, cpu_period=CPU_PERIOD_US, cpu_quota=quota_us)
         await asyncio.to_thread(self._container.reload)
         in_force = self._container.attrs["HostConfig"]["CpuQuota"]
-        told = "all processors" if cores is None else f"{cores:g} of a processor"
-        return Evidence(in_force == quota_us, f"{self.name} has {told}")
+        limit = "all processors" if cores is None else f"{cores:g} of a processor"
+        return Evidence(in_force == quota_us, f"{self.name} has {limit}")
 
     async def limit_memory(self, more_mb: float | None) -> Evidence:
         """Set or remove the container's memory limit, and return evidence of the result. The evidence is

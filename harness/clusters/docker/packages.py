@@ -148,11 +148,11 @@ def _run_pip(*words: str) -> None:
         command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
     )
     if done.returncode:
-        said = [line for line in done.stdout.splitlines() if line.startswith("ERROR")] or [
+        errors = [line for line in done.stdout.splitlines() if line.startswith("ERROR")] or [
             done.stdout.strip()
         ]
         raise UserError(
-            f"could not fetch the Python packages for the node image (pip {words[0]}): {said[-1]}"
+            f"could not fetch the Python packages for the node image (pip {words[0]}): {errors[-1]}"
         )
 
 

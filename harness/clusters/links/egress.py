@@ -72,10 +72,10 @@ class EgressGateway:
     def _forward_outbound_datagrams(self) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
-                data, told, _, near = self._datagrams.recvmsg(
+                data, ancillary, _, near = self._datagrams.recvmsg(
                     MAX_DATAGRAM_BYTES, socket.CMSG_SPACE(SOCKADDR_IN.size)
                 )
-                _, port, host = SOCKADDR_IN.unpack(told[0][2])
+                _, port, host = SOCKADDR_IN.unpack(ancillary[0][2])
                 far = Address(socket.inet_ntoa(host), int.from_bytes(port, "big"))
                 # An unreachable destination just means that the datagram is lost.
                 with contextlib.suppress(OSError):

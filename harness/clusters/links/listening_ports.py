@@ -51,9 +51,9 @@ def _read_socket_table(pid: int | str, protocol: Protocol) -> Iterator[BoundSock
                     yield BoundSocket(protocol, Address(place, int(port, 16)), hears, int(columns[INODE]))
 
 
-def _parse_ipv4_address(told: str) -> str | None:
-    if told == NOBODY:
+def _parse_ipv4_address(text: str) -> str | None:
+    if text == NOBODY:
         return EVERY
-    if len(told) > 8 and not told.startswith(MAPPED):
+    if len(text) > 8 and not text.startswith(MAPPED):
         return None
-    return socket.inet_ntoa(struct.pack("=I", int(told[-8:], 16)))
+    return socket.inet_ntoa(struct.pack("=I", int(text[-8:], 16)))

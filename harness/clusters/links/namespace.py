@@ -64,8 +64,10 @@ class Namespace:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
             fcntl.ioctl(any_socket, SET_FLAGS, FLAGS.pack(b"lo", UP_AND_RUNNING))
             for number, address in enumerate(map(socket.inet_aton, self.addresses)):
-                for verb, told in ((SET_ADDRESS, address), (SET_MASK, ONE_HOST)):
-                    fcntl.ioctl(any_socket, verb, ADDRESS.pack(b"lo:%d" % number, socket.AF_INET, 0, told))
+                for verb, argument in ((SET_ADDRESS, address), (SET_MASK, ONE_HOST)):
+                    fcntl.ioctl(
+                        any_socket, verb, ADDRESS.pack(b"lo:%d" % number, socket.AF_INET, 0, argument)
+                    )
 
     def move_thread_into(self) -> None:
         """Move the calling thread into the namespace. A child process calls this before exec."""
@@ -128,10 +130,10 @@ def _list_host_addresses() -> list[str]:
         for _, name in socket.if_nameindex():
             # Not every interface has an IPv4 address.
             with contextlib.suppress(OSError):
-                told = fcntl.ioctl(
+                reply = fcntl.ioctl(
                     any_socket, GET_ADDRESS, ADDRESS.pack(name.encode(), socket.AF_INET, 0, b"")
                 )
-                found[name] = socket.inet_ntoa(ADDRESS.unpack(told)[3])
+                found[name] = socket.inet_ntoa(ADDRESS.unpack(reply)[3])
     outwards = _find_default_route_interfaces()
     names = sorted(found, key=lambda name: name not in outwards)
     return [found[name] for name in names if not found[name].startswith(LOOPBACK)]

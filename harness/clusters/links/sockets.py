@@ -91,10 +91,10 @@ class SocketInodeLookup:
         request += ENDS.pack(near.port, far.port, socket.inet_aton(near.host), socket.inet_aton(far.host))
         request += INTERFACE_AND_COOKIE.pack(0, ANY, ANY)
         self._kernel.send(HEADER.pack(HEADER.size + len(request), BY_FAMILY, REQUEST, 0, 0) + request)
-        told = self._kernel.recv(4096)
-        if HEADER.unpack_from(told)[1] == BY_FAMILY:
-            return int(INODE_NUMBER.unpack_from(told, INODE_AT)[0]) or None
-        error = -struct.unpack_from("=i", told, HEADER.size)[0]
+        reply = self._kernel.recv(4096)
+        if HEADER.unpack_from(reply)[1] == BY_FAMILY:
+            return int(INODE_NUMBER.unpack_from(reply, INODE_AT)[0]) or None
+        error = -struct.unpack_from("=i", reply, HEADER.size)[0]
         if error == errno.ENOENT:
             return None
         raise OSError(error, "the kernel does not support socket lookups (sock_diag)")

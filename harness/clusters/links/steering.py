@@ -152,11 +152,11 @@ def _load_bpf_program(program: bytes) -> int:
     )
 
 
-def _invoke_bpf_system_call(command: int, form: str, *told: int) -> int:
+def _invoke_bpf_system_call(command: int, form: str, *operation: int) -> int:
     number = BPF_CALL.get(platform.machine())
     if number is None:
         raise OSError(
             f"cannot call bpf(), because chaos does not know its system call number on the CPU architecture {platform.machine()}"
         )
-    attributes = ctypes.create_string_buffer(struct.pack(f"={form}", *told), 128)
+    attributes = ctypes.create_string_buffer(struct.pack(f"={form}", *operation), 128)
     return call_libc("syscall", number, command, attributes, len(attributes))

@@ -162,16 +162,16 @@ class ExternalNode(NodeHandle):
         )
         try:
             async with asyncio.timeout(COMMAND_TIMEOUT_S):
-                said, _ = await process.communicate()
+                output, _ = await process.communicate()
         except TimeoutError:
             process.kill()
             raise UserError(
                 f"{self}: {command}: the command timed out after {COMMAND_TIMEOUT_S:g} s"
             ) from None
         with self.log.open("ab") as log:
-            log.write(mask_secrets_in_text(f"$ {command}\n{said.decode(errors='replace')}").encode())
+            log.write(mask_secrets_in_text(f"$ {command}\n{output.decode(errors='replace')}").encode())
         if process.returncode:
-            last = said.decode(errors="replace").strip().splitlines()[-1:] or [""]
+            last = output.decode(errors="replace").strip().splitlines()[-1:] or [""]
             raise UserError(
                 f"{self}: {command}: the command exited with code {process.returncode}: {last[0]}"
             )

@@ -80,15 +80,15 @@ class HostNetwork(LocalNetwork):
 
     async def cut(self, source: str, target: str, how: CutMode) -> Evidence:
         past = await self._count_unproxied(source, target)
-        told = await super().cut(source, target, how)
+        evidence = await super().cut(source, target, how)
         if self._hear_datagrams.issuperset((source, target)):
             return Evidence(False, f"{source} and {target} have UDP ports, which bypass the link proxies")
-        if past and not (told.verified and self._client_links(source, target)):
+        if past and not (evidence.verified and self._client_links(source, target)):
             # If a client's own link is in use, the bypassing connections belong to another client.
             return Evidence(
                 False, f"{past} connections between {source} and {target} bypass the link proxies"
             )
-        return told
+        return evidence
 
     async def _count_unproxied(self, source: str, target: str) -> int:
         """Return the number of connections between the two hosts that do not go through a proxy."""

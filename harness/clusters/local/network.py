@@ -45,9 +45,9 @@ class LocalNetwork(Network, ABC):
         return await super().cut(source, target, how)
 
     async def heal(self, source: str, target: str) -> Evidence:
-        told = await super().heal(source, target)
+        evidence = await super().heal(source, target)
         self._cut.discard((source, target))
-        return told
+        return evidence
 
     async def degrade(self, source: str, target: str, quality: LinkQuality) -> Evidence:
         self._poor[source, target] = quality

@@ -91,14 +91,14 @@ class Connection:
         """
         _, out, err = self._client.exec_command(command, timeout=limit_s)
         try:
-            said, complained = out.read().decode(errors="replace"), err.read().decode(errors="replace")
+            output, complained = out.read().decode(errors="replace"), err.read().decode(errors="replace")
         except OSError:
             raise UserError(f"host {self.host.address}: no answer within {limit_s:g} s: {command}") from None
         code = out.channel.recv_exit_status()
         if code:
-            last = (complained or said).strip().splitlines()[-1:] or [""]
+            last = (complained or output).strip().splitlines()[-1:] or [""]
             raise UserError(f"host {self.host.address}: {command} exited with code {code}: {last[0]}")
-        return str(said)
+        return str(output)
 
     def start(self, command: str) -> Any:
         """Start a long-running command and return the channel for its standard streams."""

@@ -103,8 +103,8 @@ class HostClock:
         self._offline = (
             "chronyd" not in self._stopped and "chrony" not in self._stopped and self._is_chronyd_running()
         )
-        told = {"ahead_ns": self._true_ahead_ns, "services": self._stopped, "offline": self._offline}
-        self._note.write_text(json.dumps(told))
+        state = {"ahead_ns": self._true_ahead_ns, "services": self._stopped, "offline": self._offline}
+        self._note.write_text(json.dumps(state))
         for service in self._stopped:
             self._try_running_privileged_command("systemctl", "stop", service)
         if self._offline:
@@ -147,10 +147,10 @@ def build_clock_restore_commands(note: str, root: Sequence[str], python: str) ->
     """Return shell commands that restore a host's clock and time synchronization. `note` is the content of
     the marker file that was written before the clock was changed.
     """
-    told = json.loads(note)
-    now = f"import time; print('%.6f' % (time.monotonic() + {int(told['ahead_ns'])} / 1e9))"
+    state = json.loads(note)
+    now = f"import time; print('%.6f' % (time.monotonic() + {int(state['ahead_ns'])} / 1e9))"
     commands = [f'{shlex.join((*root, "date", "-u", "-s"))} "@$({python} -c {shlex.quote(now)})"']
-    commands += [shlex.join((*root, "systemctl", "start", service)) for service in told["services"]]
-    if told["offline"]:
+    commands += [shlex.join((*root, "systemctl", "start", service)) for service in state["services"]]
+    if state["offline"]:
         commands.append(shlex.join((*root, "chronyc", "online")))
     return commands

@@ -78,14 +78,14 @@ def read_host_inventory_file(path: Path) -> tuple[Host, ...]:
             "--set ssh.inventory=FILE"
         )
     try:
-        told = read_toml(path)
+        inventory = read_toml(path)
     except UserError as error:
         raise UserError(f"inventory {error}") from None
-    hosts = told.pop("hosts", None)
+    hosts = inventory.pop("hosts", None)
     if not isinstance(hosts, list) or not hosts:
         raise UserError(f"inventory {path}: no hosts are listed: add a [[hosts]] table with an address")
     try:
-        found = tuple(msgspec.convert({**told, **host}, Host) for host in hosts)
+        found = tuple(msgspec.convert({**inventory, **host}, Host) for host in hosts)
     except (TypeError, msgspec.ValidationError) as error:
         raise UserError(f"inventory {path}: {error}") from None
     addresses = [host.address for host in found]

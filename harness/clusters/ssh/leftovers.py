@@ -81,9 +81,9 @@ def _find_leftovers_on_host(connection: Connection) -> list[Leftover]:
     root = ("sudo", "-n") if host.sudo else ()
     look = (host.python, "-c", SCAN_SCRIPT)
     home = connection.run(f"mkdir -p {host.folder} && cd {host.folder} && pwd").strip()
-    told = json.loads(connection.run(shlex.join((*look, home, *root))))
+    listing = json.loads(connection.run(shlex.join((*look, home, *root))))
     leftovers = []
-    for run, pids, rules, notes in told:
+    for run, pids, rules, notes in listing:
         commands = [f"kill -9 {pid} 2>/dev/null || true" for pid in pids]
         commands += [shlex.join((*root, "iptables", "-w", "-D", *shlex.split(rule)[1:])) for rule in rules]
         commands += reset_commands(notes, root, host.python)

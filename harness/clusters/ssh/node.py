@@ -87,11 +87,11 @@ class SshNode(AgentManagedNode):
         self.environment = {"PYTHONPATH": install_node_code(connection, program, self._place)}
         self.home = self.disk = f"{self._place}/runs/{self._run}/{self.name}"
 
-    def _handle_agent_message(self, told: dict[str, Any]) -> None:
-        if "event" in told:
-            self._news.append(msgspec.convert(told["event"], NodeEvent))
+    def _handle_agent_message(self, message: dict[str, Any]) -> None:
+        if "event" in message:
+            self._news.append(msgspec.convert(message["event"], NodeEvent))
             self._look()
-        elif "ended" in told:
+        elif "ended" in message:
             self._up = False
 
     def read_new_events(self) -> list[NodeEvent]:

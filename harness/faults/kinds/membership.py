@@ -95,9 +95,9 @@ class Replace(FaultKind):
                 evidence.append(_removed_node_evidence(lost))
                 continue
             gone = await fault.cluster.retire(lost)
-            told = await _launch_node_and_add_to_cluster(fault, successor, "replace", lost)
-            evidence += [gone, told]
-            if told.verified:
+            result = await _launch_node_and_add_to_cluster(fault, successor, "replace", lost)
+            evidence += [gone, result]
+            if result.verified:
                 fault.targets += (lost,)
         return combine_fault_effect_evidence(evidence)
 
@@ -136,9 +136,9 @@ class HandOver(FaultKind):
     ends = "other nodes have taken over leadership from {who}"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
-        told = {node: await _request_change(fault, "hand-over", node) for node in fault.targets}
-        fault.targets = tuple(node for node, evidence in told.items() if evidence.verified)
-        return combine_fault_effect_evidence(told.values())
+        outcomes = {node: await _request_change(fault, "hand-over", node) for node in fault.targets}
+        fault.targets = tuple(node for node, evidence in outcomes.items() if evidence.verified)
+        return combine_fault_effect_evidence(outcomes.values())
 
     async def end(self, fault: ActiveFault, targets: Sequence[str], links: Sequence[Link]) -> Evidence:
         return Evidence(True)
@@ -148,9 +148,9 @@ async def _add_nodes_to_cluster(fault: ActiveFault, nodes: Sequence[str]) -> Evi
     fault.targets = ()
     evidence: list[Evidence] = []
     for node in nodes:
-        told = await _launch_node_and_add_to_cluster(fault, node, "join")
-        evidence.append(told)
-        if told.verified:
+        result = await _launch_node_and_add_to_cluster(fault, node, "join")
+        evidence.append(result)
+        if result.verified:
             fault.targets += (node,)
     return combine_fault_effect_evidence(evidence)
 
@@ -166,15 +166,15 @@ async def _remove_nodes_from_cluster(fault: ActiveFault, nodes: Sequence[str]) -
         excuses = fault.site.faults_affecting("excused", node)
         if fault.system.exits_when_removed:
             excuses[fault.position] = None
-        told = await _request_change(fault, "leave", node)
-        if told.verified:
+        result = await _request_change(fault, "leave", node)
+        if result.verified:
             fault.targets += (node,)
-            told = combine_fault_effect_evidence([told, await fault.cluster.retire(node)])
+            result = combine_fault_effect_evidence([result, await fault.cluster.retire(node)])
         if fault.system.exits_when_removed:
             del excuses[fault.position]
             if fault.site.pop_pending_node_restart(node):
-                told = combine_fault_effect_evidence([told, await fault.cluster.restart(node)])
-        evidence.append(told)
+                result = combine_fault_effect_evidence([result, await fault.cluster.restart(node)])
+        evidence.append(result)
     return combine_fault_effect_evidence(evidence)
 
 
@@ -190,10 +190,10 @@ async def _launch_node_and_add_to_cluster(
     # A node that another fault killed during its first start is restarted later, so it must still be added.
     if launched.verified is False and not fault.site.faults_affecting("down", node):
         return launched
-    told = await _request_change(fault, change, node, replaced)
-    if told.verified is False:
+    evidence = await _request_change(fault, change, node, replaced)
+    if evidence.verified is False:
         await fault.cluster.retire(node)
-    return told
+    return evidence
 
 
 async def _request_change(

@@ -98,10 +98,10 @@ def _parse_docker_log(text: str) -> tuple[list[_Piece], list[str]]:
     cut = not any(form["log"].endswith("\n") for _, form in found)
     pieces: list[_Piece] = []
     for number, form in found:
-        said: str = form["log"]
+        line_text: str = form["log"]
         if cut and form.get("logtag") != "P":
-            said += "\n"
-        pieces.append(_Piece(number, form.get("time"), form["stream"], said))
+            line_text += "\n"
+        pieces.append(_Piece(number, form.get("time"), form["stream"], line_text))
     return pieces, warnings
 
 
@@ -118,9 +118,11 @@ def _parse_kubernetes_log(text: str) -> tuple[list[_Piece], list[str]]:
             raise UserError(
                 f"line {number}: expected a time, stdout or stderr, and F or P (full or partial line), as in the first line of this Kubernetes log, got {line.strip()[:60]!r}"
             )
-        time, stream, tag, said = match.groups()
-        is_torn = number == len(lines) and said
-        pieces.append(_Piece(number, time, stream, (said or "") + ("" if tag == "P" or is_torn else "\n")))
+        time, stream, tag, line_text = match.groups()
+        is_torn = number == len(lines) and line_text
+        pieces.append(
+            _Piece(number, time, stream, (line_text or "") + ("" if tag == "P" or is_torn else "\n"))
+        )
     return pieces, []
 
 
@@ -133,8 +135,8 @@ def _join_partial_lines(pieces: Sequence[_Piece], warnings: list[str]) -> Unwrap
     whole: list[tuple[int, list[str]]] = []
     before: dict[str, Any] = {}
     back: int | None = None
-    for number, told, stream, said in pieces:
-        time = parse_timestamp(told)
+    for number, stamp, stream, text in pieces:
+        time = parse_timestamp(stamp)
         if type(time) in (int, float):
             if back is None and time < before.get(stream, time):
                 back = number
@@ -142,8 +144,8 @@ def _join_partial_lines(pieces: Sequence[_Piece], warnings: list[str]) -> Unwrap
         if stream not in begun:
             begun[stream] = []
             whole.append((number, begun[stream]))
-        begun[stream].append(said)
-        if said.endswith("\n"):
+        begun[stream].append(text)
+        if text.endswith("\n"):
             del begun[stream]
     for number, parts in whole:
         # Output that went through a terminal ends in CRLF.

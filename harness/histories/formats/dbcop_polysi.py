@@ -101,10 +101,10 @@ def read_dbcop_json(form: Any) -> list[Found]:
     """Convert dbcop's JSON format into events. Raise `UserError` for a malformed transaction."""
     made: list[Transaction] = []
     for session, transactions in enumerate(form["data"] if isinstance(form, dict) else form):
-        for place, told in enumerate(transactions):
+        for place, transaction in enumerate(transactions):
             try:
-                committed = bool(told.get("committed", told.get("success", True)))
-                micros = [micro for event in told["events"] for micro in _parse_dbcop_event(event)]
+                committed = bool(transaction.get("committed", transaction.get("success", True)))
+                micros = [micro for event in transaction["events"] for micro in _parse_dbcop_event(event)]
             except (KeyError, TypeError, ValueError, AttributeError, IndexError):
                 raise UserError(
                     f"session {session}, transaction {place}: not a dbcop transaction: expected the fields 'events' and 'committed'"

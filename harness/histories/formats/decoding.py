@@ -105,5 +105,5 @@ def _strip_zero_bytes(raw: bytes) -> tuple[bytes, list[str]]:
         return raw, []
     count = sum(length for _, length in found)
     line = raw.count(b"\n", 0, found[0][0]) + 1
-    told = f"line {line}: {count} zero bytes were skipped (probably left by a crash)"
-    return re.sub(rb"\0+", b"", raw), [told]
+    warning = f"line {line}: {count} zero bytes were skipped (probably left by a crash)"
+    return re.sub(rb"\0+", b"", raw), [warning]

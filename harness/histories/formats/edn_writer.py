@@ -33,16 +33,16 @@ def write(history: History) -> Iterator[bytes]:
             line[TUPLE] = True
         for name, value in line.items():
             if name in ("type", "f") or (name, value) == ("process", NEMESIS):
-                told = _encode_keyword(value)
+                keyword = _encode_keyword(value)
             elif name == "value":
-                told = (
+                keyword = (
                     f"[{encode_value_as_edn(op.key)} {_encode_op_value(value)}]"
                     if of_a_key
                     else _encode_op_value(value)
                 )
             else:
-                told = encode_value_as_edn(value)
-            words.append(f"{_encode_keyword(name)} {told}")
+                keyword = encode_value_as_edn(value)
+            words.append(f"{_encode_keyword(name)} {keyword}")
         yield f"{{{', '.join([*words[1:], words[0]])}}}\n".encode()
 
 

@@ -54,9 +54,9 @@ def read(text: str) -> tuple[list[Found], list[str]]:
             "value": value,
             "error": error,
         }
-        told = _TIME.search(match["before"] or "")
-        if told is not None:
-            now = datetime.fromisoformat(f"{told[1]}T{told[2]}.{told[3]}000")
+        stamp = _TIME.search(match["before"] or "")
+        if stamp is not None:
+            now = datetime.fromisoformat(f"{stamp[1]}T{stamp[2]}.{stamp[3]}000")
             start = start or now
             event["time"] = max(
                 (now - start) // timedelta(microseconds=1) * 1000, found[-1][1]["time"] if found else 0

@@ -118,15 +118,15 @@ def read(found: Sequence[Found], word: str) -> tuple[list[Found], list[str]]:
     operations: list[_Operation] = []
     others: list[_Span] = []
     for span, source in _iter_unique_spans(found, word):
-        said = {one.key: _decode_attribute_value(one.value) for one in span.attributes}
+        attributes = {one.key: _decode_attribute_value(one.value) for one in span.attributes}
         if span.dropped_attributes_count:
             raise UserError(
                 f"{span}: {span.dropped_attributes_count} of its attributes were dropped: increase the SDK's limit on attributes per span"
             )
-        if _OPERATION_ATTRIBUTES.isdisjoint(said):
+        if _OPERATION_ATTRIBUTES.isdisjoint(attributes):
             others.append(span)
         else:
-            operations.append(_Operation(span, said, source))
+            operations.append(_Operation(span, attributes, source))
     if not operations:
         raise UserError(f"no span has attributes that describe an operation: {_WHAT_TO_SET}")
     names = {operation.span.name for operation in operations}
@@ -137,8 +137,8 @@ def read(found: Sequence[Found], word: str) -> tuple[list[Found], list[str]]:
     _reject_nested_operations(operations, others)
     records = [_span_to_record(operation) for operation in operations]
     _qualify_client_ids(records, [operation.source for operation in operations])
-    told = [f"spans that are not operations were left out: {len(others)}"] if others else []
-    return [*enumerate(records, start=1)], told
+    notes = [f"spans that are not operations were left out: {len(others)}"] if others else []
+    return [*enumerate(records, start=1)], notes
 
 
 def _iter_unique_spans(found: Sequence[Found], word: str) -> Iterator[tuple[_Span, int]]:
@@ -201,19 +201,19 @@ def _reject_nested_operations(operations: Sequence[_Operation], others: Sequence
 
 
 def _span_to_record(operation: _Operation) -> dict[str, Any]:
-    span, said, _ = operation
-    f = next((said[name] for name in (*_DONE, _OF_DATABASES) if name in said), span.name)
+    span, attributes, _ = operation
+    f = next((attributes[name] for name in (*_DONE, _OF_DATABASES) if name in attributes), span.name)
     if not isinstance(f, str) or not f:
         raise UserError(f"{span}: 'f' must name the operation, such as read or write, got {f!r}")
-    if _OF_DATABASES in said and "key" not in said and said.keys().isdisjoint(_DONE):
+    if _OF_DATABASES in attributes and "key" not in attributes and attributes.keys().isdisjoint(_DONE):
         raise UserError(f"{span}: the key cannot be inferred from the query: set 'key'")
     # Attributes of the semantic conventions all have dots in their names.
-    fields = {name: one for name, one in said.items() if "." not in name and name not in _NOT_FIELDS}
-    if "return" in said:
-        fields["result"] = said["return"]
+    fields = {name: one for name, one in attributes.items() if "." not in name and name not in _NOT_FIELDS}
+    if "return" in attributes:
+        fields["result"] = attributes["return"]
     if "type" in fields:
         fields["status"] = TYPES.get(str(fields["type"]), fields.pop("type"))
-    if _span_has_error(span, said):
+    if _span_has_error(span, attributes):
         fields["span_status"] = "error"
     is_ok = "span_status" not in fields and find_field_indicating_failure(fields) is None
     is_told = (

@@ -55,7 +55,7 @@ def build_imported_history(
     """
     numbers: list[int] = []
     ops: list[Op] = []
-    counted, told = 0, list(warnings)
+    counted, notes = 0, list(warnings)
     for number, given in found:
         try:
             op = _parse_event(given, ops[-1] if ops else None, len(ops), ":{}" if trusted else "'{}'")
@@ -65,11 +65,11 @@ def build_imported_history(
         numbers.append(number)
         ops.append(op)
     if counted and counted < len(ops):
-        told.append(f"{counted} of {len(ops)} operations have no index: all operations were renumbered")
+        notes.append(f"{counted} of {len(ops)} operations have no index: all operations were renumbered")
     grows = all(before.index < after.index for before, after in pairwise(ops))
     if counted or ((trusted or order == "file") and not grows):
         if not counted:
-            told.append(
+            notes.append(
                 "the values of the 'index' field are not increasing, so the operations were renumbered"
             )
         ops = [_copy_event_with_changes(op, index=place) for place, op in enumerate(ops)]
@@ -86,14 +86,14 @@ def build_imported_history(
     if not any(op.type == "invoke" and op.process != NEMESIS for op in ops) or trusted:
         ops, begun = _add_missing_invocations(ops)
         if begun and order != "process":
-            told.append(
+            notes.append(
                 f"{begun} operations have no invocation: each may have begun at any time since the previous operation of its process"
             )
     numbered = numbers if len(numbers) == len(ops) else range(1, len(ops) + 1)
     ops, remarks = renumber_after_info(ops, lambda position: f"{word} {numbered[position]}")
     if not trusted:
         _validate_event_order(ops, numbered, word)
-    return History(ops, [*told, *remarks])
+    return History(ops, [*notes, *remarks])
 
 
 def _parse_event(given: Any, before: Op | None, place: int, spelled: str) -> Op:

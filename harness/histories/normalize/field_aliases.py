@@ -71,10 +71,10 @@ def is_time_field(field: str) -> bool:
     `latency_ms`.
     """
     words = [word.lower() for word in _WORD.findall(field)]
-    said = [
+    samples = [
         word for word in words if word in _CLOCKS or (len(words) == 1 and len(word) > 2 and word in UNITS)
     ]
-    return bool(said) and all(word in _CLOCKS or word in _WHICH or word in UNITS for word in words)
+    return bool(samples) and all(word in _CLOCKS or word in _WHICH or word in UNITS for word in words)
 
 
 def find_time_unit_in_field_name(field: str) -> int | None:

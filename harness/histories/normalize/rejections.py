@@ -23,21 +23,21 @@ def check_lock_rejections(acquired: Iterable[tuple[int, str, Any]]) -> None:
     `acquired` has the index, name and result of each `ok` acquisition. A result of 0 is suspect if results
     repeat, because fencing tokens are unique.
     """
-    told = list(acquired)
-    answers = Counter(str(answer).lower() for _, _, answer in told if answer is not None)
+    grants = list(acquired)
+    answers = Counter(str(answer).lower() for _, _, answer in grants if answer is not None)
     no = _LOCK_REJECTIONS | {"0"} if answers and max(answers.values()) > 1 else _LOCK_REJECTIONS
-    for index, f, answer in told:
+    for index, f, answer in grants:
         if str(answer).lower() in no:
             raise rejected_ok_error(index, f, answer)
     # If all other acquisitions return the same result, such as OK, a null result is suspect.
-    for index, f, answer in told if len(answers) == 1 else ():
+    for index, f, answer in grants if len(answers) == 1 else ():
         if answer is None:
             raise rejected_ok_error(index, f, answer)
 
 
 def rejected_ok_error(index: int, f: str, answer: Any) -> UserError:
-    told = "nothing, unlike others" if answer is None else repr(answer)
+    shown = "nothing, unlike others" if answer is None else repr(answer)
     otherwise = "record the same result as the others" if answer is None else "omit the result"
     return UserError(
-        f"operation with index {index}: '{f}' is ok but returned {told}. If it was rejected, set its type to fail; otherwise {otherwise}"
+        f"operation with index {index}: '{f}' is ok but returned {shown}. If it was rejected, set its type to fail; otherwise {otherwise}"
     )

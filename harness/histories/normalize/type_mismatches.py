@@ -63,8 +63,8 @@ def check_matching_types(written: Iterable[Any], read: Iterable[tuple[int, str, 
     Values must be hashable (see `pairs.make_hashable`). `read` has the index, name and result of each `ok` read.
     """
     known = {value for value in (*written, make_hashable(initial)) if value is not None}
-    told = [one for one in read if one[2] is not None]
-    answers = [one for one in told if one[2] not in known]
+    typed = [one for one in read if one[2] is not None]
+    answers = [one for one in typed if one[2] not in known]
     truths = any(isinstance(value, bool | Truth) for value in known)
     for index, f, answer in answers:
         is_no = not truths and (answer is False or answer is Truth.FALSE)
@@ -89,7 +89,7 @@ def check_matching_types(written: Iterable[Any], read: Iterable[tuple[int, str, 
     if (
         answers
         and kinds
-        and len(answers) == len(told)
+        and len(answers) == len(typed)
         and kinds.isdisjoint(_describe_value_structure(answer) for _, _, answer in answers)
     ):
         index, f, answer = answers[0]

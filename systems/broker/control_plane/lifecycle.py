@@ -195,7 +195,7 @@ class Lifecycle:
         """Send heartbeats until the controller no longer recognizes this registration."""
         loop = asyncio.get_running_loop()
         while True:
-            sent, told = loop.time(), self.image.offset
+            sent, offset = loop.time(), self.image.offset
             try:
                 response = await self._urgent.call(self._build_heartbeat_request(), timeout_ms=10_000)
             except TimeoutError:
@@ -210,7 +210,7 @@ class Lifecycle:
                 self.in_service.set()
             until = sent + self._heartbeat_ms / 1000
             if response.is_fenced:
-                await self._wait_for_newer_metadata(told, until)
+                await self._wait_for_newer_metadata(offset, until)
             else:
                 await asyncio.sleep(max(0.0, until - loop.time()))
 

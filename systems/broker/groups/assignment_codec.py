@@ -18,16 +18,16 @@ def decode_assignment(assignment: bytes) -> list[str] | None:
     """
     if not assignment:
         return []
-    told = _decode_member_message("assignment", assignment)
-    return None if told is None else _format_partitions(told.assigned_partitions)
+    decoded = _decode_member_message("assignment", assignment)
+    return None if decoded is None else _format_partitions(decoded.assigned_partitions)
 
 
 def decode_owned_partitions(subscription: bytes) -> list[str] | None:
     """Return the partitions that a member keeps while it rejoins. The list is empty unless it rebalances
     cooperatively (KIP-429).
     """
-    told = _decode_member_message("subscription", subscription)
-    return None if told is None else _format_partitions(getattr(told, "owned_partitions", ()))
+    decoded = _decode_member_message("subscription", subscription)
+    return None if decoded is None else _format_partitions(getattr(decoded, "owned_partitions", ()))
 
 
 def _format_partitions(topics: Any) -> list[str]:

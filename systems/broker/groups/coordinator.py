@@ -343,8 +343,8 @@ def list_groups(state: Groups) -> list[dict[str, str]]:
 
 def _check_sync_protocol(group: Group, request: Any) -> None:
     """Check that the protocol in a SyncGroup request (version 5 and later) matches the group's protocol."""
-    said = (getattr(request, "protocol_type", None), getattr(request, "protocol_name", None))
-    for given, actual in zip(said, (group.protocol_type, group.protocol), strict=True):
+    requested = (getattr(request, "protocol_type", None), getattr(request, "protocol_name", None))
+    for given, actual in zip(requested, (group.protocol_type, group.protocol), strict=True):
         if given is not None and actual is not None and given != actual:
             raise KafkaError(ErrorCode.inconsistent_group_protocol)
 

@@ -42,8 +42,8 @@ def _iter_controller_votes(events: Sequence[NodeEvent]) -> Iterator[tuple[NodeEv
     every partition.
     """
     for event in events:
-        if isinstance(told := decode_event(event, _OF_CONTROLLERS), ControllerVote):
-            yield event, told
+        if isinstance(decoded := decode_event(event, _OF_CONTROLLERS), ControllerVote):
+            yield event, decoded
 
 
 class _RequiredTruncation(NamedTuple):
@@ -84,16 +84,16 @@ def _conflicting_decisions(events: Sequence[NodeEvent], partition: str) -> Proto
     """
     decided: dict[int, tuple[NodeEvent, PartitionChanged]] = {}
     for event in events:
-        told = decode_event(event, _OF_SUCCESSION) if event.kind in _OF_SUCCESSION else None
-        if not isinstance(told, PartitionChanged) or told.partition != partition:
+        decoded = decode_event(event, _OF_SUCCESSION) if event.kind in _OF_SUCCESSION else None
+        if not isinstance(decoded, PartitionChanged) or decoded.partition != partition:
             continue
-        if told.reason == "created":
+        if decoded.reason == "created":
             decided.clear()
-        before, other = decided.setdefault(told.partition_epoch, (event, told))
+        before, other = decided.setdefault(decoded.partition_epoch, (event, decoded))
         if (other.leader, other.leader_epoch, set(other.isr)) != (
-            told.leader,
-            told.leader_epoch,
-            set(told.isr),
+            decoded.leader,
+            decoded.leader_epoch,
+            set(decoded.isr),
         ):
             clause = (
                 f"{event.node} changed {partition} without applying an earlier change made by {before.node}"
@@ -157,8 +157,8 @@ def _missed_truncation(events: Sequence[NodeEvent], partition: str) -> ProtocolV
     for event in events:
         if event.kind not in _KINDS or event.fields.get("partition", partition) != partition:
             continue
-        node, told = event.node, decode_event(event, _KINDS)
-        match told:
+        node, decoded = event.node, decode_event(event, _KINDS)
+        match decoded:
             case Truncated(end=end):
                 if node in joined:
                     newest[node] = joined.pop(node).leader_epoch
@@ -182,13 +182,13 @@ def _missed_truncation(events: Sequence[NodeEvent], partition: str) -> ProtocolV
                     return _truncation_violation(node, owing[node], event)
                 owing.pop(node, None)
                 record_replication_progress(node, end)
-                joined[node] = told
+                joined[node] = decoded
                 if node not in members.setdefault(epoch, set()):
                     starts = [begun[epoch]] if epoch in begun else []
                     if epoch in newest_of_leader and newest_of_leader[epoch] < led.get(node, -1) < epoch:
                         starts.append(begun[led[node]])
                     if starts and end > min(starts):
-                        owing[node] = _RequiredTruncation(min(starts), told)
+                        owing[node] = _RequiredTruncation(min(starts), decoded)
                 members[epoch].add(node)
     return None
 

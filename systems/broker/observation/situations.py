@@ -129,14 +129,14 @@ def count_situations(events: Sequence[NodeEvent]) -> dict[str, int]:
     roles = RoleTracker()
     transactions: dict[str, str] = {}
     for event in events:
-        told = decode_event(event, kinds)
-        if told is None:
+        decoded = decode_event(event, kinds)
+        if decoded is None:
             continue
-        if type(told) in COUNTED:
-            counts[COUNTED[type(told)]] += 1
-        meaning = told.get_meaning(event.node)
+        if type(decoded) in COUNTED:
+            counts[COUNTED[type(decoded)]] += 1
+        meaning = decoded.get_meaning(event.node)
         change = roles.record_role_holder_change(meaning) if isinstance(meaning, Holds) else None
-        match told:
+        match decoded:
             case said.LogCompacted(removed=removed) if removed:
                 counts["log-compacted"] += 1
             case said.TxnState(transactional_id=id, state=state):
@@ -144,7 +144,7 @@ def count_situations(events: Sequence[NodeEvent]) -> dict[str, int]:
             case said.ControllerElected() if change is not None and change[0] is not None:
                 counts["controller-change"] += change[0].holder != event.node
             case said.CoordinatorLoaded() if change is not None and change[0] is not None:
-                _count_coordinator_failover(counts, transactions, told.coordinator, told.resumed)
+                _count_coordinator_failover(counts, transactions, decoded.coordinator, decoded.resumed)
             case _ if change is not None and change[1].role == "leader":
                 _count_leader_and_isr_changes(counts, *change)
     return counts

@@ -57,14 +57,14 @@ class InSync(LeaderState):
         )
         if not late:
             return
-        heard = tuple(m for m in self.isr.committed if m not in late)
+        caught_up = tuple(m for m in self.isr.committed if m not in late)
         if "rejoin-discards-minority" in self._bugs:
             # Injected bug: shrink the ISR without the controller, although this leader may be the isolated
             # node.
-            self.isr = Isr(heard, self.isr.partition_epoch)
+            self.isr = Isr(caught_up, self.isr.partition_epoch)
             self._advance_high_watermark()
             return
-        self._propose_isr(heard)
+        self._propose_isr(caught_up)
 
     def _maybe_expand_isr(self, follower: int, progress: FollowerProgress) -> None:
         if self.isr.pending is not None or follower in self.isr.committed:

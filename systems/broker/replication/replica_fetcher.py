@@ -110,11 +110,11 @@ class ReplicaFetcher:
 
         Return None if the fetcher task must take over, for example after an error or to wait for an fsync.
         """
-        told = self._session.told
+        entries = self._session.told
         if response.error_code or not response.session_id or self._backing_off or not self._followers:
             return None
         for data in response.partitions:
-            known = told.get(data.key)
+            known = entries.get(data.key)
             if data.error_code or (known is not None and known.follower.partition.log.needs_fsync_to_ack):
                 return None
         for known, data in self._match_responses(response):
@@ -192,10 +192,10 @@ class ReplicaFetcher:
             # Without a session, the next request must list all partitions again.
             self._session = _Session()
             self._news = {n: f for n, f in self._followers.items() if n not in self._backing_off}
-        for told, data in answered:
-            if told is not None:
-                await self._handle_partition_response(told.follower, told.position, data)
-                self._queue_if_changed(told)
+        for entry, data in answered:
+            if entry is not None:
+                await self._handle_partition_response(entry.follower, entry.position, data)
+                self._queue_if_changed(entry)
 
     def _match_responses(
         self, response: FollowerFetchResponse
@@ -208,15 +208,15 @@ class ReplicaFetcher:
         session.epoch += 1
         return [(session.told.get(data.key), data) for data in response.partitions]
 
-    def _queue_if_changed(self, told: _SessionEntry) -> None:
-        name = told.follower.partition.name
-        present = self._followers.get(name) is told.follower and name not in self._backing_off
+    def _queue_if_changed(self, entry: _SessionEntry) -> None:
+        name = entry.follower.partition.name
+        present = self._followers.get(name) is entry.follower and name not in self._backing_off
         moved = (
-            not told.follower.is_fetch_position_unchanged(told.position)
-            or told.follower.partition.log.start_offset != told.log_start_offset
+            not entry.follower.is_fetch_position_unchanged(entry.position)
+            or entry.follower.partition.log.start_offset != entry.log_start_offset
         )
         if present and moved:
-            self._news[name] = told.follower
+            self._news[name] = entry.follower
 
     def _remove_from_session(self, follower: Follower) -> None:
         """Remove a partition from the fetch session. The next Fetch request tells the leader to stop

@@ -104,16 +104,16 @@ class SessionFetches:
         answers: dict[str | bytes, list[fetch_encoding.Answer]] = {}
         for partition, fetched, code, leader in found:
             if fetched is not None:
-                told = (fetched.high_watermark, fetched.log_start_offset)
+                offsets = (fetched.high_watermark, fetched.log_start_offset)
                 quiet = not fetched.records and fetched.diverging is None
                 if quiet and leader is not None:
                     # Skip a caught-up partition until it changes.
                     progress = leader.caught_up_progress(request.replica)
                     if progress is not None:
                         partition.mark_follower_caught_up(progress)
-                if quiet and not begins and partition.told == told:
+                if quiet and not begins and partition.told == offsets:
                     continue
-                partition.told = told
+                partition.told = offsets
             topic, index = partition.key
             answers.setdefault(topic, []).append((index, code, fetched))
         return fetch_encoding.encode_fetch_response(version, _NO_ERROR, session.id, answers)

@@ -58,10 +58,10 @@ class CqlSession(Session):
             return cql.ProtocolHandler.decode_message(VERSION, {}, stream, flags, code, body, None, None)
 
         request = cql.ProtocolHandler.encode_message(message, 0, VERSION, None, False)
-        said = await self.send_request_and_read_response(request, read_response)
-        if isinstance(said, cql.ErrorMessage):
-            raise said
-        return said
+        response = await self.send_request_and_read_response(request, read_response)
+        if isinstance(response, cql.ErrorMessage):
+            raise response
+        return response
 
 
 class SchemaCreator:

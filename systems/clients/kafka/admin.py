@@ -57,5 +57,5 @@ async def _get_group_members(client: Any, group: str) -> Sequence[Any] | None:
 
 def _subscribes_to_any(member: Any, topics: Collection[str]) -> bool:
     """Return True if the member's subscription or assignment bytes contain one of the topic names."""
-    told = b"".join(part for part in member if isinstance(part, bytes))
-    return any(len(topic).to_bytes(2) + topic.encode() in told for topic in topics)
+    metadata = b"".join(part for part in member if isinstance(part, bytes))
+    return any(len(topic).to_bytes(2) + topic.encode() in metadata for topic in topics)

@@ -44,7 +44,7 @@ class StickyAssignor:
         return ConsumerProtocolMemberMetadata(self.version, sorted(topics), held)
 
     def assign(self, cluster: Any, members: Mapping[str, Any]) -> dict[str, Any]:
-        topics = {m: tuple(told.subscription) for m, told in sorted(members.items())}
+        topics = {m: tuple(metadata.subscription) for m, metadata in sorted(members.items())}
         every = [
             TopicPartition(topic, partition)
             for topic in sorted({t for subscribed in topics.values() for t in subscribed})
@@ -124,8 +124,10 @@ def create_assignors(
 def _decode_owned_partitions(user_data: bytes) -> tuple[list[TopicPartition], int]:
     if not user_data:
         return [], -1
-    told = _UserData.decode(user_data)
-    return [TopicPartition(topic, p) for topic, partitions in told.held for p in partitions], told.generation
+    decoded = _UserData.decode(user_data)
+    return [
+        TopicPartition(topic, p) for topic, partitions in decoded.held for p in partitions
+    ], decoded.generation
 
 
 def _resolve_partition_owners(

@@ -129,17 +129,17 @@ class ConsumerMembership:
                 self._sooner = asyncio.get_running_loop().create_future()
             return self._retry_s
         owned = sorted(self._held)
-        says = None
+        sent = None
         if self._tells_all or self._epoch == _JOINS:
             timeout_ms = coordinator._rebalance_timeout_ms
-            says = HeartbeatDetails(timeout_ms, sorted(subscription.topics), self._assignor)
+            sent = HeartbeatDetails(timeout_ms, sorted(subscription.topics), self._assignor)
         request = ConsumerGroupHeartbeat(
             coordinator.group_id,
             (self._epoch, self._id),
             self._instance,
-            says=says,
+            says=sent,
             owned=None
-            if says is None and owned == self._owned_told
+            if sent is None and owned == self._owned_told
             else self._group_partitions_by_topic_id(owned),
         )
         self._tells_all = True  # until the response arrives

@@ -118,17 +118,17 @@ class ConsumerGroupHeartbeat(Request[ConsumerGroupHeartbeatRequest_v1]):
         self._says, self._owned = says, owned
 
     def build(self, request_struct_class: Any) -> Any:
-        says, owned = self._says, self._owned
+        subscription, owned = self._says, self._owned
         return request_struct_class(
             self._group,
             self._member_id,
             self._epoch,
             self._instance,
             None,
-            _UNCHANGED if says is None else says.rebalance_timeout_ms,
-            None if says is None else list(says.topics),
+            _UNCHANGED if subscription is None else subscription.rebalance_timeout_ms,
+            None if subscription is None else list(subscription.topics),
             None,
-            None if says is None else says.assignor,
+            None if subscription is None else subscription.assignor,
             None if owned is None else [(topic, parts, {}) for topic, parts in owned.items()],
             {},
         )

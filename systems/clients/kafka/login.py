@@ -41,31 +41,31 @@ def read_login_settings(file: str) -> dict[str, str]:
     """
     if not file:
         return {}
-    told = {
+    login = {
         name: _expand_environment_variable(file, name, value)
         for name, value in _read_properties_file(file).items()
         if name.startswith(_SECURITY_PREFIXES)
     }
-    for name in told:
+    for name in login:
         if name not in KEYS:
             raise make_unknown_name_error(f"--login {file}: setting", name, KEYS)
-    told |= {
+    login |= {
         f"sasl.{name}": _expand_environment_variable(file, JAAS, _remove_backslash_escapes(value))
-        for name, value in _JAAS_CREDENTIALS.findall(told.pop(JAAS, ""))
+        for name, value in _JAAS_CREDENTIALS.findall(login.pop(JAAS, ""))
     }
-    for name in filter(is_secret_name, told):
-        register_secret_for_masking(told[name])
-    protocol = told.setdefault("security.protocol", "PLAINTEXT").upper()
+    for name in filter(is_secret_name, login):
+        register_secret_for_masking(login[name])
+    protocol = login.setdefault("security.protocol", "PLAINTEXT").upper()
     _check_value_is_allowed(file, "security.protocol", protocol, PROTOCOLS)
-    told["security.protocol"] = protocol
+    login["security.protocol"] = protocol
     if protocol.startswith("SASL"):
         _check_value_is_allowed(
-            file, "sasl.mechanism", told.setdefault("sasl.mechanism", "PLAIN"), MECHANISMS
+            file, "sasl.mechanism", login.setdefault("sasl.mechanism", "PLAIN"), MECHANISMS
         )
         for name in ("sasl.username", "sasl.password"):
-            if not told.get(name):
+            if not login.get(name):
                 raise UserError(f"--login {file}: {name} is missing, but {protocol} requires it")
-    return told
+    return login
 
 
 def build_aiokafka_options(login: Mapping[str, str]) -> dict[str, Any]:
@@ -75,16 +75,16 @@ def build_aiokafka_options(login: Mapping[str, str]) -> dict[str, Any]:
     if not login:
         return {}
     protocol = login["security.protocol"]
-    told: dict[str, Any] = {"security_protocol": protocol}
+    options: dict[str, Any] = {"security_protocol": protocol}
     if protocol.endswith("SSL"):
-        told["ssl_context"] = _create_ssl_context(login)
+        options["ssl_context"] = _create_ssl_context(login)
     if protocol.startswith("SASL"):
-        told |= {
+        options |= {
             "sasl_mechanism": login["sasl.mechanism"],
             "sasl_plain_username": login["sasl.username"],
             "sasl_plain_password": login["sasl.password"],
         }
-    return told
+    return options
 
 
 def _create_ssl_context(login: Mapping[str, str]) -> ssl.SSLContext:
@@ -107,9 +107,9 @@ def _read_properties_file(file: str) -> dict[str, str]:
     except (OSError, UnicodeDecodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "not a text file"
         raise UserError(f"--login {file}: cannot read the file: {why}") from None
-    said = [line.strip() for line in text.replace("\\\n", "").splitlines()]
+    lines = [line.strip() for line in text.replace("\\\n", "").splitlines()]
     found = {}
-    for line in said:
+    for line in lines:
         if line and line[0] not in "#!":
             # As in Java, `=`, `:` or whitespace ends the name, so an error never quotes a value as a name.
             name, value, *_ = (*re.split(r"\s*[=:]\s*|\s+", line, maxsplit=1), "")

@@ -77,14 +77,16 @@ class Membership:
             return
         await self._prepare(previous)
 
-    async def _on_join_complete(self, generation: int, member_id: str, protocol: str, told: bytes) -> None:
+    async def _on_join_complete(
+        self, generation: int, member_id: str, protocol: str, assignment: bytes
+    ) -> None:
         coordinator = self._coordinator
         subscription = coordinator._subscription
         before = None if subscription.reassignment_in_progress else self._current_partition_assignment
-        assigned = ConsumerProtocol.ASSIGNMENT.decode(told).partitions()
+        assigned = ConsumerProtocol.ASSIGNMENT.decode(assignment).partitions()
         if not self._cooperative or before is None:
             # aiokafka's method assigns in its first line, and nothing else runs before its first await.
-            joining = self._complete(generation, member_id, protocol, told)
+            joining = self._complete(generation, member_id, protocol, assignment)
             await self._join_and_record(joining, (generation, member_id))
             return
         subscription.assign_from_subscribed(assigned)

@@ -78,10 +78,10 @@ class KeeperClient(Session):
         answer = await self._send_frame(struct.pack("!ii", self._sent, request.type) + request.serialize())
         _, self._seen, code = reply_header_struct.unpack_from(answer)
         if code:
-            said = zookeeper.EXCEPTIONS[code]()
-            raise (Refused if isinstance(said, DEFINITE_ERRORS) else ConnectionError)(
-                type(said).__name__
-            ) from said
+            error = zookeeper.EXCEPTIONS[code]()
+            raise (Refused if isinstance(error, DEFINITE_ERRORS) else ConnectionError)(
+                type(error).__name__
+            ) from error
         return request.deserialize(answer, reply_header_struct.size)
 
     async def read(self, request: Any) -> Any:

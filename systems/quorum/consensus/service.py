@@ -165,33 +165,35 @@ class Consensus:
         """
         epoch = self._membership.epoch
         preferred = self.intended_voters(group.number)
-        said = {node: await self._query_voter_id(node) for node in preferred}
+        voter_ids = {node: await self._query_voter_id(node) for node in preferred}
         if not group.is_leader or epoch != self._membership.epoch:
             return
         present = group.raft.voters
-        silent = {node for node, voter in said.items() if voter is None}
+        silent = {node for node, voter in voter_ids.items() if voter is None}
         kept = [voter for voter in present if self._names[get_node_id_of_voter(voter)] in silent]
-        wanted = [voter for voter in said.values() if voter is not None]
+        wanted = [voter for voter in voter_ids.values() if voter is not None]
         if len(present) == len(preferred) and {*wanted, *kept} == set(present):
             group.settled_at = epoch
         elif not silent:
-            group.add_or_remove_one_voter(tuple(wanted), gone=lambda voter: self._is_voter_lost(voter, said))
+            group.add_or_remove_one_voter(
+                tuple(wanted), gone=lambda voter: self._is_voter_lost(voter, voter_ids)
+            )
 
-    def _is_voter_lost(self, voter: int, said: Mapping[str, int | None]) -> bool:
+    def _is_voter_lost(self, voter: int, voter_ids: Mapping[str, int | None]) -> bool:
         """Return True if a Raft voter cannot respond, because its node is down or has lost the disk that
         held the voter's state.
         """
         name = self._names[get_node_id_of_voter(voter)]
-        return said[name] != voter if name in said else not self._alive(name)
+        return voter_ids[name] != voter if name in voter_ids else not self._alive(name)
 
     async def _query_voter_id(self, node: str) -> int | None:
         if node == self._env.name:
             return self._voter
         try:
-            said: Voter = await self._call(node, WhoVotes())
+            voter: Voter = await self._call(node, WhoVotes())
         except (OSError, TimeoutError):
             return None
-        return said.id if said.id >= 0 else None
+        return voter.id if voter.id >= 0 else None
 
     # ── the peers' requests ──────────────────────────────────────────────────────────────────────────
 

@@ -267,11 +267,11 @@ class Commands:
         except Unavailable as error:
             raise Error(f"UNAVAILABLE {error}") from None
         except Timeout as error:
-            said = "UNAVAILABLE" if "failed-write-reported-as-fail" in self._env.bugs else "TIMEOUT"
-            if said != "TIMEOUT" and written:
+            code = "UNAVAILABLE" if "failed-write-reported-as-fail" in self._env.bugs else "TIMEOUT"
+            if code != "TIMEOUT" and written:
                 did = f"reports a write of {written} as failed although it was sent and some replicas may have it"
                 report_violation(self._env, written, did, "aborted-read")
-            raise Error(f"{said} {error}") from None
+            raise Error(f"{code} {error}") from None
 
     # ── counters and sets ────────────────────────────────────────────────────────────────────────────
 

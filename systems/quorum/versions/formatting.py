@@ -69,8 +69,8 @@ def truncate_value_for_display(value: Any) -> str:
 
 
 def _format_truncated_list(values: list[str]) -> str:
-    told = " ".join(map(truncate_value_for_display, values[-MAX_ELEMENTS:]))
-    return "[" + (f"… {told}" if len(values) > MAX_ELEMENTS else told) + "]"
+    text = " ".join(map(truncate_value_for_display, values[-MAX_ELEMENTS:]))
+    return "[" + (f"… {text}" if len(values) > MAX_ELEMENTS else text) + "]"
 
 
 def _format_time_of_day(timestamp_ns: int) -> str:

@@ -47,7 +47,7 @@ def in_batches(handled: Handled, what: str, size: int = BATCH) -> Iterator[tuple
 @pytest.mark.parametrize("style", [running, one_by_one, in_batches])
 @pytest.mark.parametrize("what", ["sum", "count"])
 @pytest.mark.parametrize("seed", seeds(3))
-def test_what_was_counted_twice_is_not_lost(style: Style, what: str, seed: int) -> None:
+def test_double_count_is_not_a_loss(style: Style, what: str, seed: int) -> None:
     random = Random(seed)
     inputs = [(n, random.choice(KEYS)) for n in range(1, INPUTS + 1)]
     for again in (0, 2, 20, AGAIN_AT):
@@ -89,7 +89,7 @@ def test_a_few_totals_are_never_called_the_opposite(style: Style, what: str, pla
     assert named >= 10
 
 
-def test_what_fits_both_ways_is_told_so() -> None:
+def test_ambiguous_totals_are_reported_as_ambiguous() -> None:
     """Either half of them were lost, or each record adds to the one before and a batch was added twice."""
     few = run("1 2 3 4 5 6", [('{"n": 3}', "a")] * 3, count="$.n")
     assert few.verdict is Verdict.UNKNOWN

@@ -122,7 +122,7 @@ def test_whose_habit_it_was(case: str) -> None:
     assert result.anomalies[0].cause == cause
 
 
-def test_what_was_committed_as_the_partition_was_taken_away_is_told_with_the_callback() -> None:
+def test_commit_on_revocation_names_the_callback() -> None:
     """The nearest neighbour joins anew, too, and keeps what it had."""
     for keeps, told in ((0, True), (1, False)):
         story = f"0 reads 0, 1 writes 0, 2 commits 2, 2.1 owns {keeps}, 13 reads 2, 14 writes 1"

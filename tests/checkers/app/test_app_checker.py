@@ -87,7 +87,7 @@ def test_a_program_that_does_its_work_is_valid() -> None:
     assert (result.verdict, result.reason) == (Verdict.VALID, None)
 
 
-def test_lost_and_doubled_are_told_of_how_many() -> None:
+def test_losses_and_duplicates_show_the_total() -> None:
     result = check("123", out(1, 3, 3))
     assert names(result) == ["doubled-output", "lost-output"]
     assert [(a.affected, a.out_of, a.blame) for a in result.anomalies] == [(1, 3, "workload")] * 2
@@ -109,7 +109,7 @@ def test_lost_and_doubled_are_told_of_how_many() -> None:
         ),
     ],
 )
-def test_what_proves_nothing_is_never_valid(told: dict[str, Any], reason: str) -> None:
+def test_inconclusive_run_is_never_valid(told: dict[str, Any], reason: str) -> None:
     result = check("123", **told)
     assert result.verdict is Verdict.UNKNOWN
     assert reason in str(result.reason)
@@ -119,7 +119,7 @@ def test_killing_a_broker_counts_as_a_fault_of_the_application() -> None:
     assert check("123", out(1, 2, 3), fault=("b1",)).verdict is Verdict.VALID
 
 
-def test_what_the_program_had_not_come_to_is_not_lost() -> None:
+def test_unprocessed_input_is_not_lost() -> None:
     """It says so by what it has committed: the second input is done, the third is not."""
     assert names(check("123", out(1), settled="silent", done=2)) == ["lost-output"]
     stuck = check("123", out(1, 2), settled="silent", done=2)
@@ -134,11 +134,11 @@ def test_what_the_program_had_not_come_to_is_not_lost() -> None:
     assert total.verdict is Verdict.UNKNOWN
 
 
-def test_what_is_doubled_is_proven_whatever_may_still_come() -> None:
+def test_duplicate_is_final_despite_pending_output() -> None:
     assert names(check("123", out(1, 1), settled="moving")) == ["doubled-output"]
 
 
-def test_a_program_that_commits_nothing_is_told_so() -> None:
+def test_missing_commits_are_reported() -> None:
     program = [read(0, 0), wrote(1, 0)]
     assert "committed no offsets" in check("123", out(1, 2, 3), events=program).measures["told"]
     assert "told" not in check("123", out(1, 2, 3), events=[*program, committed(2, 3)]).measures
@@ -161,7 +161,7 @@ def test_an_input_that_was_sent_is_no_phantom() -> None:
     assert names(check("123", out(1, 2, 3, 9), late="9")) == []
 
 
-def test_a_promise_permits() -> None:
+def test_a_guarantee_permits() -> None:
     at_least = check("123", out(1, 1, 2, 3), config={**CONFIG, "app.promise": "at-least-once"})
     assert (at_least.verdict, [a.name for a in at_least.anomalies]) == (Verdict.VALID, ["doubled-output"])
 
@@ -368,7 +368,7 @@ def test_a_cause_is_named_only_where_the_brokers_saw_it(
     assert (change or "") in str(anomaly.remedy)
 
 
-def test_the_story_has_the_commit_and_the_fault() -> None:
+def test_the_timeline_has_the_commit_and_the_fault() -> None:
     [anomaly] = check("123", out(1, 3), events=LOST).anomalies
     told = " | ".join(moment.text for moment in anomaly.story)
     assert "chaos-2 is written" in told
@@ -377,7 +377,7 @@ def test_the_story_has_the_commit_and_the_fault() -> None:
     assert "starts at offset 2, after chaos-2" in told
 
 
-def test_a_story_tells_when_both_transactions_ended() -> None:
+def test_timeline_shows_when_both_transactions_ended() -> None:
     events = [
         *(wrote(3, 0, 7, transactional=True), fenced(3.1, 1, 7, ""), read(15, 0)),
         *(wrote(16, 1, 8, transactional=True), fenced(16.1, 1, 8, ""), ended(16.2, 8), ended(20, 7)),

@@ -29,7 +29,7 @@ def test_advice_is_complete(mistake: ClientMisconfiguration, library: str, neede
     assert needed in fixing_setting(mistake, library)
 
 
-def test_kafkajs_is_not_told_to_flush_in_a_listener() -> None:
+def test_kafkajs_gets_no_advice_to_flush_in_a_listener() -> None:
     assert "REBALANCING" not in revoke_callback_name("kafkajs")
 
 

@@ -71,7 +71,7 @@ ALL = list(range(10))
     ],
     ids=["killed before the second half", "killed at once", "asleep, and went on"],
 )
-def test_what_was_counted_twice_is_what_came_again(seen: list[int], more: list[int], told: str) -> None:
+def test_double_count_matches_redelivery(seen: list[int], more: list[int], told: str) -> None:
     found = ExternalTotalsAnalyzer(
         known(seen, ALL + more), program((1, 0), (7, 2))
     ).diagnose_wrong_total_of_key("a")
@@ -87,14 +87,14 @@ def test_what_was_counted_twice_is_what_came_again(seen: list[int], more: list[i
     [([4], [(1, 0), (7, 5)]), ([2, 5], [(1, 0), (7, 2)]), ([4, 5], [(1, 0)])],
     ids=["behind it", "no stretch", "never read again"],
 )
-def test_no_cause_is_told_where_no_stretch_fits(more: list[int], reads: list[tuple[int, int]]) -> None:
+def test_no_cause_without_a_matching_range(more: list[int], reads: list[tuple[int, int]]) -> None:
     found = ExternalTotalsAnalyzer(
         known([0, 1, 2, 3, 4, 5], ALL + more), program(*reads)
     ).diagnose_wrong_total_of_key("a")
     assert found is None or found.cause == found.advice == ""
 
 
-def test_without_a_cause_it_is_told_what_came_again() -> None:
+def test_redeliveries_are_listed_without_a_cause() -> None:
     found = ExternalTotalsAnalyzer(
         known([0, 1, 2, 3, 4, 5], [*ALL, 2, 5]), program((1, 0), (7, 2))
     ).diagnose_wrong_total_of_key("a")
@@ -105,7 +105,7 @@ def test_without_a_cause_it_is_told_what_came_again() -> None:
     )
 
 
-def test_what_was_never_counted_had_been_committed() -> None:
+def test_uncounted_inputs_were_committed() -> None:
     left = [n for n in ALL if n not in (4, 5)]
     reads = [(1, 0), (7, 6)]
     found = ExternalTotalsAnalyzer(
@@ -131,7 +131,9 @@ def test_what_was_never_counted_had_been_committed() -> None:
     ],
     ids=["came again", "luck", "brokers that do not tell"],
 )
-def test_right_totals_are_told_apart_from_luck(reads: list[tuple[int, int]], told: str, luck: bool) -> None:
+def test_correct_totals_by_luck_are_distinguished(
+    reads: list[tuple[int, int]], told: str, luck: bool
+) -> None:
     found = count_redelivered_inputs(known([0, 1, 2, 3, 4, 5], ALL), program(*reads))
     assert found.summary == told
     assert (found.why_untested is not None) == luck
@@ -149,7 +151,7 @@ def test_a_copy_that_is_dealt_a_partition_again_begins_at_what_is_committed() ->
     assert [(time // S, read.offset) for time, read in told.partition_read_start_events] == [(1, 0), (7, 6)]
 
 
-def test_of_several_ways_the_plainest_is_told() -> None:
+def test_simplest_explanation_is_reported() -> None:
     """With amounts of 1 each, three of a row are as many as any other three."""
     run = known([0, 1, 2, 3, 4, 5], [*ALL, 3, 4, 5])
     run.worth = dict.fromkeys(run.worth, 1)

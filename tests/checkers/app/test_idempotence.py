@@ -52,7 +52,7 @@ def known(**more: object) -> Observations:
         (((1, 0),), {"done": None}, "", True),
     ],
 )
-def test_repeats_are_told_apart_from_luck(
+def test_untested_idempotence_is_distinguished(
     reads: tuple[tuple[int, int], ...], more: dict[str, object], told: str, luck: bool
 ) -> None:
     found = count_redelivered_inputs(known(**more), program(*reads))
@@ -61,7 +61,7 @@ def test_repeats_are_told_apart_from_luck(
     assert (found.why_untested is not None and "were not tested" in found.why_untested) == luck
 
 
-def test_without_what_brokers_tell_it_is_unknown() -> None:
+def test_unknown_without_broker_events() -> None:
     assert "it is unknown whether" in str(count_redelivered_inputs(known(), program()).why_untested)
 
 
@@ -75,7 +75,7 @@ def test_without_what_brokers_tell_it_is_unknown() -> None:
         ("order_id INTEGER, id INTEGER PRIMARY KEY", "$.order_id", ""),
     ],
 )
-def test_a_unique_key_is_one_that_tells_the_input(table: str, match: str, apart: str, tmp_path: Path) -> None:
+def test_unique_key_must_identify_the_input(table: str, match: str, apart: str, tmp_path: Path) -> None:
     file = tmp_path / "bills.sqlite"
     with sqlite3.connect(file) as database:
         database.execute(f"CREATE TABLE bills ({table})")
@@ -89,7 +89,7 @@ def test_a_unique_key_is_one_that_tells_the_input(table: str, match: str, apart:
     ("reads", "committed", "caused"),
     [(((1, 0), (7, 3)), 9, True), (((1, 0), (7, 3)), 5, False), (((1, 0), (7, 5)), 9, False)],
 )
-def test_a_doubled_row_came_of_an_input_that_was_read_again(
+def test_a_duplicated_row_came_of_an_input_that_was_read_again(
     reads: tuple[tuple[int, int], ...], committed: int, caused: bool
 ) -> None:
     done = {"group": "g", "client": "x", "member": "", "offsets": {"orders/0": 5}, "producer_id": -1}

@@ -11,7 +11,7 @@ def spans(*seconds: tuple[float, float]) -> list[tuple[int, int]]:
     return [(int(sent * S), int(seen * S)) for sent, seen in seconds]
 
 
-def test_it_stands_still_while_inputs_wait_and_none_gets_an_output() -> None:
+def test_stall_is_waiting_inputs_without_output() -> None:
     assert _measure_backlog(spans((0, 1), (2, 12), (3, 12), (4, 13))) == (3, 10.0)
 
 

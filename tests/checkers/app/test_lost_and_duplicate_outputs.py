@@ -188,7 +188,7 @@ MATCHED: dict[str, tuple[str, Any, str]] = {
 
 
 @pytest.mark.parametrize("case", MATCHED)
-def test_an_input_is_known_by_what_the_owner_says(case: str) -> None:
+def test_input_is_identified_by_the_match_option(case: str) -> None:
     match, outputs, answer = MATCHED[case]
     assert judged("1 2 3", outputs, match=match) == answer
 
@@ -235,7 +235,7 @@ COUNTED: dict[str, tuple[str, Any, dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", COUNTED)
-def test_outputs_are_as_many_as_promised(case: str) -> None:
+def test_outputs_are_as_many_as_guaranteed(case: str) -> None:
     inputs, outputs, config, answer = COUNTED[case]
     assert judged(inputs, outputs, **config) == answer
 
@@ -370,7 +370,7 @@ OPEN: dict[str, tuple[str, Any, dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", OPEN)
-def test_what_is_not_known_proves_nothing(case: str) -> None:
+def test_unknown_outcomes_prove_nothing(case: str) -> None:
     inputs, outputs, config, answer = OPEN[case]
     assert judged(inputs, outputs, **config) == answer
 

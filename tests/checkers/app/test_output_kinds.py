@@ -319,6 +319,6 @@ CASES = SORTS | LISTS | TORN | INPUTS
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_outputs_are_beside_each_other(case: str) -> None:
+def test_output_kinds_are_compared(case: str) -> None:
     inputs, outputs, config, answer = CASES[case]
     assert judged(inputs, outputs, **config) == answer

@@ -350,6 +350,6 @@ CASES = ENVELOPES | BATCHES | KEYS
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_a_record_says(case: str) -> None:
+def test_record_fields_are_extracted(case: str) -> None:
     inputs, outputs, config, answer = CASES[case]
     assert judged(inputs, outputs, **config) == answer

@@ -135,7 +135,7 @@ STYLES: dict[str, tuple[Style, dict[str, Any]]] = {
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("style", STYLES)
 @pytest.mark.parametrize("seed", seeds(3))
-def test_what_is_planted_is_found(style: str, seed: int) -> None:
+def test_planted_anomaly_is_found(style: str, seed: int) -> None:
     write, config = STYLES[style]
     for lost, doubled in ((0, 0), (2, 0), (0, 2)):
         random = Random(f"{style} {seed} {lost} {doubled}")

@@ -126,7 +126,7 @@ HABITS: dict[str, dict[str, str]] = {
 @pytest.mark.long
 @pytest.mark.parametrize("watched", [False, True])
 @pytest.mark.parametrize("habit", HABITS)
-def test_what_goes_wrong_is_put_down_to_the_habit(habit: str, watched: bool) -> None:
+def test_anomaly_gets_its_root_cause(habit: str, watched: bool) -> None:
     """`watched`: by another group, which commits at once whatever comes."""
     found = set()
     for seed in range(12):

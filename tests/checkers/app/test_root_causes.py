@@ -386,9 +386,7 @@ def test_a_cause_and_its_nearest_neighbour(case: str) -> None:
 
 
 @pytest.mark.parametrize(("away", "known"), [([(2, 20)], True), ([(2, 13)], False), ([], False)])
-def test_who_was_away_when_another_one_wrote_it_writes_it_too(
-    away: list[tuple[int, int]], known: bool
-) -> None:
+def test_absent_instance_repeats_an_output(away: list[tuple[int, int]], known: bool) -> None:
     """By producers without idempotence, which have no number."""
     program = ClientActivity(events("1 reads 0, 14 reads 0, 15 writes 0, 21 writes 1"))
     outputs = tuple(Output(("chaos-1",), "invoices/0", offset) for offset in (0, 1))

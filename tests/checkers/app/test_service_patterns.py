@@ -421,6 +421,6 @@ CASES = TOPICS | JOINS | GROUPS | FORMS
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_a_service_made_of_its_inputs(case: str) -> None:
+def test_service_pattern_verdict(case: str) -> None:
     inputs, outputs, config, answer = CASES[case]
     assert judged(inputs, outputs, **config) == answer

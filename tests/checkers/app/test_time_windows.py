@@ -94,14 +94,14 @@ def test_counts_of_windows(form: str, size: int, hop: int, over: bool, lanes: in
         assert judged(sent, written, count="$.n") == answer
 
 
-def test_what_lies_in_open_windows_is_told() -> None:
+def test_inputs_in_open_windows_are_reported() -> None:
     inputs = [(n, KEYS[n % 6]) for n in range(1, INPUTS + 1)]
     written = counted(inputs, {}, 10_000, 10_000, FORMS["fields"], over=True, lanes=1)
     found = run(" ".join(f"{n}{key}" for n, key in inputs), written, count="$.n")
     assert "1 inputs at the end are in windows that had not closed" in found.measures["told"]
 
 
-def test_a_partition_of_which_nothing_was_told_is_lost() -> None:
+def test_partition_without_output_is_lost() -> None:
     inputs = [(n, KEYS[n % 6]) for n in range(1, INPUTS + 1)]
     written = counted(inputs, {}, 10_000, 5_000, FORMS["fields"], over=True, lanes=3)
     written["counts/1"] = []
@@ -116,7 +116,7 @@ def test_a_partition_of_which_nothing_was_told_is_lost() -> None:
         ("as kafka streams writes them", "windows may overlap"),
     ],
 )
-def test_windows_of_a_run_that_does_not_tell_when_its_inputs_came(form: str, why: str) -> None:
+def test_windows_without_input_times(form: str, why: str) -> None:
     inputs = [(n, KEYS[n % 6]) for n in range(1, INPUTS + 1)]
     written = counted(inputs, {}, 10_000, 5_000, FORMS[form], over=True, lanes=1)
     found = run(" ".join(f"{n}{key}" for n, key in inputs), written, count="$.n", timed=False)

@@ -232,14 +232,14 @@ def test_a_total_may_have_parts(case: str) -> None:
     assert judged(inputs, outputs, **{"count": "$.total", **config}) == answer
 
 
-def test_what_to_say_where_a_total_may_be_of_two_keys() -> None:
+def test_advice_for_a_total_with_two_possible_keys() -> None:
     rows = [('{"customer":"b","by":"a","total":1}', None), ('{"customer":"a","by":"a","total":1}', None)]
     output = "sqlite:SELECT customer, by, total FROM t"
     told = run("1a 2b", {"the table": rows}, count="$.total", output=output).reason or ""
     assert told.endswith("select the key of the total with --match '$.customer' or --match '$.by'")
 
 
-def test_a_row_of_a_table_is_told_as_one() -> None:
+def test_table_row_is_described_as_a_row() -> None:
     output = "sqlite:SELECT customer, total FROM t"
     rows = [('{"customer":"b","total":1}', None), ('{"customer":"a","total":2}', None)]
     [found] = run("1a 2b", {"the table": rows}, count="$.total", output=output).anomalies

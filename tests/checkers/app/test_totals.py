@@ -30,13 +30,13 @@ def test_the_last_total_is_what_the_inputs_add_up_to(said: list[Total], wrong: l
     assert [finding.name for finding in compare_final_totals({"a": 6}, said)] == wrong
 
 
-def test_a_promise_permits() -> None:
+def test_a_guarantee_permits() -> None:
     [finding] = compare_final_totals({"a": 6}, totals(7), DeliveryGuarantee.AT_LEAST_ONCE)
     assert finding.allowed
 
 
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(1, 9)), max_size=12))
-def test_a_program_that_adds_up_is_silent_and_one_that_skips_is_not(records: list[tuple[str, int]]) -> None:
+def test_correct_sum_is_valid_and_skipping_is_invalid(records: list[tuple[str, int]]) -> None:
     sums: dict[str, int] = {}
     said = []
     for offset, (key, amount) in enumerate(records):

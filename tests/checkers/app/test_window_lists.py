@@ -57,7 +57,7 @@ def test_a_list_that_is_written_twice() -> None:
     assert judged(" ".join(f"{n}{key}" for n, key in inputs), written) == f"doubled {len(again)}"
 
 
-def test_what_to_say_where_nobody_knows_when_inputs_came() -> None:
+def test_advice_without_input_times() -> None:
     inputs = [(n, KEYS[n % 6]) for n in range(1, INPUTS + 1)]
     written = gathered(inputs, {}, 10_000, 5_000, lanes=1, keyed=True)
     found = run(" ".join(f"{n}{key}" for n, key in inputs), written, timed=False)

@@ -407,7 +407,7 @@ CASES = TOTALS | ELSEWHERE
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_stands_elsewhere_or_adds_up(case: str) -> None:
+def test_totals_in_other_windows_or_summed(case: str) -> None:
     inputs, outputs, config, answer = CASES[case]
     assert judged(inputs, outputs, **config) == answer
 
@@ -416,6 +416,6 @@ def test_what_stands_elsewhere_or_adds_up(case: str) -> None:
     ("reached", "why"),
     [(True, "2 outputs were seen and later disappeared"), (False, "not read to their end")],
 )
-def test_what_was_seen_is_gone_only_where_all_was_read(reached: bool, why: str) -> None:
+def test_vanished_output_requires_a_complete_read(reached: bool, why: str) -> None:
     table = {"the table": each(ROW, "1")}
     assert why in str(run("1 2 3", table, **ROWS, seen="1 2 3", told={"reached": reached}).reason)

@@ -10,7 +10,7 @@ from chaos_harness.checkers.app.matching.xml_documents import parse_xml_document
 @pytest.mark.parametrize(
     "text", ["<a>" * 5_000 + "</a>" * 5_000, "<a>", "1 < 2", "<!DOCTYPE a><a/>"], ids=str.__len__
 )
-def test_what_is_no_document(text: str) -> None:
+def test_malformed_document(text: str) -> None:
     assert parse_xml_document(text) == []
 
 

@@ -111,7 +111,7 @@ def test_against_every_order(name: str, seed: int) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", sorted(ASKED))
-def test_both_answers_are_told(name: str) -> None:
+def test_both_results_are_reported(name: str) -> None:
     told = [agreed(name, drawn(random.Random(seed), name, most=6)) for seed in range(150)]
     assert told.count(True) > 50
     assert told.count(False) > 3
@@ -195,7 +195,7 @@ def test_each_anomaly_and_its_legal_neighbour(name: str, illegal: str, legal: st
         ("set", "0+1 0. 0+1 0. 1-1 1."),
     ],
 )
-def test_what_only_a_search_can_tell(name: str, text: str) -> None:
+def test_cases_that_need_the_general_search(name: str, text: str) -> None:
     """Values that are not unique, and crashed calls that may have taken what is in the way: legal, each of these."""
     history = written(name, text)
     assert agreed(name, history) is None
@@ -234,7 +234,7 @@ def test_values_of_a_stack_are_nested_in_c_as_in_python(seed: int, count: int, w
 
 @pytest.mark.long
 @pytest.mark.native
-def test_a_deep_stack_is_judged() -> None:
+def test_a_deep_stack_is_checked() -> None:
     """Two thousand are pushed before the first is popped; then two come out in the wrong order."""
     values = list(range(1, 2_001))
     made = [

@@ -101,7 +101,7 @@ def old_copy(reads: int) -> list[dict[str, object]]:
     return made
 
 
-def test_an_old_copy_is_told_once_the_crashed_calls_are_spent() -> None:
+def test_stale_read_is_reported_once_crashed_calls_are_used() -> None:
     """Each of the twenty can bring 0 back once."""
     assert chaos_harness.check(old_copy(20), model="cas-register").verdict == "valid"
     result = chaos_harness.check(old_copy(21), model="cas-register")

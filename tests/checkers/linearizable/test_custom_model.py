@@ -75,7 +75,7 @@ BOTH = ("0 invoke add 2", "0 ok add 2", "0 invoke take 2", "1 invoke take 1", "0
         (("1 info take 1", "2 invoke count", "2 info count"), "valid"),
     ],
 )
-def test_what_was_sold_twice(tmp_path: Path, last: tuple[str, ...], verdict: str) -> None:
+def test_overselling_is_found(tmp_path: Path, last: tuple[str, ...], verdict: str) -> None:
     result = chaos_harness.check(history(*BOTH, *last), model=written(tmp_path, INVENTORY))
     assert result.verdict == verdict
 
@@ -91,7 +91,7 @@ def test_assertions_hold_without_those_of_python(tmp_path: Path) -> None:
     assert "process 1's take `1`" in run.stdout
 
 
-def test_keys_are_split_as_the_model_says(tmp_path: Path) -> None:
+def test_keys_are_split_by_the_model(tmp_path: Path) -> None:
     split = INVENTORY.replace("value\n", "value[1]\n") + "\ndef key(f, value):\n    return value[0]\n"
     path = written(tmp_path, split)
     events = (
@@ -136,7 +136,7 @@ def test_a_file_called_as_a_model_of_chaos_is_still_itself(tmp_path: Path) -> No
         ("initial = 0\noperations = ['add']\ndef step(s, f, v, a): return s\n", "does not know 'take'"),
     ],
 )
-def test_mistakes_are_told_in_a_line(tmp_path: Path, text: str, told: str) -> None:
+def test_model_errors_are_one_line(tmp_path: Path, text: str, told: str) -> None:
     with pytest.raises(UserError) as error:
         chaos_harness.check(history(*BOTH), model=written(tmp_path, text))
     assert told in str(error.value)
@@ -212,7 +212,7 @@ def test_mistakes_are_told_in_a_line(tmp_path: Path, text: str, told: str) -> No
 )
 @pytest.mark.filterwarnings("ignore:assertion is always true:SyntaxWarning")  # one of the faulty models
 def test_slips_that_would_make_every_verdict_wrong(tmp_path: Path, text: str, told: str) -> None:
-    test_mistakes_are_told_in_a_line(tmp_path, text, told)
+    test_model_errors_are_one_line(tmp_path, text, told)
 
 
 @pytest.mark.parametrize(
@@ -225,7 +225,7 @@ def test_slips_that_would_make_every_verdict_wrong(tmp_path: Path, text: str, to
         "initial = ()\ndef step(s, f, v, a):\n    a = [v]\n    assert a == list([v])\n    return s\n",
     ],
 )
-def test_what_looks_like_a_slip_and_is_none(tmp_path: Path, text: str) -> None:
+def test_correct_model_passes_the_lint(tmp_path: Path, text: str) -> None:
     assert chaos_harness.check(history(*BOTH), model=written(tmp_path, text)).verdict == "valid"
 
 
@@ -301,7 +301,7 @@ def test_an_operation_that_crashed_may_have_had_any_answer(
         ("return sum(answer > n for n in range(99))", "inventory.py"),
     ],
 )
-def test_an_unknown_answer_that_is_looked_into_is_told(tmp_path: Path, does: str, at: str) -> None:
+def test_inspecting_an_unknown_result_is_reported(tmp_path: Path, does: str, at: str) -> None:
     path = written(tmp_path, SOLD.format(does))
     events = history("0 invoke take", "0 info take", "1 invoke count", "1 ok count 4")
     with pytest.raises(UserError, match=rf"{at}: 'take' crashed, .* compare the whole answer"):
@@ -322,7 +322,7 @@ def test_it_answers_as_the_model_that_chaos_has(tmp_path_factory: pytest.TempPat
     assert search(calls, load_custom_model(path, ())).legal is search(calls, MODELS["queue"]).legal
 
 
-def test_a_model_may_ask_who_it_was_and_give_an_operation_two_names(tmp_path: Path) -> None:
+def test_model_may_use_the_process_and_operation_aliases(tmp_path: Path) -> None:
     path = tmp_path / "turns.py"
     path.write_text(
         'initial = None\noperations = {"go": "move", "move": "move"}\n\n'
@@ -355,7 +355,7 @@ def test_an_answer_that_is_null_is_not_what_was_asked(tmp_path: Path) -> None:
         (("0 invoke see", "0 ok see 5", "0 invoke see", "0 ok see 4"), "unknown"),
     ],
 )
-def test_an_answer_that_nobody_knows_does_not_fit_everything(
+def test_unknown_result_does_not_match_everything(
     tmp_path: Path, rest: tuple[str, ...], verdict: str
 ) -> None:
     """Where states hold what was answered, as the greatest number so far."""

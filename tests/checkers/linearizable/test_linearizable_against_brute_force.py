@@ -102,7 +102,7 @@ def check_model(name: str, seed: int) -> bool:
 
 
 @pytest.mark.long
-def test_what_is_drawn_is_of_every_kind() -> None:
+def test_generated_histories_cover_every_kind() -> None:
     seen = {check_register(drawn(seed)) for seed in range(1_500)}
     assert seen == {
         "ambiguous",

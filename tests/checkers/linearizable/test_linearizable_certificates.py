@@ -54,7 +54,7 @@ def has_failed_write_that_was_read(history: History) -> bool:
     return any(op.type == "fail" for op in history)
 
 
-def test_what_search_cannot_decide_in_its_budget_is_unknown_and_not_a_hang() -> None:
+def test_exhausted_budget_gives_unknown() -> None:
     """Writes of a few values over and over, all at the same time, many with unknown outcome."""
     rng = random.Random(1)
     ops: list[Op] = []
@@ -169,7 +169,7 @@ def test_a_write_is_lost_where_it_had_a_chance_to_be_seen(steps: list[str], labe
     assert anomaly.data["label"] == label
 
 
-def test_an_operation_that_the_model_does_not_know_is_refused_where_it_may_have_changed_a_key() -> None:
+def test_an_operation_that_the_model_does_not_know_is_rejected_where_it_may_have_changed_a_key() -> None:
     def history(key: str, outcome: str) -> History:
         events = [("x", "write", "ok"), (key, "swap", outcome), ("x", "read", "ok")]
         return History(

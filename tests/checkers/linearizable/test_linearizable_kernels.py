@@ -39,7 +39,7 @@ def test_both_answer_the_same(name: str, seed: int, most: int) -> None:
 
 
 @needs_a_compiler
-def test_what_a_model_raises_comes_through() -> None:
+def test_model_exception_propagates() -> None:
     def broken(state: int, op: int) -> int:
         raise ZeroDivisionError
 
@@ -63,7 +63,7 @@ def test_time_that_is_over_ends_both() -> None:
 
 
 @pytest.mark.long
-def test_without_a_compiler_the_twin_serves(tmp_path: Path) -> None:
+def test_python_fallback_without_a_compiler(tmp_path: Path) -> None:
     """Programs are looked for on a path that has none, and nothing is built yet."""
     asked = (
         "from chaos_harness.checkers.linearizable import compiled\n"

@@ -99,7 +99,7 @@ def renamed(op: Op) -> Op:
 
 
 @pytest.mark.parametrize("n", range(len(cases())))
-def test_what_must_not_change_a_verdict(n: int) -> None:
+def test_verdict_preserving_mutations(n: int) -> None:
     history = cases()[n]
     expected = judged(history)
     assert judged(History(renamed(op) for op in history)) == expected

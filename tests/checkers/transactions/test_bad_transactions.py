@@ -120,7 +120,7 @@ def test_bad_lines_on_the_command_line(tmp_path: Path) -> None:
     assert "did you mean 'serializable'?" in done.output
 
 
-def test_a_level_of_other_tools_is_told_with_the_nearest_ones(tmp_path: Path) -> None:
+def test_unknown_level_suggests_the_nearest(tmp_path: Path) -> None:
     path = written(tmp_path / "history.jsonl", (0, "invoke", [["r", 1, None]]), (0, "ok", [["r", 1, []]]))
     for asked, nearest in {
         "update-serializable": "satisfies serializable satisfies it, and one that violates consistent-view violates it",
@@ -131,7 +131,7 @@ def test_a_level_of_other_tools_is_told_with_the_nearest_ones(tmp_path: Path) ->
         assert nearest in told(path, **{"consistency-model": asked})
 
 
-def test_each_of_these_levels_lies_between_two_that_are_judged() -> None:
+def test_each_of_these_levels_lies_between_two_that_are_checked() -> None:
     for weaker, stronger in NEAREST.values():
         assert get_forbidden_anomalies(weaker) < get_forbidden_anomalies(stronger)
 
@@ -171,7 +171,7 @@ def test_a_line_that_is_wrong_is_named(tmp_path: Path, line: str, complaint: str
         ElleChecker().read(path, CheckContext())
 
 
-def test_what_is_torn_off_is_left_out_and_said(tmp_path: Path) -> None:
+def test_torn_line_is_skipped_with_a_warning(tmp_path: Path) -> None:
     path = written(
         tmp_path / "history.jsonl", (0, "invoke", [["append", 1, 5]]), (0, "ok", [["append", 1, 5]])
     )
@@ -181,7 +181,7 @@ def test_what_is_torn_off_is_left_out_and_said(tmp_path: Path) -> None:
     assert history.outcome_counts == {("txn", "ok"): 1}
 
 
-def test_values_of_other_kinds_are_told_apart(tmp_path: Path) -> None:
+def test_values_of_different_types_are_distinct(tmp_path: Path) -> None:
     """Strings, lists, big and fractional numbers; what is read again must be what was written."""
     values = ["1", 1, 2**61, 2**70, -(2**63), 1.5, [1, "a"], {"b": 2}]
     appends = [["append", "x", v] for v in values]
@@ -200,7 +200,7 @@ def test_values_of_other_kinds_are_told_apart(tmp_path: Path) -> None:
     assert "'2' in it, which was never appended" in result.anomalies[0].summary
 
 
-def test_transactions_without_micro_operations_say_nothing(tmp_path: Path) -> None:
+def test_empty_transactions_prove_nothing(tmp_path: Path) -> None:
     path = written(tmp_path / "history.jsonl", (0, "invoke", []), (0, "ok", []))
     result = ElleChecker().check(read_history(path), CheckContext())
     assert result.verdict is Verdict.UNKNOWN

@@ -107,7 +107,7 @@ def told(read: Callable[..., TransactionHistory], path: Path, model: str) -> Any
 
 @pytest.mark.parametrize("model", ["list-append", "rw-register"])
 @given(data=st.data())
-def test_both_readers_say_the_same(
+def test_both_readers_agree(
     tmp_path_factory: pytest.TempPathFactory, model: str, data: st.DataObject
 ) -> None:
     """Whatever the size of the pieces that are read side by side."""

@@ -78,7 +78,7 @@ def test_a_search_that_is_given_up_leaves_the_verdict_open(monkeypatch: pytest.M
         ),
     ],
 )
-def test_an_order_that_does_not_explain_it_is_refused(
+def test_an_order_that_does_not_explain_it_is_rejected(
     course: list[DecodedTransaction], level: str, wrong: str
 ) -> None:
     verify_commit_order([LOADED, LOADED, FIRST, SECOND, FIRST, SECOND], 3, "strong-snapshot-isolation")
@@ -104,7 +104,7 @@ def test_real_time_is_kept() -> None:
         verify_commit_order([after, after, before, before], 2, "strict-serializable")
 
 
-def test_cycles_that_leave_an_order_are_refused() -> None:
+def test_cycles_that_leave_an_order_are_rejected() -> None:
     one, other = (CycleEdge("ww", FIRST, SECOND, "x", *pair, assumed=True) for pair in ((0, 1), (1, 0)))
     verify_unavoidable([[one], [other]])
     with pytest.raises(InvalidCycleError, match="cycles are all avoided by the version order"):

@@ -45,20 +45,20 @@ def agree(history: History, *, lists: bool) -> Counter[str]:
 @BOTH
 @given(rng=st.randoms(use_true_random=False))
 @examples(60)
-def test_a_level_stands_if_some_order_has_it(lists: bool, rng: random.Random) -> None:
+def test_level_holds_if_some_order_satisfies_it(lists: bool, rng: random.Random) -> None:
     agree(black_box(rng, lists=lists), lists=lists)
 
 
 @pytest.mark.long
 @BOTH
-def test_of_the_levels_many_stand_and_many_fall(lists: bool) -> None:
+def test_generated_histories_both_satisfy_and_violate_levels(lists: bool) -> None:
     tally = sum(
         (agree(black_box(random.Random(seed), lists=lists), lists=lists) for seed in range(90)), Counter()
     )
     assert tally["stands"] > 180 < 2 * tally["falls"], tally
 
 
-def test_what_only_a_stronger_level_forbids_is_no_matter_of_causes() -> None:
+def test_causal_ignores_anomalies_of_stronger_levels() -> None:
     """Its worst cycle alone is one that causal consistency forbids."""
     events = [
         (1, "invoke", [["w", 0, 4]]),
@@ -79,6 +79,6 @@ def test_what_only_a_stronger_level_forbids_is_no_matter_of_causes() -> None:
 @pytest.mark.campaign
 @pytest.mark.timeout(7_200)
 @BOTH
-def test_a_level_stands_if_some_order_has_it_in_twenty_thousand_histories(lists: bool) -> None:
+def test_level_holds_if_some_order_satisfies_it_at_scale(lists: bool) -> None:
     for seed in range(1_000_000, 1_020_000):
         agree(black_box(random.Random(seed), lists=lists), lists=lists)

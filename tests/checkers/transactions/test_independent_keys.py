@@ -70,9 +70,7 @@ def test_a_session_ends_where_another_key_begins() -> None:
 
 @pytest.mark.parametrize("answer", [[7, None], [7, "timeout"], ["timeout", 7], "timeout", [], [7, []]])
 @pytest.mark.parametrize(("kind", "anomalies"), [("info", []), ("fail", ["G1a"])])
-def test_what_stands_for_the_answer_of_a_transaction_is_none(
-    answer: Any, kind: str, anomalies: list[str]
-) -> None:
+def test_placeholder_is_not_a_transaction_result(answer: Any, kind: str, anomalies: list[str]) -> None:
     events = done(1, [7, [["append", 7, 5]]], answer, kind) + _seen(7)
     result = chaos_harness.check(events, model="list-append")
     assert [found.name for found in result.anomalies] == anomalies

@@ -30,7 +30,7 @@ def judged(path: Path) -> Result:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda p: p.stem)
-def test_history_is_judged_as_its_name_says(path: Path) -> None:
+def test_history_has_the_verdict_in_its_name(path: Path) -> None:
     anomaly, verdict = path.name.split("--")[0], path.name.split(".")[-2]
     result = judged(path)
     shown = {(a.name, a.allowed) for a in result.anomalies}
@@ -80,7 +80,7 @@ def test_jepsens_own_notation_is_read(tmp_path: Path) -> None:
     assert [a["name"] for a in run["anomalies"]] == ["aborted-read"]
 
 
-def test_what_is_no_operation_of_a_log_is_named(tmp_path: Path) -> None:
+def test_non_log_operation_is_named(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text('{"index":4,"time":1,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}\n')
     done = CliRunner().invoke(group.chaos, ["check", str(path), "--model", "kafka"], standalone_mode=True)

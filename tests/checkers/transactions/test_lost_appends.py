@@ -45,7 +45,7 @@ def count_lost(result: Result) -> int:
 
 
 @pytest.mark.parametrize("foreign", [False, True])
-def test_an_append_that_nobody_had_read_is_lost(foreign: bool) -> None:
+def test_unread_append_is_lost(foreign: bool) -> None:
     result = check(append(1), append(2), MARK, read([1]), foreign=foreign)
     assert result.verdict is Verdict.INVALID
     (lost,) = (anomaly for anomaly in result.anomalies if not anomaly.allowed)

@@ -126,7 +126,7 @@ def test_operations_of_another_kind_and_of_the_nemesis(case: Case) -> None:
 
 
 @pytest.mark.sample(6)
-def test_an_unknown_transaction_that_nobody_saw(case: Case) -> None:
+def test_unobserved_indeterminate_transaction(case: Case) -> None:
     history, lists = case
     f = "append" if lists else "w"
     unseen: list[Any] = [[f, 0, 100_001], [f, 1, 100_002], ["r", 2, None]]
@@ -140,7 +140,7 @@ def test_an_unknown_transaction_that_nobody_saw(case: Case) -> None:
 
 
 @pytest.mark.sample(6)
-def test_a_failed_transaction_that_nobody_saw(case: Case) -> None:
+def test_unobserved_failed_transaction(case: Case) -> None:
     history, lists = case
     unseen: list[Any] = [["append" if lists else "w", 0, 100_001]]
     extra = [

@@ -74,7 +74,7 @@ def explained(rng: random.Random, *, lists: bool) -> bool | None:
 @BOTH
 @examples(40)
 @given(rng=st.randoms(use_true_random=False))
-def test_what_it_explains_is_strict_serializable(lists: bool, rng: random.Random) -> None:
+def test_explained_history_is_strict_serializable(lists: bool, rng: random.Random) -> None:
     explained(rng, lists=lists)
 
 

@@ -56,7 +56,7 @@ def test_micro_operations_have_other_forms(tmp_path: Path, way: Callable[[str, A
 
 @pytest.mark.long
 @pytest.mark.parametrize("answers", [(1, 2), ("OK", "OK"), (None, None)], ids=["lengths", "words", "nothing"])
-def test_what_a_write_answers_is_not_what_it_wrote(tmp_path: Path, answers: tuple[Any, Any]) -> None:
+def test_write_result_is_not_the_written_value(tmp_path: Path, answers: tuple[Any, Any]) -> None:
     for seen, verdict in (([5, 6], "valid"), ([6, 5], "invalid")):
         events = [
             *done(0, [["append", "x", 5]], [["append", "x", answers[0]]]),

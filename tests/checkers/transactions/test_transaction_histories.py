@@ -75,7 +75,7 @@ def context(path: Path) -> CheckContext:
 
 
 @pytest.mark.parametrize("path", FILES, ids=[f"{p.parent.name}/{p.stem}" for p in FILES])
-def test_history_is_judged_as_its_name_says(path: Path) -> None:
+def test_history_has_the_verdict_in_its_name(path: Path) -> None:
     anomaly, verdict = path.name.split("--")[0], path.name.split(".")[-2]
     result = ElleChecker().check(read_history(path), context(path))
     assert result.verdict == verdict, (result.reason, [a.summary for a in result.anomalies])
@@ -95,7 +95,7 @@ def test_history_is_judged_as_its_name_says(path: Path) -> None:
 
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("path", FILES, ids=[f"{p.parent.name}/{p.stem}" for p in FILES])
-def test_read_as_columns_it_is_judged_the_same(path: Path) -> None:
+def test_read_as_columns_it_is_checked_the_same(path: Path) -> None:
     checker = ElleChecker()
     columns = checker.read(path, context(path))
     slow = read_history(path)
@@ -153,7 +153,7 @@ def test_the_lattice_grows_upwards() -> None:
         ({"G0"}, []),
     ],
 )
-def test_what_still_stands(anomalies: set[str], standing: list[str]) -> None:
+def test_remaining_levels(anomalies: set[str], standing: list[str]) -> None:
     assert strongest_remaining(anomalies) == standing
 
 

@@ -52,7 +52,7 @@ def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
         ((("n1", ALL), ("n2", ALL), ("n3", ("n3",)), ("n3", ALL)), []),
     ],
 )
-def test_who_stands_apart_is_restarted(said, restarted) -> None:
+def test_separated_node_is_restarted(said, restarted) -> None:
     cluster = Cluster(*said)
     asyncio.run(System().recovered(cluster))
     assert cluster.restarted == restarted

@@ -21,7 +21,7 @@ def test_every_anomaly_of_a_checker_has_a_row_and_every_row_a_checker() -> None:
     assert set(TABLE) == registry.list_anomaly_names()
 
 
-def test_the_table_stands_the_worst_first() -> None:
+def test_table_is_sorted_by_severity() -> None:
     assert all(one.severity <= other.severity for one, other in pairwise(TABLE.values()))
     assert sorted(TABLE, key=severity_sort_key) == list(TABLE)
 
@@ -31,7 +31,7 @@ def test_lost_data_and_two_holders_of_a_lock_are_worse_than_a_duplicate(worse: s
     assert severity_sort_key(worse) < severity_sort_key("duplicate")
 
 
-def test_a_name_without_a_row_is_told_last_and_is_no_loss() -> None:
+def test_undeclared_anomaly_sorts_last_and_is_not_a_loss() -> None:
     assert max([*TABLE, "bag-torn"], key=severity_sort_key) == "bag-torn"
     assert not get_anomaly_definition("bag-torn").loss
 

@@ -51,7 +51,7 @@ def installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(registry, "load", lambda group, name: Shards())
 
 
-def test_it_is_told_in_the_words_of_its_system_and_otherwise_by_its_fields() -> None:
+def test_event_uses_its_declared_text_or_its_fields() -> None:
     other = [
         NodeEvent(0, "n1", "promoted", {"shard": 7}),
         NodeEvent(0, "n1", "slept", {"ms": 5}),
@@ -66,7 +66,7 @@ def test_it_is_told_in_the_words_of_its_system_and_otherwise_by_its_fields() -> 
     ]
 
 
-def test_the_report_has_a_lane_for_what_somebody_leads() -> None:
+def test_report_has_a_lane_per_led_subject() -> None:
     (lane,) = build_lanes(describe_events("shards", RECORDED), (), (), 9_000)
     assert (lane.name, [(s.start, s.end, s.text) for s in lane.segments]) == (
         "users",
@@ -75,7 +75,7 @@ def test_the_report_has_a_lane_for_what_somebody_leads() -> None:
     assert [mark.text for mark in lane.marks] == ["n3: noted (shard users)"]
 
 
-def test_selectors_aim_at_who_leads_and_who_follows() -> None:
+def test_selectors_find_leaders_and_followers() -> None:
     view = RoleTracker(Shards.declared_events)
     for event in RECORDED:
         view.observe(event)

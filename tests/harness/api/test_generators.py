@@ -41,7 +41,7 @@ def asked(generator: Generator, times: int) -> list[str | None]:
     return [name(generator.next(at(float(i)))) for i in range(times)]
 
 
-def test_once_hands_each_invocation_to_whoever_asks_first() -> None:
+def test_once_gives_each_invocation_to_the_first_worker() -> None:
     generator = Once([Invocation(f="a"), Invocation(f="b")])
     assert [name(generator.next(at(0, slot))) for slot in (1, 0, 1)] == ["a", "b", None]
 

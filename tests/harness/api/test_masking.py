@@ -128,7 +128,7 @@ def test_a_password_that_is_not_encoded_is_masked_whole(password: str) -> None:
         ("http://{host}:{port}/x?mail=a@b", "http://{host}:{port}/x?mail=a@b"),
     ],
 )
-def test_a_password_ends_where_its_syntax_says(text: str, masked: str) -> None:
+def test_password_ends_according_to_its_syntax(text: str, masked: str) -> None:
     assert masking.mask_secrets_in_text(text) == masked
 
 

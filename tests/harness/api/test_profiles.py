@@ -43,7 +43,7 @@ def test_the_command_that_runs_it_again_names_the_profile() -> None:
     assert "--profile" not in repro.format_repro_command(RUN)
 
 
-def test_every_profile_of_the_store_is_a_legal_configuration_with_a_promise() -> None:
+def test_every_profile_of_the_store_is_a_legal_configuration_with_a_guarantee() -> None:
     system = QuorumSystem()
     promises = {name: system.describe_guarantee(planned(name).config) for name in system.profiles}
     assert all(promises.values())
@@ -64,7 +64,7 @@ def test_profiles_only_set_what_the_store_declares(profile: str) -> None:
         ("safe", "commit-after"),
     ],
 )
-def test_a_profile_of_delivery_means_those_who_consume_too(profile: str, policy: str) -> None:
+def test_delivery_profile_also_configures_consumers(profile: str, policy: str) -> None:
     asked = Spec(workload="group", profile=profile)
     assert resolve_plan(asked).spec.config["group.policy"] == policy
     assert "group.policy" not in resolve_plan(asked).spec.settings
@@ -77,6 +77,6 @@ def test_an_unknown_profile_names_the_nearest() -> None:
         planned("adb")
 
 
-def test_a_system_without_profiles_says_so() -> None:
+def test_system_without_profiles_is_reported() -> None:
     with pytest.raises(UserError, match="system 'plain' has no profiles"):
         merge_profile_with_user_settings("abd", {}, "plain", registry.load("systems", "redis"))

@@ -32,7 +32,7 @@ def test_editors_and_type_checkers_know_the_names_that_can_be_imported() -> None
 
 
 @pytest.mark.parametrize("name", chaos_harness.__all__)
-def test_each_name_is_there_and_says_what_it_is(name: str) -> None:
+def test_each_name_exists_and_is_documented(name: str) -> None:
     found = getattr(chaos_harness, name)
     assert found.__dict__.get("__doc__") if inspect.isclass(found) else found.__doc__
     assert name in dir(chaos_harness)
@@ -52,7 +52,7 @@ def test_a_name_that_it_does_not_have() -> None:
 
 
 @pytest.mark.long
-def test_a_run_returns_its_verdict_and_keeps_its_folder(tmp_path: Path) -> None:
+def test_a_run_returns_its_verdict_and_keeps_its_directory(tmp_path: Path) -> None:
     result = chaos_harness.run(system="quorum", workload="register", time_limit=2, seed=3, out=tmp_path)
     assert (result.verdict, result.seed) == (Verdict.VALID, 3)
     assert (tmp_path / "latest" / "history.jsonl").exists()
@@ -86,12 +86,12 @@ WRITTEN = {"process": 0, "type": "invoke", "f": "write", "value": 1}
         ("nowhere.jsonl", "nowhere.jsonl: No such file"),
     ],
 )
-def test_what_is_no_history(history: object, told: str) -> None:
+def test_non_history_is_rejected(history: object, told: str) -> None:
     with pytest.raises(UserError, match=told):
         chaos_harness.check(history, model="register")  # type: ignore[arg-type]
 
 
-def test_a_history_of_operations_is_judged_as_one_of_dictionaries() -> None:
+def test_a_history_of_operations_is_checked_as_one_of_dictionaries() -> None:
     events = [WRITTEN, {**WRITTEN, "type": "ok"}]
     ops = [
         chaos_harness.Op(index=n, time=n, process=0, type=event["type"], f="write", value=1)
@@ -101,7 +101,7 @@ def test_a_history_of_operations_is_judged_as_one_of_dictionaries() -> None:
 
 
 @pytest.mark.long
-def test_what_judges_a_simulated_run_starts_without_numpy() -> None:
+def test_checking_a_simulated_run_does_not_import_numpy() -> None:
     """Which takes longer than anything else that a run of a few seconds begins with."""
     program = """
 import sys

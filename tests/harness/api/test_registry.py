@@ -71,7 +71,7 @@ def _plug_ins(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_plug_ins")
-def test_all_that_a_class_lacks_is_told_in_one_line() -> None:
+def test_missing_members_are_listed_in_one_line() -> None:
     with pytest.raises(UserError) as raised:
         registry.load("systems", "unfinished")
     assert str(raised.value) == (
@@ -90,7 +90,7 @@ def test_a_class_without_a_base_gets_the_defaults() -> None:
 
 
 @pytest.mark.usefixtures("_plug_ins")
-def test_a_broken_plug_in_is_told_and_holds_nobody_up() -> None:
+def test_broken_plugin_is_reported_and_others_load() -> None:
     listed = CliRunner().invoke(chaos, ["list"])
     assert listed.exit_code == 0
     assert "careless  " in listed.output
@@ -130,7 +130,7 @@ def test_a_broken_plug_in_is_told_and_holds_nobody_up() -> None:
         ),
     ],
 )
-def test_a_name_of_another_system_is_told_as_that_systems(asked: str, told: str) -> None:
+def test_name_of_another_system_is_attributed_to_it(asked: str, told: str) -> None:
     result = CliRunner().invoke(chaos, asked.split())
     assert result.exit_code == 2
     assert told in result.output
@@ -143,7 +143,7 @@ def test_a_mistake_is_found_whosever_it_is() -> None:
 
 @pytest.mark.long
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="counts threads as Linux tells them")
-def test_checkers_bring_no_idle_threads_and_tell_nobody() -> None:
+def test_checkers_start_no_idle_threads_and_print_nothing() -> None:
     program = """
 import os
 from chaos_harness.harness.api import registry

@@ -46,7 +46,7 @@ def test_histories_that_are_stored_name_these() -> None:
     assert set(UNDO) == KINDS
 
 
-def test_whom_and_what_they_concern() -> None:
+def test_fault_targets_and_subjects() -> None:
     assert {"kill", "pause", "partition", "slow", "flaky", "datagrams"} == CLIENTS_TAKE
     assert {
         "join",
@@ -69,7 +69,7 @@ def test_a_name_that_is_not_there() -> None:
         schedule.KIND  # type: ignore[attr-defined]  # noqa: B018
 
 
-def test_what_a_backend_must_be_able_to_do() -> None:
+def test_required_backend_features() -> None:
     faults = (
         Fault(at_ms=0, kind="promote", selector="n2"),
         Fault(at_ms=0, kind="slow", selector="n1", params={"kinds": ["store"]}),

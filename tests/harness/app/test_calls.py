@@ -25,5 +25,5 @@ KEY = (("Idempotency-Key", "chaos-1"),)
         ([Call("PATCH", "/bills/1", "a"), Call("PATCH", "/bills/1", "a")], 2),
     ],
 )
-def test_what_is_left(calls: list[Call], left: int) -> None:
+def test_remaining_calls(calls: list[Call], left: int) -> None:
     assert len(drop_superseded_calls(calls)) == left

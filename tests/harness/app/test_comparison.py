@@ -77,7 +77,7 @@ def test_outputs_in_two_places_have_no_order() -> None:
     assert check_delivery_guarantee(inputs("a", "b", "c"), came_out, Expectations()) == []
 
 
-def test_what_is_done_again_later_is_doubled_and_not_late() -> None:
+def test_later_repetition_is_a_duplicate_and_not_a_reordering() -> None:
     found = check_delivery_guarantee(
         inputs("a", "b"), outputs("a", "b", "a", "b"), Expectations(DeliveryGuarantee.AT_LEAST_ONCE)
     )
@@ -92,7 +92,7 @@ def test_what_is_done_again_later_is_doubled_and_not_late() -> None:
         (DeliveryGuarantee.AT_MOST_ONCE, {"doubled-output"}),
     ],
 )
-def test_a_promise_says_what_is_allowed(promise: DeliveryGuarantee, forbidden: set[str]) -> None:
+def test_guarantee_determines_what_is_allowed(promise: DeliveryGuarantee, forbidden: set[str]) -> None:
     found = check_delivery_guarantee(inputs("a", "b"), outputs("b", "b"), Expectations(promise))
     assert {each.name for each in found if not each.allowed} == forbidden
 
@@ -108,7 +108,7 @@ def test_counts_are_those_of_plain_counting(put_in: list[str], came_out: list[st
 
 
 @given(st.permutations("abcde"))
-def test_an_order_is_told_exactly_where_it_is_broken(came_out: list[str]) -> None:
+def test_reordering_is_reported_exactly_where_it_occurs(came_out: list[str]) -> None:
     found = check_delivery_guarantee(inputs(*"abcde"), outputs(*came_out), Expectations())
     assert bool(found) == (came_out != list("abcde"))
     for each in found:
@@ -118,7 +118,7 @@ def test_an_order_is_told_exactly_where_it_is_broken(came_out: list[str]) -> Non
         assert [output.text for output in each.outputs] == [late, early]
 
 
-def test_an_input_that_is_late_in_two_topics_is_told_once() -> None:
+def test_input_late_in_two_topics_is_reported_once() -> None:
     came_out = [*outputs(*"bca"), *outputs(*"bac", place="audit/0")]
     found = check_delivery_guarantee(inputs(*"abc"), came_out, Expectations(each=2))
     assert named(found) == [("reordered-output", "a")]

@@ -58,6 +58,6 @@ def test_a_mark_is_found() -> None:
         ("$.a to b", "expected a JSONPath"),
     ],
 )
-def test_an_expression_that_says_nothing_is_refused(expression: str, told: str) -> None:
+def test_empty_expression_is_rejected(expression: str, told: str) -> None:
     with pytest.raises(UserError, match=told):
         distinct_id_extractor(expression)

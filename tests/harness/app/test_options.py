@@ -48,14 +48,14 @@ def test_a_suite_takes_applications(tmp_path: Path) -> None:
         ('name = "billing"', r"apps\[0\]: 'name' is missing"),
     ],
 )
-def test_what_is_missing_is_told(line: str, sentence: str, tmp_path: Path) -> None:
+def test_missing_option_is_reported(line: str, sentence: str, tmp_path: Path) -> None:
     file = tmp_path / "chaos.toml"
     file.write_text(APP.replace(line, ""))
     with pytest.raises(UserError, match=sentence):
         suite.load_suite(file)
 
 
-def test_known_anomalies_are_no_promise() -> None:
+def test_known_anomalies_are_no_guarantee() -> None:
     asked = to_test_options("cat", {"input": "a", "output": "b", "expect": ["lost-output"]})
     assert asked["expect"] == ["lost-output"]
     assert "app.promise" not in asked["settings"]

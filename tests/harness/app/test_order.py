@@ -11,7 +11,7 @@ from chaos_harness.harness.app.order import find_out_of_order_elements
 
 
 @given(st.lists(st.integers(0, 7), max_size=8))
-def test_the_fewest_are_told_each_with_one_that_it_changed_places_with(places: list[int]) -> None:
+def test_fewest_inputs_are_reported_with_their_swap_partners(places: list[int]) -> None:
     def in_order(kept: tuple[int, ...]) -> bool:
         return all(one <= other for one, other in pairwise(kept))
 
@@ -27,7 +27,7 @@ def test_the_fewest_are_told_each_with_one_that_it_changed_places_with(places: l
 
 
 @given(st.integers(2, 9), st.data())
-def test_of_two_neighbours_the_late_one_is_told(count: int, data: st.DataObject) -> None:
+def test_later_of_two_neighbours_is_reported(count: int, data: st.DataObject) -> None:
     late = data.draw(st.integers(0, count - 2))
     places = [*range(count)]
     places[late : late + 2] = [late + 1, late]

@@ -59,12 +59,12 @@ def folder(tmp_path: Path) -> Path:
         (["--sum", ""], "names an input"),
     ],
 )
-def test_a_run_is_judged_by_other_words(folder: Path, words: list[str], told: str) -> None:
+def test_a_run_is_checked_by_other_words(folder: Path, words: list[str], told: str) -> None:
     done = CliRunner().invoke(chaos, ["check", str(folder), *words])
     assert told in done.output
 
 
-def test_what_it_tells_to_run_again_has_these_words(folder: Path) -> None:
+def test_rerun_command_has_the_options(folder: Path) -> None:
     done = CliRunner().invoke(chaos, ["check", str(folder), "--sum", "$.total"])
     assert "--sum '$.total'" in done.output
     assert "$.sum" not in done.output
@@ -78,6 +78,6 @@ def test_a_file_alone_is_no_run_of_a_program(folder: Path, tmp_path: Path) -> No
     assert "--match applies only to a run directory of `chaos app`" in done.stderr
 
 
-def test_promises_are_told_from_anomalies_and_a_sum_takes_the_place_of_a_count() -> None:
+def test_guarantees_differ_from_anomalies_and_sum_replaces_count() -> None:
     told = recheck_settings({"sum": "$.n", "match": None}, ["at-most-once", "lost-output"])
     assert told == ({"app.sum": "$.n", "app.count": "", "app.promise": "at-most-once"}, ("lost-output",))

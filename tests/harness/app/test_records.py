@@ -59,7 +59,7 @@ def test_a_function_returns_text_or_what_becomes_json(tmp_path: Path) -> None:
         ("@{}/orders.py:broken", "ZeroDivisionError"),
     ],
 )
-def test_what_cannot_be_used_is_told_in_a_line(tmp_path: Path, form: str, said: str) -> None:
+def test_unusable_record_is_a_one_line_error(tmp_path: Path, form: str, said: str) -> None:
     (tmp_path / "orders.py").write_text(ORDERS)
     with pytest.raises(UserError, match=said) as told:
         RecordGenerator(form.replace("{}", str(tmp_path)) if form.startswith("@") else form)

@@ -102,7 +102,7 @@ def test_a_cluster_must_be_named() -> None:
         async def test(cluster: SimulatedCluster) -> None: ...
 
 
-def test_what_a_program_raises_is_raised_in_the_block() -> None:
+def test_program_exception_is_raised_in_the_block() -> None:
     async def dies() -> None:
         await asyncio.sleep(0.05)
         raise KeyError("order")

@@ -53,7 +53,7 @@ def token(error: BaseException) -> str:
     return found[1]
 
 
-def test_an_order_that_asyncio_would_not_choose_is_found_and_told() -> None:
+def test_unusual_task_order_is_found_and_reported() -> None:
     asyncio.run(in_a_hurry())
     error = failed(chaos_harness.simulated(in_a_hurry))
     assert isinstance(error, AssertionError)
@@ -71,7 +71,7 @@ def test_the_token_brings_back_this_failure_alone() -> None:
     assert told(again).partition("makes it fail")[2] == story
 
 
-def test_a_mended_program_passes_all_seeds_and_all_schedules() -> None:
+def test_a_repaired_program_passes_all_seeds_and_all_schedules() -> None:
     runs = 0
 
     async def one_after_the_other() -> None:
@@ -133,7 +133,7 @@ def test_hours_cost_nothing() -> None:
     chaos_harness.simulated(seeds=5)(backoff)()
 
 
-def test_what_is_ready_first_runs_first_unless_asked_otherwise() -> None:
+def test_ready_tasks_run_in_order_by_default() -> None:
     async def relies_on_asyncio() -> None:
         order: list[int] = []
 
@@ -166,12 +166,12 @@ def test_others_go_on_while_a_thread_works() -> None:
     assert "fails with the default schedule" in told(failed(chaos_harness.simulated(counts)))
 
 
-def test_a_token_that_passes_says_so() -> None:
+def test_passing_token_is_reported() -> None:
     with pytest.warns(UserWarning, match="passes now"):
         chaos_harness.simulated(replay="AAE")(sleeps_well)()
 
 
-def test_a_deadlock_names_who_waits_for_whom() -> None:
+def test_deadlock_names_the_waiting_tasks() -> None:
     async def philosopher(first: asyncio.Lock, second: asyncio.Lock) -> None:
         async with first:
             await asyncio.sleep(0.01)
@@ -188,7 +188,7 @@ def test_a_deadlock_names_who_waits_for_whom() -> None:
     assert waits == [("2", "3"), ("3", "2")]
 
 
-def test_a_test_that_does_not_end_is_told_as_such() -> None:
+def test_endless_test_is_reported() -> None:
     async def polls() -> None:
         while True:  # noqa: ASYNC110
             await asyncio.sleep(0)
@@ -259,9 +259,7 @@ def test_a_call_is_cut_short_at_any_of_its_awaits() -> None:
         (lambda: subprocess.run(["true"], check=False), "subprocess.Popen()"),
     ],
 )
-def test_what_cannot_be_simulated_fails_the_test_even_where_it_is_swallowed(
-    call: Callable[[], object], name: str
-) -> None:
+def test_unsupported_call_fails_even_if_swallowed(call: Callable[[], object], name: str) -> None:
     async def careless() -> None:
         try:
             call()
@@ -275,7 +273,7 @@ def test_what_cannot_be_simulated_fails_the_test_even_where_it_is_swallowed(
 
 @pytest.mark.parametrize("number", [1, 2])
 @chaos_harness.simulated(seeds=3)
-async def test_parameters_and_fixtures_stand_beside_the_simulation(
+async def test_parameters_and_fixtures_work_with_the_simulation(
     simulation: Simulation, number: int, tmp_path: Path
 ) -> None:
     await asyncio.sleep(number)
@@ -334,7 +332,7 @@ def test_a_seed_is_the_same_run_in_another_process() -> None:
         ({"replay": "é"}, "not a valid token"),
     ],
 )
-def test_bad_options_are_told_at_once(options: dict[str, object], said: str) -> None:
+def test_bad_options_are_rejected_at_once(options: dict[str, object], said: str) -> None:
     with pytest.raises(UserError, match=said):
         chaos_harness.simulated(**options)  # type: ignore[call-overload]
 
@@ -344,7 +342,7 @@ def test_only_async_functions_can_be_simulated() -> None:
         chaos_harness.simulated(random.random)  # type: ignore[arg-type]
 
 
-def test_in_a_running_loop_it_says_so() -> None:
+def test_running_loop_is_reported() -> None:
     async def main() -> None:
         chaos_harness.simulated(in_a_hurry)()
 
@@ -352,7 +350,7 @@ def test_in_a_running_loop_it_says_so() -> None:
         asyncio.run(main())
 
 
-def test_what_one_write_sent_may_come_in_two_reads() -> None:
+def test_one_write_may_arrive_in_two_reads() -> None:
     async def reads_once() -> None:
         heard: list[bytes] = []
 

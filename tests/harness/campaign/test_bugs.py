@@ -74,7 +74,7 @@ AMNESIA = Entry(
 
 @pytest.mark.long
 @pytest.mark.usefixtures("toy")
-def test_a_mistake_is_caught_and_its_twin_is_silent() -> None:
+def test_bug_is_caught_and_its_control_is_valid() -> None:
     [proof] = run_bug_verification(
         "toy-bag", [AMNESIA], VerificationOptions(seeds=range(2)), Engine(ProcessPool(of_command=True))
     )
@@ -128,7 +128,7 @@ class Runs:
 
 
 @pytest.mark.usefixtures("toy")
-def test_a_twin_that_is_not_silent_is_an_alarm() -> None:
+def test_invalid_control_is_a_false_alarm() -> None:
     [proof] = run_bug_verification(
         "toy-bag", [AMNESIA], VerificationOptions(seeds=range(2)), Engine(Runs(lambda spec: True))
     )
@@ -147,7 +147,7 @@ def test_a_twin_that_is_not_silent_is_an_alarm() -> None:
         ("configuration", Blame.SERVER, 1),
     ],
 )
-def test_whom_a_catch_is_laid_to(kind: Kind, blame: Blame, misblamed: int) -> None:
+def test_detection_is_attributed(kind: Kind, blame: Blame, misblamed: int) -> None:
     entry = msgspec.structs.replace(AMNESIA, kind=kind)
     runs = Runs(lambda spec: True, blame)
     [proof] = run_bug_verification(
@@ -160,7 +160,7 @@ FORGETFUL = msgspec.structs.replace(AMNESIA, name="forgetful")
 
 
 @pytest.mark.usefixtures("toy")
-def test_no_more_seeds_for_what_is_caught_and_one_run_for_a_shared_twin() -> None:
+def test_detection_stops_seeds_and_shared_control_runs_once() -> None:
     runs = Runs(lambda spec: (spec.bugs == ("amnesia",) and spec.seed >= 2) or spec.bugs == ("forgetful",))
     engine = Engine(runs, journal=Journal())
     late, soon = run_bug_verification(
@@ -172,7 +172,7 @@ def test_no_more_seeds_for_what_is_caught_and_one_run_for_a_shared_twin() -> Non
 
 
 @pytest.mark.usefixtures("toy")
-def test_what_an_interrupted_campaign_has_not_tried_is_not_missed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_untried_entries_are_not_missed_after_an_interrupt(capsys: pytest.CaptureFixture[str]) -> None:
     class Interrupted(Runs):
         def run(self, asked: Iterable[tuple[T, Spec]], *where: object) -> Iterator[tuple[T, RunLine]]:
             yield from islice(super().run(asked, *where), 2)

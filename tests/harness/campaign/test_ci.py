@@ -52,7 +52,7 @@ def ci(*words: str) -> tuple[int, str]:
 
 
 @pytest.mark.long
-def test_a_right_suite_passes_and_leaves_no_folders(repository: Path) -> None:
+def test_a_right_suite_passes_and_leaves_no_directories(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT + EXPECTED)
     code, told = ci("--junit", "junit.xml", "--summary", "summary.md")
     assert code == 0, told
@@ -121,7 +121,7 @@ def test_a_replay_takes_over_what_has_changed_in_its_test_and_nothing_else() -> 
 
 
 @pytest.mark.long
-def test_what_proves_nothing_is_unknown(repository: Path) -> None:
+def test_inconclusive_run_is_unknown(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT.replace("node-served", "never"))
     code, told = ci()
     assert code == 3
@@ -135,7 +135,7 @@ def test_empty_shard(repository):
 
 
 @pytest.mark.long
-def test_a_run_that_proves_nothing_says_how_to_see_it_again(repository: Path) -> None:
+def test_inconclusive_run_shows_its_repro_command(repository: Path) -> None:
     (repository / "chaos.toml").write_text(RIGHT.replace("time-limit = 8", "rate = 0.5\ntime-limit = 1"))
     code, told = ci()
     assert code == 3, told
@@ -194,7 +194,7 @@ def test_a_mistake_in_the_file_is_one_line(repository: Path, text: str, complain
         (("--shard", "3/2"), "no chaos.toml here"),
     ],
 )
-def test_without_a_suite_it_says_so(repository: Path, words: tuple[str, ...], complaint: str) -> None:
+def test_missing_suite_is_reported(repository: Path, words: tuple[str, ...], complaint: str) -> None:
     code, told = ci(*words)
     assert code == 2
     assert complaint in told

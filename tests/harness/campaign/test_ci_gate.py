@@ -182,7 +182,7 @@ def test_a_failure_names_the_schedule_file_and_why_it_was_not_repeated(tmp_path:
 
 
 @pytest.mark.parametrize("path", ["chaos.toml/junit.xml", "."])
-def test_an_unwritable_output_file_is_refused_before_any_run(
+def test_an_unwritable_output_file_is_rejected_before_any_run(
     path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -70,7 +70,7 @@ def test_silence_that_reached_nothing_is_unknown_and_names_the_nemesis() -> None
     )
 
 
-def test_what_no_nemesis_always_reaches_names_a_test_that_does() -> None:
+def test_hard_situation_names_a_test_that_reaches_it() -> None:
     assert describe_unreached_system_states(Fake(), ["split"]) == (
         "never reached split (two leaders; `--workload eos --nemesis partition` reaches it)"
     )
@@ -115,7 +115,7 @@ REACHING = [
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize(("name", "situation", "words"), REACHING, ids=[f"{n}-{s}" for n, s, _ in REACHING])
-def test_what_a_situation_names_reaches_it(name: str, situation: str, words: str) -> None:
+def test_suggested_test_reaches_the_situation(name: str, situation: str, words: str) -> None:
     spec, runs = planned(name, words)
     seeds = run_spec_with_each_seed(spec, range(runs), root=None)
     assert any(run.situations[situation] for run in seeds)

@@ -62,7 +62,7 @@ ASKED = Test(
     ],
     ids=["today", "as fields are called", "as options"],
 )
-def test_every_spelling_says_the_same(given: dict[str, Any]) -> None:
+def test_all_spellings_are_equivalent(given: dict[str, Any]) -> None:
     rest = {"workload": "append", "nodes": 5, "rate": 3, "seed": 7, "runs": 3}
     assert apply_options_to_test({**rest, **given}, Test()) == ASKED
 
@@ -77,7 +77,7 @@ def test_every_spelling_says_the_same(given: dict[str, Any]) -> None:
         ({"schedule": "nowhere.json"}, "nowhere.json: No such file"),
     ],
 )
-def test_a_mistake_is_told_in_the_words_that_were_used(given: dict[str, Any], complaint: str) -> None:
+def test_error_uses_the_given_spelling(given: dict[str, Any], complaint: str) -> None:
     with pytest.raises(UserError, match=complaint):
         apply_options_to_test(given, Test())
 
@@ -142,5 +142,5 @@ def test_a_stored_sweep_of_the_first_release_is_read_whole() -> None:
         ((), Expectation()),
     ],
 )
-def test_what_is_expected_has_one_grammar(text: Any, expectation: Expectation) -> None:
+def test_expectations_have_one_grammar(text: Any, expectation: Expectation) -> None:
     assert parse_expected_anomalies(text, "abcd") == expectation

@@ -89,7 +89,7 @@ def test_ctrl_c_ends_it_with_whole_runs_only() -> None:
     assert heard(engine) == []
 
 
-def test_what_ends_it_keeps_its_finished_runs_and_says_how_to_go_on(tmp_path: Path) -> None:
+def test_termination_keeps_finished_runs_and_shows_how_to_resume(tmp_path: Path) -> None:
     path = tmp_path / "runs.jsonl"
     with pytest.raises(
         UserError, match="No space left; finished runs are kept: resume with the same command"

@@ -80,7 +80,7 @@ def test_it_goes_on_from_its_journal(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("toy")
-def test_what_it_finds_on_the_way_is_told(tmp_path: Path) -> None:
+def test_findings_are_reported(tmp_path: Path) -> None:
     words = [
         "explore",
         "--system",

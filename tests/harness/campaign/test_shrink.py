@@ -51,7 +51,7 @@ def pool(toy: None) -> Iterator[ProcessPool]:
 
 
 @pytest.mark.long
-def test_what_is_left_has_one_fault_and_a_few_operations(failing: Case, pool: ProcessPool) -> None:
+def test_result_has_one_fault_and_few_operations(failing: Case, pool: ProcessPool) -> None:
     shrunk = Search(pool, "lost-write", Budget(runs=400, seconds=100)).run(failing)
     assert shrunk.before.faults == len(failing.spec.schedule.faults) > 3  # type: ignore[union-attr]
     assert shrunk.final_size.faults == 1
@@ -72,7 +72,7 @@ def test_the_budget_ends_the_search_with_what_it_has(failing: Case, pool: Proces
 
 
 @pytest.mark.long
-def test_a_run_without_the_anomaly_is_refused(failing: Case, pool: ProcessPool) -> None:
+def test_a_run_without_the_anomaly_is_rejected(failing: Case, pool: ProcessPool) -> None:
     sound = Case(msgspec.structs.replace(failing.spec, bugs=()), failing.operations)
     with pytest.raises(UserError, match="does not show 'lost-write' again"):
         Search(pool, "lost-write", Budget()).run(sound)

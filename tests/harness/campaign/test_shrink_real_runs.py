@@ -73,7 +73,7 @@ def has(spec: Spec, *faults: Fault) -> bool:
     return {f.at_ms for f in faults} <= {f.at_ms for f in spec.schedule.faults}
 
 
-def test_what_the_failure_needs_stays() -> None:
+def test_needed_faults_remain() -> None:
     looking = search(
         lambda spec: 0.8 if spec.schedule and spec.schedule.faults and spec.concurrency > 1 else 0.05
     )
@@ -83,7 +83,7 @@ def test_what_the_failure_needs_stays() -> None:
     assert not shrunk.exhausted
 
 
-def test_what_fails_seldom_only_does_not_count() -> None:
+def test_rarely_failing_candidate_is_discarded() -> None:
     shrunk = search(lambda spec: 0.9 if has(spec, *FAULTS) else 0.1).run(WHOLE)
     assert shrunk.final_size.faults == 3
 
@@ -104,7 +104,7 @@ def test_a_small_budget_is_enough_to_prove_what_it_found() -> None:
     assert (shrunk.runs, shrunk.final_size.faults, shrunk.final_size.clients) == (8, 1, 2)
 
 
-def test_a_failure_that_does_not_come_back_says_how_rare_it_is() -> None:
+def test_unreproduced_failure_reports_its_rate() -> None:
     with pytest.raises(UserError, match="did not come back in 20 runs, so it occurs in less than 14%"):
         search(lambda spec: 0.0).run(WHOLE)
 
@@ -145,7 +145,7 @@ def within_four_minutes(share: Callable[[Spec], float]) -> RepeatedSearch:
     return RepeatedSearch(cast(Any, slow), "lost-write", Budget(240, 600, clock=lambda: slow.now_s))
 
 
-def test_of_many_faults_and_a_long_run_the_part_that_it_needs_is_left_within_minutes() -> None:
+def test_long_run_shrinks_to_the_needed_part() -> None:
     """The first run alone, three times over, would take half of the budget."""
     looking = within_four_minutes(
         lambda spec: 0.6 if spec.schedule and len(spec.schedule.faults) > 1 else 0.0
@@ -155,7 +155,7 @@ def test_of_many_faults_and_a_long_run_the_part_that_it_needs_is_left_within_min
     assert looking.first.runs == 0
 
 
-def test_nothing_larger_than_before_is_told() -> None:
+def test_result_is_never_larger() -> None:
     """The same run has another number of operations each time."""
     shrunk = within_four_minutes(lambda spec: float(spec.schedule == LONG.spec.schedule)).run(
         msgspec.structs.replace(LONG, operations=300)
@@ -164,7 +164,7 @@ def test_nothing_larger_than_before_is_told() -> None:
     assert shrunk.final_size == shrunk.before
 
 
-def test_what_was_smaller_when_it_was_interrupted_is_kept() -> None:
+def test_interrupt_keeps_the_smallest_case() -> None:
     def share(spec: Spec) -> float:
         if spec.concurrency < 10:
             raise KeyboardInterrupt
@@ -176,7 +176,7 @@ def test_what_was_smaller_when_it_was_interrupted_is_kept() -> None:
     assert shrunk.case.run is not None
 
 
-def test_a_line_of_a_terminal_has_room_for_what_it_tells() -> None:
+def test_progress_fits_a_terminal_line() -> None:
     assert len(f"17 runs  came back in {FailureRate(12, 17)}  {LONG.size.short_description}") < 80
 
 
@@ -198,7 +198,7 @@ def accepted(share: float, wanted: float) -> float:
 
 
 @pytest.mark.parametrize("wanted", [0.1, 0.3, 0.5, 0.8])
-def test_the_error_is_what_it_says(wanted: float) -> None:
+def test_error_message_is_accurate(wanted: float) -> None:
     allowed = ERROR_RATE / (1 - ERROR_RATE)
     assert accepted(wanted / REJECTED_RATE_DIVISOR, wanted) <= allowed
     assert accepted(wanted, wanted) >= 1 - allowed
@@ -225,7 +225,7 @@ def test_the_file_is_named_for_the_system_not_for_where_its_file_lies() -> None:
 
 
 @pytest.mark.parametrize("by_run", [True, False])
-def test_a_ctrl_c_in_the_last_runs_is_told_and_loses_none(by_run: bool) -> None:
+def test_late_interrupt_is_reported_and_loses_no_run(by_run: bool) -> None:
     """It reaches a run, which ends early, or the command itself."""
 
     class Workers:

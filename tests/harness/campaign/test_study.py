@@ -19,14 +19,14 @@ def cell(anomaly: str, nemesis: str = "kill") -> Cell:
     "anomaly",
     ["compaction-lost-key", "sibling-lost", "lost-update", "vanished-read", "counter-under", "lost-write"],
 )
-def test_lost_data_is_told_as_lost(anomaly: str) -> None:
+def test_data_loss_is_reported_as_loss(anomaly: str) -> None:
     told, short = summarize_study([cell(anomaly)])
     assert told == f"acks=1 loses data ({anomaly}) under kill (1 of 4 runs)"
     assert short == "In short: data is lost under kill with 'acks=1'."
 
 
 @pytest.mark.parametrize("anomaly", ["duplicate", "nonlinearizable"])
-def test_other_anomalies_are_told_by_name(anomaly: str) -> None:
+def test_other_anomalies_are_named(anomaly: str) -> None:
     """Whether a write was lost is not known of each of them."""
     _, short = summarize_study([cell(anomaly)])
     assert short == f"In short: {anomaly} was found with 'acks=1'."

@@ -65,14 +65,14 @@ def sweep(*words: str) -> tuple[int, str]:
         ("may duplicate", ("lost-write",), ["lost-write was found but was not expected"]),
     ],
 )
-def test_a_prediction_agrees_or_says_why_not(text: str, found: tuple[str, ...], told: list[str]) -> None:
+def test_prediction_agrees_or_gives_a_reason(text: str, found: tuple[str, ...], told: list[str]) -> None:
     assert describe_mismatch(parse_expected_anomalies(text, KNOWN), found, 3) == told
 
 
 @pytest.mark.parametrize(
     ("text", "complaint"), [("must lost-writ", "did you mean 'lost-write'"), ("perhaps x", "expected '-'")]
 )
-def test_a_prediction_that_means_nothing_is_refused(text: str, complaint: str) -> None:
+def test_a_prediction_that_means_nothing_is_rejected(text: str, complaint: str) -> None:
     with pytest.raises(UserError, match=complaint):
         parse_expected_anomalies(text, KNOWN)
 
@@ -103,7 +103,7 @@ def toy_matrix(toy: None) -> Matrix:
 
 
 @pytest.mark.long
-def test_every_cell_says_what_its_runs_found(toy_matrix: Matrix, tmp_path: Path) -> None:
+def test_every_cell_lists_its_findings(toy_matrix: Matrix, tmp_path: Path) -> None:
     folder = sweeps.create_sweep_directory(tmp_path, toy_matrix)
     seen: list[sweeps.Progress] = []
     found = sweeps.run_sweep(
@@ -127,7 +127,7 @@ def test_every_cell_says_what_its_runs_found(toy_matrix: Matrix, tmp_path: Path)
 
 
 @pytest.mark.long
-def test_a_silent_cell_that_never_reached_what_it_should_proves_nothing(toy: None, tmp_path: Path) -> None:
+def test_clean_cell_without_required_situations_is_inconclusive(toy: None, tmp_path: Path) -> None:
     words = ["--system", "toy-bag", "--workload", "bag", "--nemesis", "none,toy-kill", "--time-limit", "8s"]
     words += ["--seeds", "1", "--out", str(tmp_path)]
     code, told = sweep(*words, "--sometimes", "never")
@@ -178,7 +178,7 @@ def test_an_interrupted_sweep_goes_on_where_it_was(toy_matrix: Matrix, tmp_path:
 
 
 @pytest.mark.long
-def test_a_ctrl_c_says_how_to_go_on(toy: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_shows_how_to_resume(toy: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     words = ["--system", "toy-bag", "--workload", "bag", "--nemesis", "none,toy-kill", "--time-limit", "2s"]
     with monkeypatch.context() as patched:
         patched.setattr(
@@ -203,7 +203,7 @@ class Failing(ProcessPool):
 
 
 @pytest.mark.long
-def test_what_ends_a_sweep_keeps_its_finished_runs(
+def test_terminated_sweep_keeps_finished_runs(
     toy: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
@@ -246,7 +246,7 @@ def forgotten(specs: list[bytes], words: list[str]) -> list[bytes]:
 
 
 @pytest.mark.long
-def test_a_task_that_dask_has_lost_is_told_in_one_line(
+def test_lost_dask_task_is_a_one_line_error(
     toy_matrix: Matrix, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     import distributed
@@ -406,7 +406,7 @@ def test_the_share_of_lost_writes_lies_within_its_interval(runs: list[tuple[int,
     assert cell.lost.high <= 1
 
 
-def test_a_share_of_few_runs_is_told_with_what_it_may_be() -> None:
+def test_share_of_few_runs_has_an_interval() -> None:
     """The score interval, against published figures (Newcombe 1998, table I: 1 of 29; 0 of 20)."""
     some, none = (
         estimate_proportion(1, 29),
@@ -416,7 +416,7 @@ def test_a_share_of_few_runs_is_told_with_what_it_may_be() -> None:
     assert (round(none.low, 4), round(none.high, 4)) == (0.0, 0.1611)
 
 
-def test_a_table_for_a_spreadsheet_has_a_line_for_every_finding_and_every_silent_cell() -> None:
+def test_csv_has_a_row_per_finding_and_per_clean_cell() -> None:
     asked = Matrix(name="x", nemeses=("kill", "none"), rows=(Row(name="r"),))
     runs = [
         line("kill", 0, {"duplicate": 1, "lost-write": 2}),

@@ -27,7 +27,7 @@ def test_the_first_failure_in_a_sentence_with_its_page() -> None:
     ]
 
 
-def test_how_many_silent_runs_mean_that_a_fix_holds() -> None:
+def test_clean_runs_needed_to_confirm_a_fix() -> None:
     lost, twice = Finding("lost-write", 1, "lost"), Finding("duplicate", 1, "twice")
     runs = [run(0, lost), run(1, lost, twice), *(run(seed) for seed in range(2, 20))]
     told = format_campaign_summary(summarize_runs(runs))

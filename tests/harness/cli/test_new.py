@@ -11,7 +11,7 @@ from chaos_harness.harness.adapters.single_file.adapter import load_adapter
 from chaos_harness.harness.cli.group import chaos
 
 
-def test_what_it_writes_is_a_system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_template_is_a_system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     run = CliRunner().invoke(chaos, ["new", "system", "my-store"])
     assert run.exit_code == 0, run.output
@@ -30,7 +30,7 @@ def test_it_overwrites_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["", 'a"b', "a\nb", "my.store", "nowhere/store"])
-def test_a_name_that_is_none_is_told(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_name_is_rejected(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     run = CliRunner().invoke(chaos, ["new", "system", name])
     assert run.exit_code == 2

@@ -41,7 +41,7 @@ def test_the_line_is_redrawn_at_most_ten_times_a_second() -> None:
     assert terminal.getvalue().endswith("\r\x1b[K")
 
 
-def test_what_the_line_says() -> None:
+def test_progress_line_content() -> None:
     live = RunProgress(
         now_ns=12_340_000_000, phase="run", faults=("kill leader(x)",), ops={"ok": 7, "fail": 0, "info": 1}
     )

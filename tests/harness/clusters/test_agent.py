@@ -50,7 +50,7 @@ def agent(tmp_path: Path) -> Iterator[Agent]:
         yield agent
 
 
-def test_a_program_that_ends_by_itself_is_told_after_its_last_words(agent: Agent) -> None:
+def test_exit_is_reported_after_the_last_output(agent: Agent) -> None:
     agent.start("-c", DOOMED, str(agent.folder / "events.jsonl"))
     assert agent.hear()["event"]["kind"] == "said"
     assert agent.hear() == {"ended": True}

@@ -105,7 +105,7 @@ def test_lost_bytes_are_counted(tmp_path: Path, before: bytes, after: bytes | No
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems get another message")
-def test_a_user_without_root_is_told_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_non_root_user_gets_advice(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     with pytest.raises(UserError, match="needs root, to mount an ext4 image: run chaos with sudo"):
         check_disk_image_support()

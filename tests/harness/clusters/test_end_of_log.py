@@ -42,7 +42,7 @@ JAVA_CAUSE = "Caused by: java.lang.ClassNotFoundException: uniform"
         ([], ["(empty)"]),
     ],
 )
-def test_it_says_what_went_wrong(tmp_path: Path, lines: list[str], shown: list[str]) -> None:
+def test_log_tail_shows_the_error(tmp_path: Path, lines: list[str], shown: list[str]) -> None:
     log = tmp_path / "log"
     log.write_text("\n".join(lines))
     assert read_log_tail(log, 4).splitlines() == [f"    {line}" for line in shown]

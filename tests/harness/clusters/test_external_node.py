@@ -44,7 +44,7 @@ class Server:
         return self.state.read_text() == f"deaf to {other.parsed_address.host}\n"
 
 
-def test_what_was_done_is_proven_by_its_answers_and_undone_in_the_end(tmp_path: Path) -> None:
+def test_fault_is_verified_by_responses_and_undone(tmp_path: Path) -> None:
     server = Server(tmp_path)
 
     async def live() -> None:
@@ -62,7 +62,7 @@ def test_what_was_done_is_proven_by_its_answers_and_undone_in_the_end(tmp_path: 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("word", "felt"), [("deaf to", True), ("fond of", False)])
-def test_a_cut_between_servers_is_proven_by_who_misses_whom(tmp_path: Path, word: str, felt: bool) -> None:
+def test_partition_is_verified_by_peer_views(tmp_path: Path, word: str, felt: bool) -> None:
     """And it is healed in the end, whoever forgets to."""
     server = Server(tmp_path)
     cut = f"echo {word} {{other}} > {server.state}; echo cut {{other}} >> {server.done}"
@@ -94,7 +94,7 @@ def test_a_cut_between_servers_is_proven_by_who_misses_whom(tmp_path: Path, word
     assert server.done.read_text().splitlines() == said
 
 
-def test_a_server_is_mended_when_the_harness_is_gone(tmp_path: Path) -> None:
+def test_a_server_is_repaired_when_the_harness_is_gone(tmp_path: Path) -> None:
     """The process with the list hears the end of its input."""
     done = tmp_path / "done"
     told = [
@@ -107,7 +107,7 @@ def test_a_server_is_mended_when_the_harness_is_gone(tmp_path: Path) -> None:
     assert done.read_text().split() == ["b2"]
 
 
-def test_a_command_that_fails_is_told(tmp_path: Path) -> None:
+def test_failing_command_is_reported(tmp_path: Path) -> None:
     server = Server(tmp_path)
     node = server.named(**server.say | {"kill": "echo 'no such host' >&2; exit 3"})
     with pytest.raises(

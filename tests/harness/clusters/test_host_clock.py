@@ -97,7 +97,7 @@ def test_it_is_ahead_until_it_is_set_right(host: Host, clock: HostClock, tmp_pat
     assert not (tmp_path / NOTE).exists()
 
 
-def test_one_that_was_never_moved_is_never_set(host: Host, clock: HostClock) -> None:
+def test_unmoved_clock_is_never_set(host: Host, clock: HostClock) -> None:
     clock.skew(0.0, 1.0)
     clock.restore_true_time_and_time_sync()
     assert not (host.folder / "asked").exists()
@@ -120,7 +120,7 @@ def test_it_drifts_in_steps(host: Host, clock: HostClock) -> None:
 
 
 @pytest.mark.long
-def test_what_keeps_it_right_is_stopped_before_and_started_after(host: Host, clock: HostClock) -> None:
+def test_time_sync_is_stopped_and_restarted(host: Host, clock: HostClock) -> None:
     host.run_services("ssh", "chronyd")
     clock.skew(60_000.0, 1.0)
     assert host.services() == ["ssh"]
@@ -133,7 +133,7 @@ def test_what_keeps_it_right_is_stopped_before_and_started_after(host: Host, clo
 
 
 @pytest.mark.long
-def test_a_chronyd_without_systemd_is_told_to_leave_it_alone(host: Host, clock: HostClock) -> None:
+def test_chronyd_without_systemd_is_taken_offline(host: Host, clock: HostClock) -> None:
     host.add("chronyc", "")
     clock.skew(60_000.0, 1.0)
     clock.restore_true_time_and_time_sync()
@@ -142,7 +142,7 @@ def test_a_chronyd_without_systemd_is_told_to_leave_it_alone(host: Host, clock: 
 
 
 @pytest.mark.long
-def test_one_that_cannot_be_set_says_so_and_is_left_with_its_keeper(host: Host, clock: HostClock) -> None:
+def test_unsettable_clock_is_reported_and_stays_synchronized(host: Host, clock: HostClock) -> None:
     host.run_services("chronyd")
     host.add("date", "sys.exit('date: cannot set date: Operation not permitted')")
     with pytest.raises(OSError, match="Operation not permitted"):

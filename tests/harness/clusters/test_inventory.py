@@ -17,7 +17,7 @@ def written(folder: Path, text: str) -> Path:
     return path
 
 
-def test_what_all_hosts_share_stands_on_top(tmp_path: Path) -> None:
+def test_shared_settings_are_at_the_top_level(tmp_path: Path) -> None:
     text = 'user = "u"\nkey = "KEY"\n[[hosts]]\naddress = "a"\n[[hosts]]\naddress = "b"\nport = 2222\nuser = "v"\n'
     first, second = read_host_inventory_file(written(tmp_path, text))
     assert (first.user, first.port, second.user, second.port) == ("u", 22, "v", 2222)
@@ -54,14 +54,14 @@ def test_clocks_are_set_only_where_every_host_is_disposable(
         ("hosts = [\n", "hosts.toml"),
     ],
 )
-def test_a_bad_inventory_is_told_in_one_line(tmp_path: Path, text: str, said: str) -> None:
+def test_bad_inventory_is_a_one_line_error(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(UserError) as error:
         read_host_inventory_file(written(tmp_path, text))
     assert said in str(error.value)
     assert "\n" not in str(error.value)
 
 
-def test_a_missing_inventory_says_how_to_name_another(tmp_path: Path) -> None:
+def test_missing_inventory_explains_how_to_name_another(tmp_path: Path) -> None:
     with pytest.raises(UserError, match=r"--set ssh\.inventory=FILE"):
         read_host_inventory_file(tmp_path / "none.toml")
 
@@ -78,7 +78,7 @@ def test_a_host_may_have_a_name() -> None:
     ]
 
 
-def test_a_name_that_nobody_knows_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_name_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def unknown(name: str) -> str:
         raise socket.gaierror(-2, "Name or service not known")
 

@@ -25,7 +25,7 @@ time.sleep(60)
 KEEPER = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {LARGE!r}, sys.argv[1]])"
 
 
-def test_what_a_killed_program_had_started_has_let_go_of_its_port(tmp_path: Path) -> None:
+def test_children_of_a_killed_program_release_their_ports(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     program = NodeProcess(tmp_path, tmp_path / "log", "a-run")

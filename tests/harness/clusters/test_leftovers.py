@@ -60,7 +60,7 @@ def test_the_own_process_is_no_leftover(monkeypatch: pytest.MonkeyPatch) -> None
     )
 
 
-def test_namespaces_and_rules_tell_their_run() -> None:
+def test_namespaces_and_rules_identify_their_run() -> None:
     run = new_run_id()
     named = NAMESPACE.match(f"chaos.{run}.h1")
     assert named is not None

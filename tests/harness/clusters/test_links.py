@@ -85,7 +85,7 @@ def test_a_sound_link_carries_both_ways_and_ends_with_its_ends() -> None:
 
 
 @pytest.mark.parametrize("how", ["drop", "hold"])
-def test_a_cut_link_is_silent_until_it_is_healed(how: str) -> None:
+def test_cut_link_carries_nothing_until_healed(how: str) -> None:
     async def story(world: World) -> None:
         reader, writer = await world.dial()
         writer.write(b"before\n")
@@ -114,7 +114,7 @@ def test_one_direction_at_a_time() -> None:
 
 
 @pytest.mark.parametrize(("how", "arrives"), [("drop", False), ("hold", True)])
-def test_what_a_connection_had_sent_that_was_reset(how: str, arrives: bool) -> None:
+def test_data_sent_before_a_reset(how: str, arrives: bool) -> None:
     async def story(world: World) -> None:
         reader, writer = await world.dial()
         writer.write(b"before\n")
@@ -145,7 +145,7 @@ def test_a_rejecting_link_resets_what_is_open_and_what_is_new() -> None:
     in_a_world(story)
 
 
-def test_a_connection_dialled_over_a_cut_link_stands_after_the_heal() -> None:
+def test_connection_opened_over_a_cut_link_works_after_healing() -> None:
     async def story(world: World) -> None:
         world.links.cut("a", "b", "drop")
         reader, writer = await world.dial()
@@ -160,7 +160,7 @@ def test_a_connection_dialled_over_a_cut_link_stands_after_the_heal() -> None:
 @pytest.mark.sample(3)
 @pytest.mark.parametrize(("how", "arrives"), [("drop", False), ("hold", True)])
 @pytest.mark.parametrize("link", [("a", "b"), ("b", "a")])
-def test_what_was_dialled_through_silence_and_given_up_is_not_heard_later(
+def test_abandoned_connection_is_not_delivered_after_healing(
     how: str, arrives: bool, link: tuple[str, str]
 ) -> None:
     """A dial that nobody answered would have sent nothing."""
@@ -208,7 +208,7 @@ def test_latency_and_bandwidth_take_their_time_and_keep_the_order() -> None:
     in_a_world(story)
 
 
-def test_nobody_listens() -> None:
+def test_no_listener() -> None:
     async def story(world: World) -> None:
         world.server.close()
         with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):

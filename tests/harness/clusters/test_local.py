@@ -58,7 +58,7 @@ def test_killed_nodes_come_back_with_their_disks(tmp_path: Path) -> None:
     assert node_processes(tmp_path) == []
 
 
-def test_what_was_kept_in_memory_only_is_lost(tmp_path: Path) -> None:
+def test_data_in_memory_is_lost(tmp_path: Path) -> None:
     result = run(tmp_path, nemesis="toy-kill", bugs=("amnesia",)).result
     assert result.verdict is Verdict.INVALID
 
@@ -75,7 +75,7 @@ def test_a_paused_node_answers_late(tmp_path: Path) -> None:
     assert max(op.end - op.start for op in history.operations if op.end is not None) > 600e6
 
 
-def test_a_client_cannot_be_paused_and_that_is_told(tmp_path: Path) -> None:
+def test_pausing_a_client_is_rejected(tmp_path: Path) -> None:
     pause = Fault(at_ms=500, kind="pause", selector="client-0", duration_ms=500)
     outcome = run(tmp_path, schedule=Schedule((pause,)))
     assert outcome.result.faults["bitten"] == 0
@@ -158,7 +158,7 @@ def test_paused_nodes_do_not_outlive_their_harness(tmp_path: Path, how: signal.S
     wait_for(lambda: [] if node_processes(tmp_path) else [1])
 
 
-def test_sigterm_undoes_the_faults_and_judges_what_there_is(tmp_path: Path) -> None:
+def test_sigterm_undoes_the_faults_and_checks_what_there_is(tmp_path: Path) -> None:
     schedule = tmp_path / "schedule.json"
     cut = Schedule((Fault(at_ms=0, kind="partition", selector="client-0", duration_ms=60_000),))
     schedule.write_bytes(msgspec.json.encode(cut))
@@ -225,7 +225,7 @@ def up(*words: str) -> subprocess.Popen[str]:
     )
 
 
-def test_up_tells_of_a_node_that_is_killed_and_goes_on(tmp_path: Path) -> None:
+def test_up_reports_a_killed_node_and_continues(tmp_path: Path) -> None:
     running = up("toy-bag", "--json", "--dir", str(tmp_path))
     assert running.stdout is not None
     assert running.stderr is not None

@@ -195,7 +195,7 @@ def test_a_clock_is_off_and_drifts_over_a_restart_and_comes_back(tmp_path: Path)
     with_bags(tmp_path, story)
 
 
-def test_a_node_stands_still_at_a_step_until_whoever_waits_has_acted(tmp_path: Path) -> None:
+def test_node_waits_at_a_step_until_the_fault_acts(tmp_path: Path) -> None:
     async def story(bags: Bags) -> None:
         reached: list[str] = []
         disarm = bags.cluster.arm("n1", "bag.add", reached.append)

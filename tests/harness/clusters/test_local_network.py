@@ -55,7 +55,7 @@ def test_a_cut_that_stops_nothing_proves_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_cut_is_felt_by_who_comes_later(tmp_path: Path) -> None:
+def test_cut_applies_to_later_connections(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         assert (await world.network.cut("client-0", "n2", "drop")).verified is None
         assert not await in_a_thread(world.network.address("n2", "client-0"), SILENT_S)
@@ -102,7 +102,7 @@ def test_nodes_that_may_speak_in_datagrams_are_noticed(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_clients_that_nobody_knows_are_cut_off_with_all_others(tmp_path: Path) -> None:
+def test_unidentified_clients_are_cut_with_all_others(tmp_path: Path) -> None:
     """They have learned the address from the system."""
 
     async def story(world: World) -> None:

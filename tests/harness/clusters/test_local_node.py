@@ -60,7 +60,7 @@ async def heard(node: LocalNode, last: control.Request) -> list[control.Request]
     raise AssertionError(f"{last} was never heard")
 
 
-def test_a_paused_node_holds_nobody_up_and_hears_the_last_word(tmp_path: Path) -> None:
+def test_paused_node_blocks_nothing_and_gets_the_last_command(tmp_path: Path) -> None:
     async def story() -> None:
         node = await started(tmp_path)
         try:
@@ -77,7 +77,7 @@ def test_a_paused_node_holds_nobody_up_and_hears_the_last_word(tmp_path: Path) -
     asyncio.run(story())
 
 
-def test_a_new_process_is_told_what_holds(tmp_path: Path) -> None:
+def test_new_process_gets_the_active_faults(tmp_path: Path) -> None:
     async def story() -> None:
         node = await started(tmp_path)
         try:

@@ -130,7 +130,7 @@ def test_so_do_datagrams(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("ports", [range(14_999, 10_000, -1), range(27_017, 29_000), range(1)])
-def test_what_listens_on_the_machine_is_there_for_all(tmp_path: Path, ports: range) -> None:
+def test_host_listeners_are_reachable_from_all_nodes(tmp_path: Path, ports: range) -> None:
     """A port mapper, a database, a test's own server at any free port."""
 
     async def story(world: World) -> None:

@@ -63,7 +63,7 @@ async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> No
     writer.close()
 
 
-def test_only_the_link_of_who_dialled_is_cut(links: Links) -> None:
+def test_only_the_link_of_the_caller_is_cut(links: Links) -> None:
     asyncio.run(only_the_link_of_who_dialled_is_cut(links))
 
 
@@ -91,6 +91,6 @@ async def only_the_link_of_who_dialled_is_cut(links: Links) -> None:
         server.close()
 
 
-def test_a_connection_of_nobody_known() -> None:
+def test_connection_from_an_unknown_host() -> None:
     whose = SocketOwners(lambda: {"n1": os.getpid()})
     assert whose(Address("127.0.0.1", 1), Address("127.0.0.1", 2)) is None

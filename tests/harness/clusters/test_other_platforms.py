@@ -50,7 +50,7 @@ def _macos(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("_macos")
 @pytest.mark.parametrize("faketime", [False, True])
-def test_clock_faults_of_a_third_party_server_are_refused_with_a_pointer_to_docker(faketime: bool) -> None:
+def test_clock_faults_of_a_third_party_server_are_rejected_with_a_pointer_to_docker(faketime: bool) -> None:
     options: dict[str, Any] = {"system": "redis", "workload": "set", "nemesis": "clock"}
     with pytest.raises(UserError, match="on macOS: pass --on docker --set faketime=true"):
         resolve_plan(Spec(**options, backend="local", settings={"faketime": faketime}))
@@ -61,7 +61,7 @@ def test_clock_faults_of_a_third_party_server_are_refused_with_a_pointer_to_dock
 
 @pytest.mark.usefixtures("_macos")
 @pytest.mark.parametrize(("system", "settings"), [("cassandra", {}), ("redis", {"faketime": True})])
-def test_a_run_that_needs_linux_is_refused_before_any_node_starts(
+def test_a_run_that_needs_linux_is_rejected_before_any_node_starts(
     tmp_path: Path, system: str, settings: dict[str, Any]
 ) -> None:
     plan = resolve_plan(
@@ -78,12 +78,12 @@ def test_a_run_that_needs_linux_is_refused_before_any_node_starts(
 
 
 @pytest.mark.usefixtures("_macos")
-def test_doctor_says_what_needs_docker() -> None:
+def test_doctor_lists_what_needs_docker() -> None:
     assert any("macOS" in what and "--on docker" in what for what, _, _ in LocalBackend().check())
 
 
 @pytest.mark.usefixtures("_macos")
-def test_a_run_id_tells_its_process_from_a_later_one_with_the_same_pid() -> None:
+def test_run_id_distinguishes_a_reused_pid() -> None:
     boot, pid, started, random = new_run_id().split(".")
     assert is_run_active(f"{boot}.{pid}.{started}.{random}")
     assert not is_run_active(f"{boot}.{pid}.{int(started) + 1}.{random}")

@@ -82,7 +82,7 @@ def test_on_a_host(tmp_path: Path) -> None:
     asyncio.run(scenario())
 
 
-def test_a_node_stands_until_the_fault_has_struck() -> None:
+def test_node_waits_until_the_fault_is_injected() -> None:
     """However long a busy machine takes for it."""
 
     class Standing:

@@ -81,20 +81,20 @@ def test_the_end_undoes_it_and_touches_nothing_else(kernel: Kernel, tmp_path: Pa
     assert kernel.asked() == ["qdisc del dev eth7 root"]
 
 
-def test_queues_that_somebody_has_chosen_are_left_alone(kernel: Kernel, tmp_path: Path) -> None:
+def test_configured_queues_are_left_alone(kernel: Kernel, tmp_path: Path) -> None:
     kernel.handle("8001:")
     assert "eth7 has a custom qdisc" in NetemControl(tmp_path).find_reason_netem_is_unusable(["10.0.0.9"])
     assert all("show" in line for line in kernel.asked())
 
 
 @pytest.mark.long
-def test_a_kernel_without_netem_says_so(kernel: Kernel, tmp_path: Path) -> None:
+def test_kernel_without_netem_is_reported(kernel: Kernel, tmp_path: Path) -> None:
     kernel.without_netem()
     assert NetemControl(tmp_path).find_reason_netem_is_unusable(["10.0.0.9"]) == "the kernel has no netem"
     assert "qdisc del dev lo root" in kernel.asked()
 
 
-def test_a_host_without_tc_says_so(kernel: Kernel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_host_without_tc_is_reported(kernel: Kernel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         "chaos_harness.harness.clusters.netem._find_tc_executable", lambda: str(tmp_path / "nowhere")
     )

@@ -31,7 +31,7 @@ def test_another_process_of_the_same_number_is_another() -> None:
     assert not is_run_active(f"00000000.{pid}.{started}.{random}"), "of before the last boot"
 
 
-def test_what_is_no_name_of_a_run_is_not_ours_to_touch() -> None:
+def test_invalid_run_name_is_not_touched() -> None:
     assert is_run_active("somebody-else")
     assert is_run_active("a.b.c.d")
 

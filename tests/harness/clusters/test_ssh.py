@@ -149,7 +149,7 @@ def test_a_host_key_that_is_not_the_known_one(hosts: Hosts, tmp_path: Path) -> N
     assert hosts.addresses[0] in output and "its host key does not match the one in" in output
 
 
-def test_a_host_that_nobody_knows(hosts: Hosts, tmp_path: Path) -> None:
+def test_unknown_host(hosts: Hosts, tmp_path: Path) -> None:
     unknown = tmp_path / "known"
     unknown.write_text("\n".join(hosts.known_hosts.read_text().splitlines()[1:]) + "\n")
     hosts.write_inventory(known_hosts=str(unknown))

@@ -12,7 +12,7 @@ from chaos_harness.harness.clusters.ssh.leftovers import SCAN_SCRIPT, reset_comm
 CLOCK = '{"ahead_ns": 5000000000, "services": ["chronyd"], "offline": false}'
 
 
-def test_the_notes_of_a_dead_agent_are_found_and_say_what_to_do(tmp_path: Path) -> None:
+def test_notes_of_a_dead_agent_give_the_cleanup(tmp_path: Path) -> None:
     node = tmp_path / "runs" / "run-1" / "b1"
     node.mkdir(parents=True)
     (node / "queues").write_text("eth7")

@@ -25,12 +25,12 @@ KEPT = "ESTAB 0 0 10.0.0.1:7000 10.0.0.2:53122 ts sack rto:204 lastsnd:90000 las
         ("SYN-SENT 0 1 10.0.0.1:53000 10.0.0.2:7000 timer:(on,812ms,0)", float("inf")),
     ],
 )
-def test_a_connection_tells_when_it_was_used(line: str, seconds: float) -> None:
+def test_connection_reports_its_last_use(line: str, seconds: float) -> None:
     assert parse_connection_idle_seconds(line) == seconds
 
 
 @pytest.mark.skipif(shutil.which("ss") is None, reason="apt-get install iproute2")
-def test_whoever_has_a_connection_has_talked() -> None:
+def test_open_connection_counts_as_traffic() -> None:
     with socket.create_server(("127.0.0.77", 0)) as server:
         assert not has_recent_tcp_traffic_with_peer("127.0.0.77")
         with socket.create_connection(server.getsockname()):

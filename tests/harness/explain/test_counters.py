@@ -67,7 +67,7 @@ def counted(number: int, amount: int) -> Event:
     return AdditionCounted("c", amount, str(10 + amount), "n2-aa", number)
 
 
-def test_of_two_sums_of_one_total_the_one_that_was_replaced_is_lost() -> None:
+def test_replaced_sum_is_the_lost_one() -> None:
     events = [
         (11, "n1", read(0, "2 (tag 1 of n1)")),
         (12, "n1", read(1, "2 (tag 1 of n1)")),
@@ -89,7 +89,7 @@ def test_of_two_sums_of_one_total_the_one_that_was_replaced_is_lost() -> None:
     assert told("counter-under", *apart) == ["the read"]
 
 
-def test_who_read_the_same_and_wrote_it_back_without_the_others_change() -> None:
+def test_concurrent_read_modify_write_is_explained() -> None:
     events = [
         (11, "n1", read(0, "[1] (tag 1 of n1)")),
         (12, "n1", read(1, "[1] (tag 1 of n1)")),
@@ -118,7 +118,7 @@ def test_an_addition_that_was_sent_again_after_it_had_counted() -> None:
     ]
 
 
-def test_it_is_not_said_whose_addition_counted_where_two_asked_for_as_much() -> None:
+def test_equal_increments_are_not_attributed() -> None:
     events = [
         (11, "n1", asked(0, 5)),
         (12, "n2", counted(1, 5)),

@@ -47,7 +47,7 @@ def told(*events: tuple[int, str, Event], name: str = "divergence") -> list[str]
     return [m.text for m in add_server_events([result], History(ops), context, 2)[0].anomalies[0].story]
 
 
-def test_who_missed_the_newer_version_and_who_took_it() -> None:
+def test_replicas_with_and_without_the_newer_version() -> None:
     assert told(*PARTED) == [
         f"n1 stores {OLD} for x, and keeps that value until the end",
         "n3 stores no hint for n1, which has been down for too long (x)",
@@ -70,5 +70,5 @@ def test_a_replica_that_never_had_the_key() -> None:
     assert "n1 never receives a value for x" in told(*only, name="under-replication")
 
 
-def test_replicas_that_have_the_same_are_not_told_apart() -> None:
+def test_equal_replicas_are_not_distinguished() -> None:
     assert told(*PARTED, (90, "n1", CellKept("x", NEW))) == ["they are asked"]

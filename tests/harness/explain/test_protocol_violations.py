@@ -47,7 +47,7 @@ def told(anomaly: Anomaly, *events: NodeEvent) -> Anomaly:
     return add_server_events([result], History([]), context, 2)[0].anomalies[0]
 
 
-def test_a_broken_rule_is_told_and_no_setting_is_blamed() -> None:
+def test_broken_rule_is_reported_and_no_setting_is_blamed() -> None:
     found = told(lost(), broke(30, "counts b2, which has nothing"))
     assert (found.blame, found.permitted_by) == (Blame.SERVER, None)
     assert found.proof == "b1 counts b2, which has nothing"
@@ -62,16 +62,16 @@ def test_a_broken_rule_is_told_and_no_setting_is_blamed() -> None:
         broke(30, "did what brings something else", brings=("dual-ownership",)),
     ],
 )
-def test_what_cannot_have_led_to_it_is_no_proof(event: NodeEvent) -> None:
+def test_unrelated_violation_is_not_proof(event: NodeEvent) -> None:
     assert told(lost(), event) == lost()
 
 
-def test_a_topic_or_nothing_stands_for_all_that_is_in_it() -> None:
+def test_topic_or_empty_subject_covers_its_partitions() -> None:
     assert told(lost(), broke(30, "did it", "orders")).proof == "b1 did it"
     assert told(lost(), broke(30, "did it", "")).proof == "b1 did it"
 
 
-def test_of_many_times_the_one_is_told_that_the_anomaly_is_about() -> None:
+def test_relevant_occurrence_is_chosen() -> None:
     early, later = broke(10, "did it early"), broke(30, "did it later")
     assert told(lost(), early, later, broke(35, "did it again")).proof == "b1 did it later"
     assert told(lost(), broke(5, "did it first"), early).proof == "b1 did it early"
@@ -79,7 +79,7 @@ def test_of_many_times_the_one_is_told_that_the_anomaly_is_about() -> None:
     assert told(lost(), early, later, named).proof == "b1 gives a reader offset 7"
 
 
-def test_the_rule_is_told_that_was_broken_where_the_record_is_missing() -> None:
+def test_rule_of_the_missing_records_partition_is_chosen() -> None:
     """Not the one that has a number of the summary, which is an offset of another place."""
     near = broke(25, "did it at offset 7", "output/2"), broke(30, "did it at offset 9", "output/3")
     events = [*near, broke(5, "did it at offset 7", "output/3"), broke(39, "did it again", "output/3")]
@@ -90,7 +90,7 @@ def test_the_rule_is_told_that_was_broken_where_the_record_is_missing() -> None:
     assert told(anomaly, broke(30, "did it at large", "output")).proof == "b1 did it at large"
 
 
-def test_what_another_time_shows_of_all_is_told_along() -> None:
+def test_general_evidence_from_another_occurrence_is_included() -> None:
     wide = RuleBroken("did it at large", ["orders/0"], [Cause.GONE], also="it does so always")
     once = broke(30, "did it once")
     assert told(lost(), once, wide.to_node_event(38 * MS, "b1")).proof == "b1 did it once; it does so always"
@@ -135,7 +135,7 @@ def test_a_place_is_asked_about_once() -> None:
     assert asked == {"orders/0": 1}
 
 
-def test_what_a_transaction_took_is_explained_by_where_it_wrote() -> None:
+def test_transaction_input_is_explained_by_its_output_partition() -> None:
     outputs = {"inputs": [["input/0", 3]], "outputs": [["output/2", 8, "x"]]}
     history = History(
         [

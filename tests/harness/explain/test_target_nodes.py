@@ -37,7 +37,7 @@ def test_the_nodes_of_its_operations() -> None:
     assert stale(History(recorded("n1", "n1", "n2"))) == ["n1", "n1", "n2"]
 
 
-def test_a_sentence_tells_who_asked_another_node() -> None:
+def test_summary_names_clients_of_another_node() -> None:
     for nodes, told in (
         (("n1", "n1", "n2"), "(process 0 used n1, process 0 used n2)"),
         (("n1",) * 3, ""),

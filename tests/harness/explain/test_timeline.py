@@ -74,7 +74,7 @@ def texts(anomaly: Anomaly) -> list[str]:
     return [moment.text for moment in anomaly.story]
 
 
-def test_who_answered_and_what_each_replica_had() -> None:
+def test_responder_and_replica_values() -> None:
     found = told(
         [
             *HOSTS,
@@ -112,7 +112,7 @@ def test_a_replica_that_kept_something_newer_does_not_have_the_write() -> None:
     assert "n1 acknowledges 7 for x: n1 and n2 have it" in texts(told(counters))
 
 
-def test_where_a_version_comes_from_that_nobody_was_told_of() -> None:
+def test_origin_of_an_unacknowledged_version() -> None:
     again, written = "1 (tag 9 of n3)", "1 (tag 4 of n3)"
     events = [
         *HOSTS,
@@ -132,7 +132,7 @@ def test_where_a_version_comes_from_that_nobody_was_told_of() -> None:
     assert f"n3 acknowledges {again} for x: n2 has it" in texts(told([*events, late])), "by another client"
 
 
-def test_what_was_told_to_a_reader_and_is_gone_after_a_restart() -> None:
+def test_read_value_lost_in_a_restart() -> None:
     def restarts(*before: NodeEvent) -> list[str]:
         kept = [at(1, n, CellKept("x", "1")) for n in ("n1", "n2")]
         back = [at(15, n, CellsReloaded({})) for n in ("n1", "n2")]
@@ -156,7 +156,7 @@ def test_another_clients_request_is_not_taken_for_this_one() -> None:
     assert [m.node for m in told(others[1:]).story if m.node] == ["n2"]
 
 
-def test_a_pass_of_the_cleaner_is_told_where_it_removed_the_record() -> None:
+def test_cleaner_pass_is_shown_if_it_removed_the_record() -> None:
     history = History(
         [
             op(0, 0, "invoke", "put", 1),
@@ -179,7 +179,7 @@ def test_a_pass_of_the_cleaner_is_told_where_it_removed_the_record() -> None:
     assert "decisive" not in told(passes[:1], history, "broker").data
 
 
-def test_a_pass_that_removed_what_no_operation_speaks_of_is_told_where_none_took_the_record() -> None:
+def test_unrelated_cleaner_pass_is_shown_if_none_removed_the_record() -> None:
     """The end of an aborted transaction, without which its records count."""
     history = History(
         [
@@ -197,7 +197,7 @@ def test_a_pass_that_removed_what_no_operation_speaks_of_is_told_where_none_took
     ]
 
 
-def test_the_replica_that_gave_a_sibling_up_is_told() -> None:
+def test_replica_that_dropped_a_sibling_is_named() -> None:
     kept = [(2, "n1", "[1]"), (3, "n2", "[1]"), (12, "n2", "[1 21]"), (14, "n1", "[21]"), (15, "n2", "[21]")]
     events = [at(ms, node, CellKept("x", what)) for ms, node, what in kept]
     assert "n1 changes x from [1] to [21]" in texts(told(events, name="sibling-lost"))
@@ -230,7 +230,7 @@ def test_a_group_that_was_forgotten() -> None:
     ]
 
 
-def test_beside_a_program_its_group_is_told_and_not_each_request() -> None:
+def test_app_timeline_shows_the_group_and_not_each_request() -> None:
     """What it read and wrote is in the story already, as far as it matters."""
     events = [
         at(1, "app1", AppStarted(1)),
@@ -249,7 +249,7 @@ def test_without_events_nothing_is_touched() -> None:
     assert len(told([]).story) == 2
 
 
-def test_who_led_a_system_of_ones_own() -> None:
+def test_leader_of_a_custom_system() -> None:
     events = [
         at(1, "n1", RoleReported("leader", 1)),
         at(2, "n2", RoleReported("follower", 2)),
@@ -258,7 +258,7 @@ def test_who_led_a_system_of_ones_own() -> None:
     assert texts(told(events, system=SHELF)) == ["process 0", "n1 is leader", "n2 is Leader", "process 1"]
 
 
-def test_whom_nodes_prove_is_blamed_instead_of_a_setting() -> None:
+def test_proven_violation_is_blamed_instead_of_a_setting() -> None:
     """Where the anomaly is, or where its data say that it came from; and only what nodes can prove."""
 
     def found(name: str, where: str, **data: Any) -> Anomaly:
@@ -297,7 +297,7 @@ def test_whom_nodes_prove_is_blamed_instead_of_a_setting() -> None:
     assert [a.permitted_by is None for a in told.anomalies] == [True, True, False, False]
 
 
-def test_a_story_that_its_checker_told_shows_what_proves_it() -> None:
+def test_checker_timeline_shows_its_evidence() -> None:
     vote = at(5, "c3", ControllerVote("c1", 3, (2, 11), (2, 12), 103))
     story = (
         TimelineEntry(3 * MS, "the record is sent", op=0),
@@ -322,7 +322,7 @@ def test_a_story_that_its_checker_told_shows_what_proves_it() -> None:
     ]
 
 
-def test_a_replica_that_turns_back_is_told() -> None:
+def test_reverting_replica_is_reported() -> None:
     """Not one that lost the end of its log, and is given again what others still have; nor what merges by itself."""
     old, new = "1 (tag 1 of n1)", "2 (tag 2 of n1)"
 
@@ -339,7 +339,7 @@ def test_a_replica_that_turns_back_is_told() -> None:
     assert not turns([*kept(old, new), at(5, "n1", CellsReloaded({})), at(6, "n1", CellKept("x", old))])
 
 
-def test_only_who_leads_the_range_of_the_key_is_told() -> None:
+def test_only_the_leader_of_the_key_range_is_shown() -> None:
     events = [
         at(1, "n1", RangeLed(0, 4, 1)),
         at(2, "n2", RangeLed(3, 4, 1)),
@@ -356,7 +356,7 @@ def test_only_who_leads_the_range_of_the_key_is_told() -> None:
     ]
 
 
-def test_what_is_said_over_and_over_is_told_once() -> None:
+def test_repeated_event_is_shown_once() -> None:
     hints = [at(ms, "n2", HintReplayed("n1", "x")) for ms in (4, 5, 7)]
     assert texts(told(hints)) == [
         "process 0",
@@ -365,7 +365,7 @@ def test_what_is_said_over_and_over_is_told_once() -> None:
     ]
 
 
-def test_what_goes_on_for_long_is_told_once_where_there_is_too_much() -> None:
+def test_recurring_event_is_collapsed_in_a_long_timeline() -> None:
     few, many = (
         [at(200 * n, node, HintReplayed("n1", "x")) for n in range(count) for node in ("n2", "n3")]
         for count in (3, 30)
@@ -382,7 +382,7 @@ def test_what_goes_on_for_long_is_told_once_where_there_is_too_much() -> None:
     ]
 
 
-def test_of_what_retention_removed_the_pass_is_told_that_took_the_record() -> None:
+def test_retention_pass_that_removed_the_record_is_shown() -> None:
     history = History([op(0, 0, "invoke", "send", 1), op(1, 0, "ok", "send", 1, offset=28), *HISTORY.ops[2:]])
     starts = [
         at(12 + n, "b1", LogStartAdvanced("x", start, was, 90, 0, "size"))

@@ -39,7 +39,7 @@ def test_it_is_the_one_of_the_docs() -> None:
 
 
 @pytest.mark.long
-def test_it_bites_and_is_told_in_its_words() -> None:
+def test_takes_effect_and_uses_its_own_text() -> None:
     done = execute_spec(spec(period_ms=100), root=None)
     assert done.result.verdict is Verdict.VALID, done.result.reason
     assert done.result.faults["bitten"] == 1
@@ -75,12 +75,12 @@ def test_a_nemesis_uses_it() -> None:
         (spec("torn-class"), "fault kind 'torn-class' is registered as .* but cannot be loaded"),
     ],
 )
-def test_mistakes_are_told_before_a_run(wrong: Spec, message: str) -> None:
+def test_errors_are_reported_before_the_run(wrong: Spec, message: str) -> None:
     with pytest.raises(UserError, match=message):
         resolve_plan(wrong)
 
 
-def test_one_that_cannot_be_loaded_hinders_no_other() -> None:
+def test_broken_kind_does_not_affect_others() -> None:
     assert "torn-class" not in fault_kinds()
     assert {"kill", "stutter"} <= set(fault_kinds())
     assert "paused and resumed repeatedly" in CliRunner().invoke(chaos, ["list", "faults"]).output

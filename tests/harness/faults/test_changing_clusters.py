@@ -68,14 +68,14 @@ def test_each_change_takes_effect_and_a_partition_meanwhile_does_not_hinder_othe
 
 
 @pytest.mark.long
-def test_a_refusal_is_a_fault_that_did_not_bite() -> None:
+def test_rejected_change_has_no_effect() -> None:
     result = flock(fault("leave", "n1")).result
     assert result.verdict is Verdict.UNKNOWN
     assert "none of 1 scheduled faults is known to have taken effect" in str(result.reason)
 
 
 @pytest.mark.long
-def test_who_has_left_is_not_asked_to_leave_again() -> None:
+def test_removed_node_is_not_removed_again() -> None:
     """The undoing of a join, after another fault let the same node leave."""
     result = flock(
         fault("join", "n4", duration_ms=3_000),
@@ -87,7 +87,7 @@ def test_who_has_left_is_not_asked_to_leave_again() -> None:
 
 
 @pytest.mark.long
-def test_a_core_is_drawn_from_those_who_are_members() -> None:
+def test_core_is_drawn_from_members() -> None:
     cut = fault("partition", "n3", duration_ms=None)
     result = flock(fault("join", "n4", duration_ms=None), cut, final="core").result
     assert result.verdict is Verdict.VALID, result.reason
@@ -112,9 +112,7 @@ def test_a_core_is_drawn_from_those_who_are_members() -> None:
         ),
     ],
 )
-def test_what_the_system_cannot_do_is_refused_before_anything_starts(
-    asked: dict[str, Any], message: str
-) -> None:
+def test_unsupported_change_is_rejected_before_the_start(asked: dict[str, Any], message: str) -> None:
     with pytest.raises(UserError, match=message):
         resolve_plan(Spec(**{"system": "toy-bag", "workload": "bag", **asked}))
 

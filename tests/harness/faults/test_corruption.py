@@ -97,7 +97,7 @@ def test_the_restored_copy_has_the_requested_age() -> None:
     assert cluster.read_all() == FILES | {"meta": b"at 7 s"}
 
 
-def test_a_node_that_refuses_to_run_gets_its_files_back() -> None:
+def test_a_node_that_rejects_to_run_gets_its_files_back() -> None:
     cluster, (damage, repair) = play(fault("truncate", "n1"), checks=True)
     assert damage["verified"]
     assert "exited after the damage" in repair["detail"]

@@ -149,7 +149,7 @@ def test_a_fault_that_raises_is_info_and_a_problem_and_is_still_undone() -> None
     assert len(scene.problems) == 1
 
 
-def test_an_unproven_heal_is_told() -> None:
+def test_unverified_heal_is_reported() -> None:
     scene = Scene()
     scene.cluster.unproven = "restart"
     scene.play(fault("kill", "n1"))
@@ -205,7 +205,7 @@ def test_only_the_core_heals_when_asked() -> None:
         (fault("replace", "n1", by="nobody"), "selector 'nobody'"),
     ],
 )
-def test_a_schedule_that_cannot_be_carried_out_is_refused(wrong: Fault, message: str) -> None:
+def test_a_schedule_that_cannot_be_carried_out_is_rejected(wrong: Fault, message: str) -> None:
     with pytest.raises(UserError, match=message):
         validate_fault_schedule(Schedule((wrong,)), TOPOLOGY, View())
 

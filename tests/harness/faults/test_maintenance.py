@@ -71,14 +71,14 @@ def test_a_node_is_waited_for_until_it_listens() -> None:
     assert played.ops[-1].value["verified"] is True
 
 
-def test_nobody_else_goes_down_while_the_cluster_is_not_whole() -> None:
+def test_no_other_node_stops_while_the_cluster_is_unhealthy() -> None:
     played = scene(takes_s=5.0).play(fault("rolling-restart", "all"))
     assert [call for call in played.cluster.calls if call != "whole"] == ["leave n1 30000", "restart n1"]
     assert played.ops[-1].value["verified"] is None
     assert "was still unhealthy" in played.ops[-1].value["detail"]
 
 
-def test_who_is_killed_meanwhile_stays_down_as_long_as_that_lasts() -> None:
+def test_node_killed_meanwhile_stays_down_for_its_duration() -> None:
     kill = fault("kill", "n1", at_ms=500, duration_ms=5_000)
     played = scene().play(fault("rolling-restart", "n1"), kill)
     assert played.cluster.calls == ["leave n1 30000", "whole", "restart n1"]
@@ -134,6 +134,6 @@ def test_an_upgrade_leads_somewhere_else(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_who_cannot_says_who_can(system: str, workload: str, nemesis: str, said: str) -> None:
+def test_unsupported_system_names_those_that_can(system: str, workload: str, nemesis: str, said: str) -> None:
     with pytest.raises(UserError, match=said):
         resolve_plan(Spec(system=system, workload=workload, nemesis=nemesis, backend="sim"))

@@ -129,7 +129,7 @@ def test_other_faults_go_on_meanwhile_and_a_new_member_is_hit_by_them() -> None:
     assert ("join", "ok") in played.told
 
 
-def test_who_is_no_member_is_not_hit() -> None:
+def test_non_member_is_not_targeted() -> None:
     played = scene().play(fault("kill", "n4"), fault("kill", "stores-n1-n2", at_ms=30))
     assert played.cluster.calls == ["kill n3", "restart n3"]
     assert played.told[:2] == [("kill", "invoke"), ("kill", "fail")]
@@ -150,7 +150,7 @@ def test_one_change_at_a_time() -> None:
 
 
 @pytest.mark.parametrize(("kind", "undone"), [("join", ["retire n4"]), ("leave", [])])
-def test_what_the_system_refuses_has_not_happened(kind: str, undone: list[str]) -> None:
+def test_rejected_change_has_no_effect(kind: str, undone: list[str]) -> None:
     target = {"join": "n4", "leave": "n2"}[kind]
     played = scene(Ring(Evidence(False, "too few would be left"))).play(fault(kind, target))
     begun = ["launch n4", "join n4"] if kind == "join" else ["leave n2"]
@@ -182,7 +182,7 @@ def test_a_change_under_way_is_waited_for_at_the_end() -> None:
     assert played.cluster.members == ("n1", "n2", "n3")
 
 
-def test_nobody_to_replace_with() -> None:
+def test_no_spare_for_a_replacement() -> None:
     played = scene().play(fault("replace", "n1+n2", by="n3"))
     assert played.told == [("replace", "invoke"), ("replace", "fail")]
     assert played.cluster.calls == []

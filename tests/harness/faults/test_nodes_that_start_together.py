@@ -68,7 +68,7 @@ def test_the_end_of_the_run_starts_them_together() -> None:
     assert scene.injector.unproven_heals == []
 
 
-def test_one_that_is_killed_again_while_it_starts() -> None:
+def test_node_killed_again_while_starting() -> None:
     scene = play(
         fault("kill", "n1+n2+n3", duration_ms=20),
         fault("partition", "n1", duration_ms=80, shape="isolate"),
@@ -78,7 +78,7 @@ def test_one_that_is_killed_again_while_it_starts() -> None:
     assert "hit by another fault" in "".join(str(op.value.get("detail")) for op in scene.ops)
 
 
-def test_one_that_leaves_while_it_starts() -> None:
+def test_node_leaves_while_starting() -> None:
     scene = Scene(system=Ring())
     scene.cluster = NeedsAMajority()
     scene.play(
@@ -89,7 +89,7 @@ def test_one_that_leaves_while_it_starts() -> None:
     assert scene.injector.unproven_heals == []
 
 
-def test_one_that_never_listens_is_told() -> None:
+def test_node_that_never_listens_is_reported() -> None:
     scene = Scene()
     scene.cluster = NeedsAMajority()
     scene.cluster.up = {"n1"}

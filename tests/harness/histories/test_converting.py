@@ -89,7 +89,7 @@ def test_clients_have_numbers_in_jepsens_files() -> None:
     assert [re.search(r":process (\S+),", line)[1] for line in lines] == ["4", "3", ":nemesis", "5", "0"]
 
 
-def test_keys_are_told_to_jepsen_as_its_tuples(tmp_path: Path) -> None:
+def test_keys_become_jepsen_tuples(tmp_path: Path) -> None:
     """In the value, as `jepsen.independent` has them; so they are read, too, where nothing says that they were written here."""
     file, edn, theirs = (tmp_path / name for name in ("h.jsonl", "h.edn", "theirs.edn"))
     events = [
@@ -126,7 +126,7 @@ JUDGED: dict[str, tuple[dict[str, Any], str]] = {
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("name", JUDGED)
-def test_what_people_have_gets_the_same_verdict_in_each_format(tmp_path: Path, name: str) -> None:
+def test_verdict_is_the_same_in_each_format(tmp_path: Path, name: str) -> None:
     options, verdict = JUDGED[name]
     first = check(FILES / name, **options)
     assert first.verdict == verdict
@@ -164,7 +164,7 @@ def test_a_client_that_went_on_without_an_answer(tmp_path: Path) -> None:
         assert [check(path, model="register").verdict for path in (first, out)] == ["valid", "valid"]
 
 
-def test_what_is_read_is_not_overwritten(tmp_path: Path) -> None:
+def test_input_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "history.txt"
     path.write_text("0\t:invoke\t:read\tnil\n")
     done = CliRunner().invoke(chaos, ["convert", str(path), "--to", "chaos", "-o", str(path)])

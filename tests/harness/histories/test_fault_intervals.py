@@ -79,13 +79,13 @@ def test_faults(fault: Outage, began: str, ended: str) -> None:
 
 
 @pytest.mark.parametrize("kind", sorted(KINDS))
-def test_every_kind_of_fault_says_whom_it_hit_and_when(kind: str) -> None:
+def test_every_fault_kind_gives_its_targets_and_times(kind: str) -> None:
     told = describe_fault_effect(outage(kind, "b1"), "b1", ["b2"])
     assert told.startswith("b1 ")
     assert told.endswith("12.411 s")
 
 
-def test_whom_a_cut_separates() -> None:
+def test_nodes_separated_by_a_cut() -> None:
     cut = Outage(1, "partition", ("b1",), 0, links=frozenset({("b1", "b2"), ("client-0", "b1")}))
     assert describe_fault_effect(cut, "b1", ["b2", "b3"]) == "b1 was cut off from b2 at 0.000 s"
 
@@ -106,7 +106,7 @@ def test_a_node_that_lost_other_links_than_those_to_its_peers_was_cut_off_from_t
     assert describe_fault_effect(cut, "b1", ["b2", "b3"]) == "b1 was cut off from the controllers at 12.411 s"
 
 
-def test_whom_a_selector_stood_for_is_named() -> None:
+def test_selected_nodes_are_named() -> None:
     cut = Outage(
         1,
         "partition",
@@ -133,7 +133,7 @@ def test_a_fault_that_surely_did_nothing_is_none() -> None:
     assert [outage.index for outage in find_fault_intervals(History(ops))] == [0, 2]
 
 
-def test_of_many_moments_those_near_the_proof_are_told() -> None:
+def test_timeline_keeps_steps_near_the_evidence() -> None:
     beats = [RankedEntry(TimelineEntry(n, str(n)), ESSENTIAL if n in (0, 50) else TELLING) for n in range(51)]
     told = build_short_timeline(beats)
     assert len(told) == MOST_MOMENTS

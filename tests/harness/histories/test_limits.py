@@ -53,7 +53,7 @@ def test_a_large_file_is_not_taken_into_memory(
 
 
 @pytest.mark.long
-def test_a_mistake_in_a_large_file_is_told_and_not_its_size(tmp_path: Path) -> None:
+def test_error_in_a_large_file_takes_precedence_over_its_size(tmp_path: Path) -> None:
     file = with_hole(tmp_path / "h.jsonl", FIRST + "{}\n", MAX_IN_MEMORY_FILE_BYTES + MAX_LINE_BYTES)
     with pytest.raises(UserError, match="line 2: field 'index' is missing"):
         check(file, model="set")

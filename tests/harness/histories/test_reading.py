@@ -141,7 +141,7 @@ def test_every_form_is_the_same_history(tmp_path: Path, text: str) -> None:
     ids=["mark", "utf-16", "utf-16-le", "utf-16-be", "utf-32"],
 )
 @pytest.mark.parametrize("form", ["json lines", "edn", "csv", "jepsen.log, first age"])
-def test_whatever_encoding_it_says(tmp_path: Path, encode: Callable[[str], bytes], form: str) -> None:
+def test_any_declared_encoding(tmp_path: Path, encode: Callable[[str], bytes], form: str) -> None:
     assert seen(read(written(tmp_path, encode(TEXTS[form])))) == SEEN
 
 
@@ -161,7 +161,7 @@ def test_zeros_that_a_crash_left_are_no_part_of_it(tmp_path: Path) -> None:
     ],
     ids=["lines", "array", "pretty", "edn"],
 )
-def test_what_is_torn_off_is_told(tmp_path: Path, text: str, kept: int) -> None:
+def test_torn_line_is_reported(tmp_path: Path, text: str, kept: int) -> None:
     history = read(written(tmp_path, text))
     assert seen(history) == SEEN[:kept]
     [told] = history.warnings
@@ -205,7 +205,7 @@ def test_completions_alone_may_have_begun_at_any_time_since_the_one_before(tmp_p
     assert "3 operations have no invocation" in history.warnings[0]
 
 
-def test_where_only_some_have_an_invocation_one_is_missing(tmp_path: Path) -> None:
+def test_partly_missing_invocations_are_an_error(tmp_path: Path) -> None:
     with pytest.raises(UserError, match=r"line 1: .ok. event for process 0, which has no open operation"):
         read(written(tmp_path, lines(EVENTS[2:])))
 
@@ -241,12 +241,12 @@ def test_transactions_of_black_box_checkers(tmp_path: Path, text: str) -> None:
 
 
 @pytest.mark.parametrize("word", ["", "nil", "null", "None", "NULL", "NaN", "nan"])
-def test_what_is_not_there_in_a_table(tmp_path: Path, word: str) -> None:
+def test_absent_table_cells(tmp_path: Path, word: str) -> None:
     text = f"process,type,f,value\n0,invoke,read,{word}\n0,ok,read,{word}\n"
     assert [op.value for op in read(written(tmp_path, text))] == [None, None]
 
 
-def test_a_zero_that_somebody_wrote_is_no_initial_state(tmp_path: Path) -> None:
+def test_written_zero_is_not_the_initial_state(tmp_path: Path) -> None:
     history = read(written(tmp_path, "w(1,0,0,0)\nr(1,0,1,1)\nr(2,0,1,1)\n"))
     assert history.operations[1].value == [["r", 1, 0], ["r", 2, None]]
 
@@ -304,7 +304,7 @@ def test_operations_of_porcupine(tmp_path: Path) -> None:
         ("get", {"Error": "timeout", "Value": ""}, "info", None),
     ],
 )
-def test_who_returned_has_not_always_done_it(
+def test_return_does_not_imply_success(
     tmp_path: Path, op: str, output: dict[str, Any], kind: str, value: Any
 ) -> None:
     told = {"ClientId": 0, "Input": {"Op": op, "Value": ["a", "b"]}, "Call": 0, "Output": output, "Return": 5}
@@ -315,7 +315,7 @@ def test_who_returned_has_not_always_done_it(
         assert read(written(tmp_path, lines([beside]))).ops[1].type == kind
 
 
-def test_an_unknown_status_is_refused_with_the_option_that_defines_it(tmp_path: Path) -> None:
+def test_an_unknown_status_is_rejected_with_the_option_that_defines_it(tmp_path: Path) -> None:
     told = {"ClientId": 0, "Input": {"Op": "get"}, "Call": 0, "Output": {"Status": "leader"}, "Return": 5}
     with pytest.raises(UserError, match=r"line 1: .* pass --outcome Output.Status:leader=MEANING"):
         read(written(tmp_path, lines([told])))
@@ -402,7 +402,7 @@ def test_times_of_porcupine_may_be_text_and_what_looks_like_a_comment_may_be_a_v
     ],
     ids=lambda given: str(given[:30]) if isinstance(given, bytes) else None,
 )
-def test_what_is_no_history_is_refused_with_a_way_out(tmp_path: Path, content: bytes, sentence: str) -> None:
+def test_non_history_is_rejected_with_advice(tmp_path: Path, content: bytes, sentence: str) -> None:
     path = written(tmp_path, content)
     with pytest.raises(UserError) as told:
         read(path)
@@ -411,7 +411,7 @@ def test_what_is_no_history_is_refused_with_a_way_out(tmp_path: Path, content: b
     assert "\n" not in str(told.value)
 
 
-def test_a_folder_of_a_store_and_the_newest_of_a_test(tmp_path: Path) -> None:
+def test_a_directory_of_a_store_and_the_newest_of_a_test(tmp_path: Path) -> None:
     run = tmp_path / "store" / "a test" / "20250304T050607.000Z"
     run.mkdir(parents=True)
     (run / "history.edn").write_text("")
@@ -430,7 +430,7 @@ def test_without_its_links_a_store_has_its_newest_run(tmp_path: Path) -> None:
     assert find_history_file(tmp_path).parent.name == "20250305T000000.000Z"
 
 
-def test_what_is_too_large_is_refused_before_it_is_read(tmp_path: Path) -> None:
+def test_oversized_file_is_rejected_before_reading(tmp_path: Path) -> None:
     path = tmp_path / "file"
     with path.open("wb") as file:
         file.truncate(MAX_IN_MEMORY_FILE_BYTES + 1)
@@ -449,7 +449,7 @@ def outcomes(history: History) -> list[tuple[Any, str, str]]:
     return [(operation.process, operation.f, operation.outcome) for operation in history.operations]
 
 
-def test_who_goes_on_after_an_unfinished_operation_is_another_process(tmp_path: Path) -> None:
+def test_process_is_renumbered_after_an_unfinished_operation(tmp_path: Path) -> None:
     told = [("invoke", "write"), ("info", "write"), ("invoke", "read"), ("ok", "read")]
     events = [{"process": process, "type": type, "f": f} for process in (0, "0.2") for type, f in told]
     file = tmp_path / "h.jsonl"
@@ -475,7 +475,7 @@ def test_the_value_beside_a_read_of_a_table_of_calls_is_what_it_answered(tmp_pat
     assert [operation.value for operation in read(file).operations] == [1, 1, None]
 
 
-def test_a_table_of_calls_may_say_when_they_start_and_end(tmp_path: Path) -> None:
+def test_table_may_have_start_and_end_times(tmp_path: Path) -> None:
     file = tmp_path / "calls.csv"
     file.write_text("process,f,value,start,end\n0,write,1,0,5\n1,read,1,3,9\n")
     assert [(op.process, op.type) for op in read(file).ops] == [
@@ -516,7 +516,7 @@ def read_text_of(folder: Path, text: str) -> History:
     return read(folder / "other.jsonl")
 
 
-def test_a_comma_too_much_is_found_where_it_stands(tmp_path: Path) -> None:
+def test_extra_comma_is_located(tmp_path: Path) -> None:
     file = tmp_path / "h.json"
     pretty = json.dumps(WHOLE[0], indent=1)
     file.write_text(pretty.replace(",\n", ",,\n", 3).replace(",,\n", ",\n", 2))
@@ -525,7 +525,7 @@ def test_a_comma_too_much_is_found_where_it_stands(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("number", [int, str])
-def test_who_reads_a_nought_that_nobody_wrote_reads_the_initial_state(tmp_path: Path, number: Any) -> None:
+def test_unwritten_zero_is_the_initial_state(tmp_path: Path, number: Any) -> None:
     events = [{"Read": {"variable": number(1), "version": number(0)}}]
     events += [{"Write": {"variable": number(2), "version": number(0)}}]
     events += [{"Read": {"variable": number(2), "version": number(0)}}]

@@ -16,7 +16,7 @@ def event(process: int, type: str, f: str, value: Any = None) -> dict[str, Any]:
 WRITES = [event(0, "invoke", "write", 1), event(0, "ok", "write", 1)]
 
 
-def test_what_never_ended_goes_on_to_the_end() -> None:
+def test_unfinished_operation_extends_to_the_end() -> None:
     events = [event(9, "invoke", "write", "\x1b[2J"), *WRITES, event(9, "info", "write"), *WRITES]
     assert draw_history(build_history(events), {1}) == [
         "  process 9  write �[2J  |--------------…  outcome unknown",
@@ -25,13 +25,13 @@ def test_what_never_ended_goes_on_to_the_end() -> None:
     ]
 
 
-def test_of_a_long_history_only_the_proof_is_drawn() -> None:
+def test_long_history_shows_only_the_evidence() -> None:
     history = build_history(WRITES * MAX_FULL_DIAGRAM_OPERATIONS * 2)
     assert [line[0] for line in draw_history(history, {2, 3, 9})] == [">", ">"]
     assert draw_history(history, {2}) == []
 
 
-def test_a_result_tells_its_story() -> None:
+def test_result_prints_its_timeline() -> None:
     read = [event(1, "invoke", "read"), event(1, "ok", "read")]
     result = chaos_harness.check([*WRITES, *read], model="register")
     assert not result

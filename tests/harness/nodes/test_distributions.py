@@ -83,7 +83,7 @@ def test_a_path_selects_an_installation(calls, tmp_path, given):
         ("/no/such/directory", "no installation found"),
     ],
 )
-def test_an_unusable_version_is_refused_before_any_download(calls, version, message):
+def test_an_unusable_version_is_rejected_before_any_download(calls, version, message):
     with pytest.raises(UserError, match=message):
         find(version)
     assert calls.read_text() == ""

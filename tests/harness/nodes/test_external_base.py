@@ -58,7 +58,7 @@ def test_only_what_changed_is_new(tmp_path: Path) -> None:
     ]
 
 
-def test_what_a_program_says_over_http(tmp_path: Path) -> None:
+def test_http_response_of_a_program(tmp_path: Path) -> None:
     class Asked(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             known = self.headers["Authorization"] == "Basic " + b64encode(b"guest:secret").decode()

@@ -31,7 +31,7 @@ def offset(tmp_path: Path) -> float:
     return float((tmp_path / "faketime").read_text())
 
 
-def test_the_file_says_how_far_the_clock_is_ahead(clock: FakedClock, tmp_path: Path) -> None:
+def test_file_holds_the_clock_offset(clock: FakedClock, tmp_path: Path) -> None:
     assert offset(tmp_path) == 0
     clock.set(control.Clock(-1_500.0, 1.0, time.monotonic_ns()))
     assert offset(tmp_path) == -1.5

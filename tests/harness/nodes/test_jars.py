@@ -11,9 +11,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.nodes.jars import Jars
 
 
-def test_a_version_that_is_not_there_is_told_in_mavens_words(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_missing_version_shows_the_maven_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     maven = tmp_path / "mvn"
     maven.write_text("#!/bin/sh\nprintf '\\033[0m[ERROR] ledger 9.9 was not found\\n[ERROR] \\n'\nexit 1\n")
     maven.chmod(0o755)

@@ -121,7 +121,7 @@ def apply(model: Model, disk: PowerLossDisk, kind: str, name: str, argument: Any
 
 @examples(150)
 @given(OPERATIONS)
-def test_what_a_power_loss_leaves_is_what_was_durable(operations: list[tuple[str, str, Any]]) -> None:
+def test_power_loss_keeps_durable_data(operations: list[tuple[str, str, Any]]) -> None:
     import tempfile
 
     with tempfile.TemporaryDirectory() as folder:
@@ -140,7 +140,7 @@ def test_what_a_power_loss_leaves_is_what_was_durable(operations: list[tuple[str
                 apply(model, disk, kind, name, argument)
 
 
-def test_what_is_put_aside_after_a_restart_takes_no_place_of_what_was_before(tmp_path: Path) -> None:
+def test_backup_after_a_restart_keeps_earlier_backups(tmp_path: Path) -> None:
     root, beside = tmp_path / "data", tmp_path / "beside"
     disk = PowerLossDisk(root, beside)
     for name in ("a", "b", "c"):

@@ -34,7 +34,7 @@ def test_a_program_is_hit_by_one_fault_at_a_time() -> None:
     ]
 
 
-def test_one_that_goes_on_comes_first_and_by_turns() -> None:
+def test_non_restarting_fault_comes_first_and_alternates() -> None:
     found = told(
         fault(5_000, "programs"),
         fault(5_100, "programs"),
@@ -49,7 +49,7 @@ def test_one_that_goes_on_comes_first_and_by_turns() -> None:
     ]
 
 
-def test_servers_are_left_alone_until_somebody_else_has_its_work() -> None:
+def test_server_faults_wait_for_the_takeover() -> None:
     """Their faults keep their distance; one that is under way ends."""
     assert told(
         fault(2_000, "b1", 4_000),

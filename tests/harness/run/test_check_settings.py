@@ -35,7 +35,7 @@ def checked(folder: Path, *words: str) -> Result:
         ("isolation.level=read_uncomitted", "expected one of read_committed, read_uncommitted"),
     ],
 )
-def test_a_misspelled_setting_is_refused(tmp_path: Path, setting: str, sentence: str) -> None:
+def test_a_misspelled_setting_is_rejected(tmp_path: Path, setting: str, sentence: str) -> None:
     run = checked(tmp_path, "--checker", "lock", "--set", setting)
     assert (run.exit_code, run.stdout) == (2, "") and sentence in run.stderr
 
@@ -69,9 +69,7 @@ def test_a_misspelled_setting_is_refused(tmp_path: Path, setting: str, sentence:
         ("--checker counter --model counter", "remove either --checker or --model"),
     ],
 )
-def test_what_the_chosen_checker_does_not_read_is_refused_with_the_way_that_is_heard(
-    tmp_path: Path, words: str, sentence: str
-) -> None:
+def test_unused_setting_is_rejected_with_an_alternative(tmp_path: Path, words: str, sentence: str) -> None:
     run = checked(tmp_path, *words.split())
     assert (run.exit_code, run.stdout) == (2, "") and sentence in run.stderr and run.stderr.count("\n") == 1
 
@@ -84,7 +82,7 @@ def test_what_the_chosen_checker_does_not_read_is_refused_with_the_way_that_is_h
         "--model mutex --set zookeeper.fencing=false",
     ],
 )
-def test_what_is_read_or_accounts_for_an_anomaly_is_taken(tmp_path: Path, words: str) -> None:
+def test_relevant_setting_is_accepted(tmp_path: Path, words: str) -> None:
     assert checked(tmp_path, *words.split()).exit_code == 1
 
 
@@ -104,13 +102,13 @@ def test_a_setting_is_typed_as_it_is_declared(tmp_path: Path) -> None:
         ({"consistancy_model": "serializable"}, "did you mean 'consistency-model'?"),
     ],
 )
-def test_python_refuses_them_too(given: dict[str, Any], sentence: str) -> None:
+def test_python_rejects_them_too(given: dict[str, Any], sentence: str) -> None:
     with pytest.raises(UserError) as caught:
         chaos_harness.check(EVENTS, checker="lock", **given)
     assert sentence in str(caught.value)
 
 
-def test_a_switch_that_is_off_says_nothing() -> None:
+def test_disabled_flag_is_ignored() -> None:
     assert chaos_harness.check(EVENTS, model="mutex", linearizable_keys=False).verdict == "valid"
 
 
@@ -121,7 +119,7 @@ def test_a_checker_that_declares_nothing_may_read_anything() -> None:
 
 
 @pytest.mark.long
-def test_a_run_is_judged_with_more_patience_but_as_it_was_configured(tmp_path: Path) -> None:
+def test_a_run_is_checked_with_more_timeout_but_as_it_was_configured(tmp_path: Path) -> None:
     words = "test --system quorum --workload register --time-limit 1s --seed 1 --out"
     assert CliRunner().invoke(chaos, [*words.split(), str(tmp_path)]).exit_code in (0, 3)
     [spec] = (path for path in tmp_path.glob("*/spec.json") if not path.parent.is_symlink())

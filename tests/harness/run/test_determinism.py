@@ -42,7 +42,7 @@ def test_the_first_differing_line_is_named(tmp_path: Path, first: str, second: s
 
 
 @pytest.mark.long
-def test_runs_that_differ_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_differing_runs_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     real = determinism._run_in_subprocess
 
     def drifting(spec: Spec, root: Path) -> Path:

@@ -74,6 +74,6 @@ def test_a_fault_that_stays_ends_the_last_episode() -> None:
         ("3.99", r"seed 3 has \d+ episodes"),
     ],
 )
-def test_what_is_no_episode_is_refused(names: str, told: str) -> None:
+def test_invalid_episode_is_rejected(names: str, told: str) -> None:
     with pytest.raises(UserError, match=told):
         build_schedule_from_fault_groups(1, names, drawn)

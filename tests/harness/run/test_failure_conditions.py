@@ -38,7 +38,7 @@ def outcome(spec: Spec, *, fails: bool) -> Outcome:
         (set(), "with the same seed, the anomaly also occurs without any fault"),
     ],
 )
-def test_what_a_failure_needs(monkeypatch: pytest.MonkeyPatch, crucial: set[str], sentence: str) -> None:
+def test_needed_faults(monkeypatch: pytest.MonkeyPatch, crucial: set[str], sentence: str) -> None:
     asked = Spec(system="quorum", workload="register", schedule=Schedule(KILLS), time_limit_ms=3_000, seed=4)
     plan = resolve_plan(asked)
 
@@ -55,7 +55,7 @@ def test_what_a_failure_needs(monkeypatch: pytest.MonkeyPatch, crucial: set[str]
     ]
 
 
-def test_a_silent_run_is_not_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_valid_run_is_not_analyzed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failure_conditions, "execute_spec", None)
     asked = Spec(system="quorum", workload="register", time_limit_ms=3_000)
     plan = resolve_plan(asked)

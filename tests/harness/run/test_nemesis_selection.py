@@ -38,7 +38,7 @@ def test_all_power_fails_only_where_every_write_is_flushed() -> None:
 
 
 @pytest.mark.long
-def test_clocks_are_left_alone_where_they_decide_who_wrote_last() -> None:
+def test_no_clock_faults_with_last_write_wins() -> None:
     clocks = {"clock", "clock-scatter"}
     assert not any(
         clocks & set(drawn(seed, system="quorum", workload="register", settings={"conflict": "lww"}))
@@ -54,7 +54,7 @@ def test_no_two_strain_a_cluster_at_once() -> None:
         assert sum(registry.load("nemeses", name).strain != Strain() for name in names) < 2
 
 
-def test_what_is_named_beside_it_always_comes() -> None:
+def test_explicit_nemesis_is_always_included() -> None:
     for seed in range(10):
         first, *others = resolve_plan(Spec(nemesis="kill+any", seed=seed)).spec.nemesis.split("+")
         assert first == "kill"
@@ -62,13 +62,13 @@ def test_what_is_named_beside_it_always_comes() -> None:
         assert "kill" not in others
 
 
-def test_nothing_left_to_draw_is_said() -> None:
+def test_nothing_left_to_draw_is_reported() -> None:
     everything = "+".join(registry.list_names("nemeses"))
     with pytest.raises(UserError, match="no further nemesis applies"):
         resolve_plan(Spec(nemesis=f"{everything}+any", system="quorum", workload="register"))
 
 
-def test_a_misspelt_one_is_told_the_nearest() -> None:
+def test_misspelt_name_suggests_the_nearest() -> None:
     with pytest.raises(UserError, match="'anny': did you mean 'any'"):
         resolve_plan(Spec(nemesis="kill+anny"))
 
@@ -81,7 +81,7 @@ def test_episodes_of_others_are_what_their_seeds_drew() -> None:
     assert resolve_plan(steered.spec).schedule == steered.schedule
 
 
-def test_a_refusal_offers_only_faults_that_are_not_refused_too(tmp_path: Path) -> None:
+def test_a_refusal_offers_only_faults_that_are_not_rejected_too(tmp_path: Path) -> None:
     adapter = tmp_path / "store.py"
     adapter.write_text('start = "sleep {port}"\ndef put(node, key, value): ...\ndef get(node, key): ...\n')
 

@@ -111,7 +111,7 @@ def test_clients_are_paused_only_where_they_can_be() -> None:
         ),
     ],
 )
-def test_mistakes_are_refused(asked: dict[str, Any], message: str) -> None:
+def test_mistakes_are_rejected(asked: dict[str, Any], message: str) -> None:
     with pytest.raises(UserError) as raised:
         resolve_plan(spec(**asked))
     assert message in str(raised.value)
@@ -132,7 +132,7 @@ def test_clients_can_be_hit_where_they_can(backend: str, kind: str, selector: st
     assert resolve_plan(spec(backend=backend, schedule=schedule)).schedule == schedule
 
 
-def test_a_workload_on_a_system_that_cannot_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_workload_on_a_system_that_cannot_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     import toy_bag
 
     monkeypatch.setattr(toy_bag.ToyBag, "capabilities", frozenset({"log"}))
@@ -157,7 +157,7 @@ def test_the_command_that_runs_it_again() -> None:
     )
 
 
-def test_the_command_says_all_of_what_it_repeats() -> None:
+def test_repro_command_is_complete() -> None:
     """So that nobody who types it tests something else."""
     asked = spec(
         system="/at/ledger.py",
@@ -190,7 +190,7 @@ def refused(**asked: Any) -> str:
     return str(error.value)
 
 
-def test_what_needs_a_node_program_of_ours_is_refused_for_others() -> None:
+def test_faults_for_bundled_nodes_are_rejected_for_others() -> None:
     slow = Schedule((Fault(at_ms=0, kind="slow-disk", selector="r1"),))
     for backend in ("local", "docker"):
         told = refused(backend=backend, schedule=slow)

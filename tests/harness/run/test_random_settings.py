@@ -13,7 +13,7 @@ from chaos_harness.harness.run.plan import resolve_plan
 from chaos_harness.harness.run.random_settings import mark_random_settings
 
 
-def test_the_seed_chooses_what_nobody_fixed() -> None:
+def test_seed_chooses_unset_values() -> None:
     asked = mark_random_settings(Spec(workload="eos", settings={"eos.batch.records": "7"}))
     assert asked.settings["eos.assignment"] == ANY
     plans = [resolve_plan(Spec(workload="eos", settings=asked.settings, seed=seed)) for seed in range(40)]
@@ -47,13 +47,13 @@ def test_whatever_varies_costs_nothing(system: str) -> None:
         assert not {cost.setting for cost in costs} & plan.drawn.keys(), name
 
 
-def test_any_stays_a_word_of_those_who_had_it() -> None:
+def test_any_stays_literal_for_settings_that_accept_it() -> None:
     settings = {"standby": "streaming", "synchronous_standby_names": "any"}
     plan = resolve_plan(Spec(system="postgres", workload="append", backend="local", settings=settings))
     assert (plan.spec.settings["synchronous_standby_names"], plan.drawn) == ("any", {})
 
 
-def test_what_does_not_vary_is_refused_in_one_line() -> None:
+def test_non_varying_setting_is_a_one_line_error() -> None:
     with pytest.raises(
         UserError, match=r"--set eos.partitions=any: this setting cannot be randomized.* eos.assignment, "
     ):

@@ -109,7 +109,7 @@ def test_a_lagging_replica_gets_a_limited_time_to_catch_up(
     assert execute_spec(spec, root=None).result.verdict is verdict
 
 
-def test_reading_under_each_leader_is_refused_if_leadership_cannot_move() -> None:
+def test_reading_under_each_leader_is_rejected_if_leadership_cannot_move() -> None:
     with pytest.raises(UserError, match="cannot move leadership"):
         resolve_plan(Spec(system="quorum", workload="register", settings={"final.reads": "leaders"}))
 

@@ -229,7 +229,7 @@ def test_the_same_seed_writes_the_same_bytes(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_processes_and_faults_are_told_apart(tmp_path: Path) -> None:
+def test_processes_and_faults_are_distinguished(tmp_path: Path) -> None:
     outcome = run(tmp_path, nemesis="toy-kill")
     assert outcome.folder is not None
     history = read_history(outcome.folder / "history.jsonl")

@@ -54,7 +54,7 @@ def weigh(monkeypatch: pytest.MonkeyPatch) -> Any:
     return weighed
 
 
-def test_a_setting_without_which_the_seed_is_silent_is_to_blame(weigh: Any) -> None:
+def test_setting_is_blamed_if_the_safe_rerun_is_valid(weigh: Any) -> None:
     left, ran = weigh(lost(SIZE), {"bag.size=3": None})
     assert (left.blame, left.permitted_by) == (Blame.CONFIGURATION, SIZE)
     assert left.weighed == AblationResult({"bag.size": 3}, silent=True)
@@ -64,7 +64,7 @@ def test_a_setting_without_which_the_seed_is_silent_is_to_blame(weigh: Any) -> N
     assert len(ran) == 1
 
 
-def test_what_comes_back_with_the_safe_value_is_the_servers(weigh: Any) -> None:
+def test_server_is_blamed_if_the_safe_rerun_fails(weigh: Any) -> None:
     left, _ = weigh(lost(SIZE), {"bag.size=3": lost()})
     assert (left.blame, left.permitted_by) == (Blame.SERVER, None)
     assert describe_blame(msgspec.to_builtins(left)).endswith("; with bag.size=3 the same seed shows it too")
@@ -96,7 +96,7 @@ def test_a_safe_value_that_the_rest_does_not_allow_leaves_it_as_it_is(
 
 
 @pytest.mark.parametrize("verdict", [Verdict.UNKNOWN, Verdict.VALID])
-def test_a_run_that_proves_nothing_is_not_silent(verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_inconclusive_rerun_is_not_valid(verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
     twin = Outcome(Spec(), RunResult(verdict=verdict), None)
     monkeypatch.setattr(setting_ablation, "execute_spec", lambda spec, root: twin)
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
@@ -107,7 +107,7 @@ def test_a_run_that_proves_nothing_is_not_silent(verdict: Verdict, monkeypatch: 
 
 
 @pytest.mark.long
-def test_one_of_many_runs_is_asked_by_its_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_of_many_runs_is_asked_by_its_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """What the server forgets was laid to a setting, and comes back where that one is safe."""
     spec = Spec(system="toy-bag", workload="bag", nemesis="toy-kill", bugs=("amnesia",), time_limit_ms=6_000)
     run = execute_spec(msgspec.structs.replace(spec, settings={"bag.size": 2}), root=tmp_path)
@@ -126,6 +126,6 @@ def test_one_of_many_runs_is_asked_by_its_folder(tmp_path: Path, monkeypatch: py
     assert setting_ablation.verify_stored_suspects(run).result.anomalies == [suspected]
 
 
-def test_nobody_is_asked_twice(weigh: Any) -> None:
+def test_rerun_is_not_repeated(weigh: Any) -> None:
     known = msgspec.structs.replace(lost(SIZE), weighed=AblationResult({"bag.size": 3}, silent=True))
     assert weigh(known, {}) == (known, [])

@@ -18,7 +18,7 @@ SPEC = Spec(system="s", workload="w", nemesis="a+b", seed=3)
 SCHEDULE = Schedule((Fault(at_ms=1, kind="kill", selector="all"),))
 
 
-def test_a_run_folder_says_what_it_holds(tmp_path: Path) -> None:
+def test_run_directory_lists_its_contents(tmp_path: Path) -> None:
     folder = store.create_run_directory(tmp_path / "runs", SPEC, SCHEDULE)
     assert folder.name.endswith("-s-w-a+b-3")
     assert store.read_run_spec(folder) == SPEC
@@ -32,13 +32,13 @@ def test_runs_of_the_same_second_do_not_collide(tmp_path: Path) -> None:
     assert (tmp_path / "latest").resolve() in folders
 
 
-def test_a_folder_that_cannot_be_written_is_named(tmp_path: Path) -> None:
+def test_a_directory_that_cannot_be_written_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(UserError, match=r"cannot write to .*file/runs.*--out"):
         store.create_run_directory(tmp_path / "file" / "runs", SPEC, SCHEDULE)
 
 
-def test_a_full_disk_names_the_folder_that_can_still_be_judged(
+def test_a_full_disk_names_the_directory_that_can_still_be_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     writer = store.RunWriter(tmp_path, lambda: 0)
@@ -82,14 +82,14 @@ def test_events_are_read_up_to_a_torn_line(tmp_path: Path) -> None:
     assert store.read_node_events(tmp_path / "nowhere") == []
 
 
-def test_what_is_no_run_is_told(tmp_path: Path) -> None:
+def test_non_run_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(UserError, match="no such run"):
         store.find_run_directory(tmp_path / "nothing")
     with pytest.raises(UserError, match=r"it has no spec\.json"):
         store.find_run_directory(tmp_path)
 
 
-def test_a_run_that_was_refused_leaves_no_folder_and_latest_stays(tmp_path: Path) -> None:
+def test_a_run_that_was_rejected_leaves_no_directory_and_latest_stays(tmp_path: Path) -> None:
     kept = store.create_run_directory(tmp_path, Spec(), Schedule())
     (kept / "history.jsonl").write_text("{}\n")
     refused = store.create_run_directory(tmp_path, Spec(seed=1), Schedule())

@@ -85,7 +85,7 @@ def cut(*, verified: bool | None, felt: bool) -> Story:
 
 
 @pytest.mark.parametrize(("verified", "felt"), [(True, True), (True, False), (None, True)])
-def test_a_cut_link_that_somebody_used_counts(verified: bool | None, felt: bool) -> None:
+def test_used_cut_link_counts(verified: bool | None, felt: bool) -> None:
     result = cut(verified=verified, felt=felt).judged(scheduled=2)
     assert result.faults["bitten"] == 2
 

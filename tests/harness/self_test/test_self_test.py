@@ -179,7 +179,7 @@ class DoesNotSayWhetherItSet(Compares):
         ),
     ],
 )
-def test_what_it_says(
+def test_reported_checks(
     adapter: type[Adapter], good: list[bool | None], sentence: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(base, "SETTLE_S", 0.01)
@@ -281,7 +281,7 @@ class GrantsAndRefuses(Lock):
         ),
     ],
 )
-def test_what_it_says_of_queues_and_locks(
+def test_reported_checks_of_queues_and_locks(
     adapter: type[Adapter], good: list[bool | None], sentence: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(base, "SETTLE_S", 0.01)
@@ -312,9 +312,7 @@ def test_what_it_says_of_queues_and_locks(
         ("raise OSError('no such path')", False, "role at n1 failed on a healthy cluster: "),
     ],
 )
-def test_who_leads_is_asked_of_every_node(
-    tmp_path: Path, role: str, good: bool | None, sentence: str
-) -> None:
+def test_role_is_queried_on_every_node(tmp_path: Path, role: str, good: bool | None, sentence: str) -> None:
     file = tmp_path / "ledger.py"
     calls = "def get(node, key): ...\ndef put(node, key, value): ...\n"
     file.write_text(f"start = 'true'\n{calls}def role(node):\n    {role}\n")

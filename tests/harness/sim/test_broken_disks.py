@@ -26,7 +26,7 @@ def on_disk(
 
 
 @pytest.mark.long
-def test_a_full_disk_refuses_what_is_new_and_gives_what_is_old() -> None:
+def test_a_full_disk_rejects_what_is_new_and_gives_what_is_old() -> None:
     async def program(env: NodeEnvironment) -> None:
         env.disk.append("log", b"old")
         await env.disk.fsync("log")
@@ -60,7 +60,7 @@ def test_a_full_disk_refuses_what_is_new_and_gives_what_is_old() -> None:
 
 
 @pytest.mark.long
-def test_what_is_durable_already_can_be_synced_on_a_full_disk() -> None:
+def test_durable_data_syncs_on_a_full_disk() -> None:
     async def program(env: NodeEnvironment) -> None:
         env.disk.append("log", b"x")
         await env.disk.fsync("log")

@@ -168,7 +168,7 @@ def test_a_cut_of_one_direction_stops_the_answers_only() -> None:
     talk(work)
 
 
-def test_where_nobody_listens_a_connected_socket_is_told_and_another_is_not() -> None:
+def test_only_a_connected_socket_learns_of_a_missing_listener() -> None:
     async def work(cluster: SimCluster, transport: Any, ears: Ears) -> list[Exception]:
         transport.sendto(b"x", ("b1", 9999))
         await asyncio.sleep(1)
@@ -178,7 +178,7 @@ def test_where_nobody_listens_a_connected_socket_is_told_and_another_is_not() ->
     assert talk(work) == []
 
 
-def test_a_dead_node_hears_nothing_and_a_restarted_one_does() -> None:
+def test_dead_node_receives_nothing_and_a_restarted_one_does() -> None:
     async def work(cluster: SimCluster, transport: Any, ears: Ears) -> None:
         await cluster.kill("b1")
         transport.sendto(b"x", ("b1", 9000))
@@ -192,7 +192,7 @@ def test_a_dead_node_hears_nothing_and_a_restarted_one_does() -> None:
     talk(work)
 
 
-def test_a_paused_node_hears_what_its_buffer_could_keep() -> None:
+def test_paused_node_receives_what_fits_its_buffer() -> None:
     async def work(cluster: SimCluster, transport: Any, ears: Ears) -> int:
         await cluster.pause("b1")
         for _ in range(100):
@@ -206,7 +206,7 @@ def test_a_paused_node_hears_what_its_buffer_could_keep() -> None:
     assert talk(work) == 212_992 // 4_000
 
 
-def test_what_is_no_datagram_is_refused() -> None:
+def test_invalid_datagram_is_rejected() -> None:
     async def work(cluster: SimCluster, transport: Any, ears: Ears) -> None:
         transport.sendto(bytes(70_000), ("b1", 9000))
         await asyncio.sleep(0)
@@ -225,7 +225,7 @@ def test_what_is_no_datagram_is_refused() -> None:
     talk(work)
 
 
-def test_a_connected_socket_hears_its_peer_only() -> None:
+def test_connected_socket_receives_only_from_its_peer() -> None:
     async def work(cluster: SimCluster, transport: Any, ears: Ears) -> None:
         stranger, _ = await endpoint()
         stranger.sendto(b"stranger", ("p0", transport.get_extra_info("sockname")[1]))

@@ -122,7 +122,7 @@ def test_another_process_under_another_hash_seed_is_the_same_run(seed: int) -> N
     assert outputs == {f"{run(stormy, nodes=3, seed=seed)}\n"}
 
 
-def test_the_trace_tells_messages_with_their_cause(tmp_path: Path) -> None:
+def test_trace_records_messages_with_their_cause(tmp_path: Path) -> None:
     async def scenario(cluster: SimCluster) -> str:
         await started(cluster)
         await cluster.client_host("p0").spawn(ask("hello"))

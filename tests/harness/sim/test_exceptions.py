@@ -22,7 +22,7 @@ async def forgetful(env: NodeEnvironment) -> None:
     await asyncio.get_running_loop().create_future()
 
 
-def test_a_task_s_exception_that_nobody_fetched_is_its_host_s_event() -> None:
+def test_unretrieved_task_exception_is_a_host_event() -> None:
     async def scenario(cluster: SimCluster) -> list[Any]:
         await started(cluster)
         await cluster.kill("b2")

@@ -58,7 +58,7 @@ def test_nothing_of_a_killed_node_runs_again_not_even_finally() -> None:
     assert set(kinds) == {"tick"}
 
 
-def test_a_killed_client_process_tells_its_caller_and_a_later_spawn_is_a_new_process() -> None:
+def test_killed_client_notifies_its_caller_and_respawns_as_a_new_process() -> None:
     trail: list[str] = []
 
     async def client(name: str) -> str:

@@ -117,7 +117,7 @@ def test_a_spinning_program_cannot_stop_the_clock() -> None:
     assert 1_000 < run(scenario, idle) <= 10_000
 
 
-def test_nothing_left_to_happen_is_an_error_that_says_so() -> None:
+def test_deadlock_is_an_error() -> None:
     async def scenario(cluster: SimCluster) -> None:
         await asyncio.get_running_loop().create_future()
 
@@ -197,7 +197,7 @@ async def _raise(error: Exception) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(REFUSED_LOOP_CALLS))
-def test_what_reaches_past_the_simulation_is_refused_by_name(name: str) -> None:
+def test_escaping_call_is_rejected_by_name(name: str) -> None:
     async def scenario(cluster: SimCluster) -> None:
         with pytest.raises(EscapesSimulationError, match=f"loop.{name}"):
             await getattr(asyncio.get_running_loop(), name)()
@@ -227,7 +227,7 @@ def test_a_mistake_of_the_harness_ends_the_run() -> None:
         run(scenario)
 
 
-def test_what_the_harness_left_running_may_clean_up() -> None:
+def test_remaining_harness_tasks_may_clean_up() -> None:
     told: list[str] = []
 
     async def background() -> None:

@@ -150,7 +150,7 @@ def test_a_connect_across_silence_ends_with_a_time_out() -> None:
     run(scenario)
 
 
-def test_nobody_listens_and_nobody_knows_the_name() -> None:
+def test_no_listener_and_unknown_host() -> None:
     async def scenario(cluster: SimCluster) -> None:
         await started(cluster)
         host = cluster.client_host("p0")
@@ -328,7 +328,7 @@ def test_reject_resets_the_sender_at_once_and_the_other_end_when_it_sends() -> N
     run(scenario)
 
 
-def test_a_killed_peer_is_noticed_unless_the_link_is_silent() -> None:
+def test_killed_peer_is_noticed_unless_the_link_drops() -> None:
     async def hold() -> bytes:
         reader, _ = await connect()
         return await reader.readline()
@@ -438,7 +438,7 @@ def test_back_pressure_reaches_the_writer_and_lifts() -> None:
     run(scenario, slow, nodes=1)
 
 
-def test_what_a_transport_says_of_itself() -> None:
+def test_transport_attributes() -> None:
     async def talk() -> None:
         _, writer = await connect()
         transport: Any = writer.transport

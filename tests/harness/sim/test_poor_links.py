@@ -37,7 +37,7 @@ def test_a_lost_packet_is_sent_again() -> None:
     assert 50 * 0.2 * 0.2 * 0.5 < lossy < 50 * 0.2 * 0.2 * 4
 
 
-def test_what_is_lost_holds_up_what_was_sent_after_it() -> None:
+def test_lost_packet_delays_later_data() -> None:
     async def scenario(cluster: SimCluster) -> list[str]:
         await started(cluster)
         await cluster.degrade("p0", "b1", latency_ms=0, jitter_ms=0, loss=0.3)

@@ -176,13 +176,13 @@ def test_modules_imported_meanwhile_are_real_afterwards() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(REFUSED))
-def test_refused(name: str) -> None:
+def test_rejected(name: str) -> None:
     with pytest.raises(EscapesSimulationError, match=re.escape(REFUSED[name])) as caught:
         on_client(REFUSED_CALLS[name])
     assert caught.value.call.split("(")[0] == name.split()[0]
 
 
-def test_what_an_import_compiles_may_be_kept(tmp_path: Path) -> None:
+def test_import_may_write_bytecode(tmp_path: Path) -> None:
     """As pytest does for the modules whose assertions it rewrites."""
     kept = tmp_path / "__pycache__" / "module.pyc"
     kept.parent.mkdir()

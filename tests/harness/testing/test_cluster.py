@@ -25,7 +25,9 @@ SHELF = Path(shelf.__file__)
         (SHELF, {"nodez": 3}, "did you mean 'nodes'"),
     ],
 )
-def test_what_cannot_run_is_told(system: str | Path, options: dict[str, object], sentence: str) -> None:
+def test_unsupported_cluster_is_reported(
+    system: str | Path, options: dict[str, object], sentence: str
+) -> None:
     with pytest.raises(UserError, match=sentence), chaos_harness.cluster(system, **options):
         pass
 
@@ -77,7 +79,7 @@ def test_a_lost_write_is_found_from_tasks_too(tmp_path: Path) -> None:
 
 
 @pytest.mark.real
-def test_the_fixture_is_as_its_marks_say(tmp_path: Path) -> None:
+def test_fixture_follows_its_marks(tmp_path: Path) -> None:
     file = tmp_path / "test_shelf.py"
     file.write_text(
         f"""import pytest

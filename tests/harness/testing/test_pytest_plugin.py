@@ -55,7 +55,7 @@ def test_bag(chaos):
 
 
 @pytest.mark.long
-def test_a_wrong_one_fails_with_its_story_and_keeps_its_folder(written: Path) -> None:
+def test_a_wrong_one_fails_with_its_timeline_and_keeps_its_directory(written: Path) -> None:
     body = """
 def test_bag(chaos):
     chaos.run(nemesis="toy-kill", bugs=["amnesia"], time_limit=10)
@@ -69,7 +69,7 @@ def test_bag(chaos):
 
 
 @pytest.mark.long
-def test_what_is_expected_must_be_found(written: Path) -> None:
+def test_expected_anomaly_must_be_found(written: Path) -> None:
     body = """
 def test_found(chaos):
     chaos.run(nemesis="toy-kill", bugs=["amnesia"], time_limit=10, expect=["lost-write"])
@@ -101,7 +101,7 @@ def test_options_are_checked_before_anything_runs(options: dict[str, Any], compl
 
 
 @pytest.mark.long
-def test_a_mistake_in_the_test_is_told(written: Path) -> None:
+def test_error_in_the_test_is_reported(written: Path) -> None:
     calls = {
         'chaos.run(nodes="5")': "chaos.run: nodes: expected a whole number",
         'chaos.run(nemesis="toy-kil")': "did you mean 'toy-kill'",
@@ -117,7 +117,7 @@ def test_a_mistake_in_the_test_is_told(written: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_group_that_is_told_to_end_leaves_no_worker(written: Path) -> None:
+def test_terminated_group_leaves_no_worker(written: Path) -> None:
     written.write_text(TOY + "\ndef test_bag(chaos):\n    chaos.run(seeds=2, cores=1, time_limit=3600)\n")
     kept = written.parent / "kept"
     words = ("-q", "-s", "-p", "no:cacheprovider", "--rootdir", str(written.parent), "--chaos-out", str(kept))

@@ -26,7 +26,7 @@ def test_drawn_schedules_are_what_the_nemeses_may_do(data: st.DataObject) -> Non
     assert schedule.kinds <= {"partition", "kill", "pause", "crash-at"}
 
 
-def test_an_unknown_name_is_told() -> None:
+def test_unknown_name_is_reported() -> None:
     with pytest.raises(UserError, match="did you mean 'partition'"):
         schedules(Spec(workload="produce", nemesis="partion"))
 

@@ -20,7 +20,7 @@ def topic(name: str, *partitions: tuple[int, list[int], list[int]]) -> Named:
     return Named(name=name, partitions=told)
 
 
-def test_others_in_sync_lead_in_turn_and_nobody_loses_a_copy() -> None:
+def test_in_sync_replicas_lead_in_turn_and_keep_their_copies() -> None:
     everybody = [1, 2, 3]
     orders = topic("orders", (1, everybody, everybody), (1, everybody, everybody), (2, everybody, everybody))
     wanted = reorder_replicas(1, Named(topics=[orders, topic("lagging", (1, everybody, [1, 3]))]))
@@ -32,6 +32,6 @@ def test_others_in_sync_lead_in_turn_and_nobody_loses_a_copy() -> None:
     ]
 
 
-def test_what_nobody_else_could_lead_stays() -> None:
+def test_partition_without_another_candidate_stays() -> None:
     alone = topic("alone", (1, [1], [1]), (1, [1, 2], [1]))
     assert reorder_replicas(1, Named(topics=[alone])) == {}

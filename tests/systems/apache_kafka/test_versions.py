@@ -34,7 +34,9 @@ def test_the_recorded_feature_levels_are_those_of_the_release(version: str, leve
         ("3.9.1", {"group.protocol": "consumer"}, "group.protocol=consumer needs Kafka 4.0"),
     ],
 )
-def test_what_a_release_lacks_is_refused(version: str, settings: dict[str, Any], message: str) -> None:
+def test_feature_missing_from_a_release_is_rejected(
+    version: str, settings: dict[str, Any], message: str
+) -> None:
     with pytest.raises(UserError, match=message):
         plan(version, **settings)
 

@@ -33,7 +33,7 @@ class Env:
         ([(9, 5), (4, 5), (4, 5)], []),
     ],
 )
-def test_what_a_program_does_shows_in_ends_and_offsets(
+def test_activity_shows_in_end_offsets_and_commits(
     seen: Sequence[tuple[int, int]], steps: Sequence[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With its first output it has nothing else in hand."""

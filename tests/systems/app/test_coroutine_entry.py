@@ -82,7 +82,7 @@ def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         ("by_librdkafka:main", "confluent_kafka uses its own threads and sockets"),
     ],
 )
-def test_what_cannot_be_simulated_is_refused_in_one_line(given: str, said: str) -> None:
+def test_unsupported_program_is_a_one_line_error(given: str, said: str) -> None:
     with pytest.raises(UserError, match=said):
         validate_entry_point(given)
 
@@ -103,13 +103,13 @@ def spec(command: str, **settings: object) -> Spec:
 
 
 @pytest.mark.long
-def test_a_program_that_blocks_is_told_with_its_line() -> None:
+def test_blocking_program_is_reported_with_its_line() -> None:
     with pytest.raises(UserError, match=r"time.sleep\(\) would leave the simulation.*a_service.py:19"):
         execute_spec(spec("a_service:blocks"), root=None)
 
 
 @pytest.mark.long
-def test_what_is_killed_begins_anew_and_doubles_its_output() -> None:
+def test_killed_program_restarts_and_duplicates_output() -> None:
     doubling = msgspec.structs.replace(spec("a_service:bills"), nemesis="kill", time_limit_ms=12_000)
     outcomes = [execute_spec(msgspec.structs.replace(doubling, seed=seed), root=None) for seed in range(6)]
     found = {anomaly.name for outcome in outcomes for anomaly in outcome.result.anomalies}
@@ -161,9 +161,7 @@ def test_calls_go_to_a_recorder_and_come_again_without_harm() -> None:
     assert any("the unique path of each PUT prevents duplicate outputs" in each for each in told), told
 
 
-def test_a_module_that_dials_while_it_is_imported_reaches_nobody(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_connection_at_import_reaches_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Before the simulation its brokers are at a port that chaos holds itself."""
     text = (
         "import os, socket\n"

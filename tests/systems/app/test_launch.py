@@ -40,13 +40,13 @@ def test_places_are_filled_in_and_other_braces_are_left_alone() -> None:
     ]
 
 
-def test_the_same_stands_in_the_environment() -> None:
+def test_environment_has_the_same_values() -> None:
     told = build_app_environment_variables(CONFIG, PLACES)
     assert told["KAFKA_BOOTSTRAP_SERVERS"] == told["SPRING_KAFKA_BOOTSTRAP_SERVERS"] == PLACES["bootstrap"]
     assert (told["INPUT_TOPIC"], told["OUTPUT_TOPIC"], told["INSTANCE"]) == ("orders", "invoices", "app1")
 
 
-def test_only_what_there_is_stands_there() -> None:
+def test_environment_has_only_existing_values() -> None:
     """A program may have a variable of that name for something else."""
     assert (
         not {"DATABASE", "CONFIG_FILE", "OUTPUT_ADDRESS"}
@@ -79,7 +79,7 @@ def test_a_configuration_file_is_filled_in_for_each_copy(tmp_path: Path) -> None
         assert Path(file).read_text() == f"kafka: 127.0.0.1:1\nof: {name}\nlabels: {{a: b}}\n"
 
 
-def test_a_template_that_says_nothing_of_the_run_is_told(tmp_path: Path) -> None:
+def test_template_without_placeholders_is_reported(tmp_path: Path) -> None:
     (tmp_path / "app.yml").write_text("kafka: localhost:9092")
     for name, sentence in {"app.yml": "the template has no placeholder", "none": "cannot be read"}.items():
         config = {**CONFIG, "app.config": str(tmp_path / name)}
@@ -87,12 +87,12 @@ def test_a_template_that_says_nothing_of_the_run_is_told(tmp_path: Path) -> None
             validate_config_template(config, build_placeholder_values(config, "", ""))
 
 
-def test_a_configuration_file_is_refused_in_simulation() -> None:
+def test_a_configuration_file_is_rejected_in_simulation() -> None:
     with pytest.raises(UserError, match="a simulation cannot write files"):
         AppSystem().check_backend("sim", {**CONFIG, "app.config": "app.yml"})
 
 
-def test_a_program_that_there_is_not_is_told() -> None:
+def test_missing_program_is_reported() -> None:
     with pytest.raises(UserError, match="executable 'no-such' was not found"):
         build_app_command({**CONFIG, "app.command": "no-such --flag"}, PLACES)
 

@@ -51,7 +51,7 @@ while True:
     [("sqlite:SELECT n FROM totals", "db", INSERT), ("file:", "output/app1.jsonl", APPEND)],
 )
 @pytest.mark.parametrize("own", [True, False])
-def test_a_copy_that_writes_is_told_and_no_other(
+def test_only_the_writing_instance_is_reported(
     tmp_path: Path, output: str, name: str, program: str, own: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     env = Env(output, tmp_path / "db")
@@ -85,5 +85,5 @@ def changed(path: Path) -> set[int]:
     return {path.stat().st_mtime_ns} if path.exists() else set()
 
 
-def test_brokers_tell_of_topics(tmp_path: Path) -> None:
+def test_brokers_report_topics(tmp_path: Path) -> None:
     asyncio.run(poll_app_output_to_time_faults(Env("invoices", tmp_path / "db")))  # type: ignore[arg-type]

@@ -18,7 +18,7 @@ class Env:
 
 
 @pytest.mark.parametrize("who", ["the program", "the server"])
-def test_both_sides_hear_each_other_until_one_hangs_up(who: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_relay_forwards_both_ways_until_one_side_closes(who: str, monkeypatch: pytest.MonkeyPatch) -> None:
     start = asyncio.start_server
     listening: asyncio.Queue[Any] = asyncio.Queue()
 

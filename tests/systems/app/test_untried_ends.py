@@ -33,7 +33,7 @@ def struck(*faults: tuple[str, str]) -> History:
         ([("kill", "app1")], (LOST,), False),
     ],
 )
-def test_what_no_kill_shows_is_named(
+def test_untested_failures_are_named(
     faults: list[tuple[str, str]], found: tuple[Anomaly, ...], says: bool
 ) -> None:
     told = AppSystem().get_verdict_notes(SPEC, struck(*faults), found)

@@ -164,7 +164,7 @@ class Held:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
-def test_s5_who_restarted_since_does_not_join_on_an_old_fetch(
+def test_s5_restarted_broker_does_not_join_on_an_old_fetch(
     monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     sent, found = s5(monkeypatch, seed=seed)

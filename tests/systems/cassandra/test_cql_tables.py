@@ -49,7 +49,7 @@ def test_no_table_is_made_while_nodes_disagree() -> None:
     assert len(maker.changes) == 1
 
 
-def test_nodes_that_disagree_for_long_are_told_of_another_change(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lasting_disagreement_triggers_another_change(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client, "SCHEMA_AGREEMENT_S", -1.0)
     maker, other = Node(), Node()
     assert not any(steps([maker, other], 7))

@@ -37,7 +37,7 @@ def test_a_setting_is_blamed_only_where_it_costs_something(given, blamed) -> Non
     ] == blamed
 
 
-def test_fewer_nodes_than_copies_are_refused() -> None:
+def test_fewer_nodes_than_copies_are_rejected() -> None:
     with pytest.raises(UserError, match="--nodes 3"):
         plan.resolve_plan(Spec(system="cassandra", workload="set", backend="local", nodes=2))
 
@@ -45,7 +45,7 @@ def test_fewer_nodes_than_copies_are_refused() -> None:
 @pytest.mark.parametrize(
     ("wanted", "remedy"), [(False, "remove --set local.namespaces=false"), (True, "as root")]
 )
-def test_nodes_without_networks_of_their_own_are_refused_before_they_start(
+def test_nodes_without_networks_of_their_own_are_rejected_before_they_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wanted: bool, remedy: str
 ) -> None:
     monkeypatch.setattr(cluster, "can_create_namespaces", lambda: False)

@@ -62,7 +62,7 @@ def test_only_a_rejection_is_a_definite_failure(response: bytes, error: type[Exc
 
 
 @pytest.mark.parametrize(("listens", "error"), [(False, DefiniteFailure), (True, ConnectionError)])
-def test_a_refused_connection_fails_and_a_timeout_is_unknown(listens: bool, error: type[Exception]) -> None:
+def test_a_rejected_connection_fails_and_a_timeout_is_unknown(listens: bool, error: type[Exception]) -> None:
     async def call(address: Address) -> None:
         gateway = Gateway(address, 0.05 if listens else 60)
         try:

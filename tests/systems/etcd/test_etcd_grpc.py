@@ -90,7 +90,7 @@ def test_a_server_that_shuts_down_can_still_answer() -> None:
 
 
 @pytest.mark.parametrize(("listens", "error"), [(False, DefiniteFailure), (True, ConnectionError)])
-def test_a_refused_call_fails_and_a_timeout_is_unknown(listens: bool, error: type[Exception]) -> None:
+def test_a_rejected_call_fails_and_a_timeout_is_unknown(listens: bool, error: type[Exception]) -> None:
     with socket.socket() as port, pytest.raises(error):
         port.bind(("127.0.0.1", 0))
         if listens:

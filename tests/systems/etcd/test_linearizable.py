@@ -46,7 +46,7 @@ def test_its_clock_cannot_be_moved_by_libfaketime(tmp_path: Path) -> None:
     assert "libfaketime has no effect on this server's clock" in output
 
 
-def test_an_election_shorter_than_its_heartbeats_is_refused(tmp_path: Path) -> None:
+def test_an_election_shorter_than_its_heartbeats_is_rejected(tmp_path: Path) -> None:
     words = ("--on", "local", "--set", "election-timeout=200", "--out", str(tmp_path))
     code, output = chaos("test", "--system", "etcd", "--workload", "register", *words)
     assert code == 2, output

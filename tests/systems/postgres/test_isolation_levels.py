@@ -45,7 +45,7 @@ def test_read_committed_loses_updates(open_folder: Path) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("nemesis", ["kill", "pause"])
-def test_serializable_is_silent_whatever_happens_to_the_server(open_folder: Path, nemesis: str) -> None:
+def test_serializable_is_valid_under_faults(open_folder: Path, nemesis: str) -> None:
     code, output, results = run(
         open_folder, "--workload", "append", "--nemesis", nemesis, "--set", "isolation=serializable"
     )

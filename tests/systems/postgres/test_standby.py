@@ -95,7 +95,7 @@ def test_the_old_primary_returns_as_a_standby_although_the_new_one_is_down(open_
 
 
 @pytest.mark.real
-def test_nobody_is_promoted_while_the_primary_lives(open_folder: Path) -> None:
+def test_no_promotion_while_the_primary_lives(open_folder: Path) -> None:
     """Two primaries would both take writes."""
     faults = [{"at_ms": 1_000, "kind": "promote", "selector": "pg2", "duration_ms": 1_000}]
     words = ("--workload", "append", *STANDBY, *scheduled(open_folder, faults), "--time-limit", "4")
@@ -120,7 +120,7 @@ def test_a_partition_takes_nothing_from_serializability(
 
 @pytest.mark.real
 @pytest.mark.campaign
-def test_what_a_standby_shows_is_old_and_no_more(open_folder: Path) -> None:
+def test_standby_reads_are_only_stale(open_folder: Path) -> None:
     code, output, results = run(
         open_folder, "--workload", "append", *READS, "--set", "recovery_min_apply_delay=200"
     )
@@ -162,7 +162,7 @@ def test_a_commit_that_waits_until_the_standby_shows_it_keeps_causes_before_effe
         ({"synchronous_commit": "remote_apply"}, "no standby is synchronous"),
     ],
 )
-def test_what_contradicts_itself_is_told_before_the_run(settings: dict[str, str], told: str) -> None:
+def test_contradictory_settings_are_rejected_before_the_run(settings: dict[str, str], told: str) -> None:
     asked = Spec(system="postgres", workload="append", nemesis="none", backend="local", settings=settings)
     with pytest.raises(UserError, match=told):
         resolve_plan(asked)

@@ -29,7 +29,7 @@ def test_before_anybody_spoke_the_first_server_is_the_primary() -> None:
     assert view().select("followers", "postgres") == ("pg2",)
 
 
-def test_who_was_promoted_is_the_primary_and_stays_it() -> None:
+def test_promoted_standby_stays_primary() -> None:
     """A former primary that wakes up takes itself for the primary still, on an older timeline."""
     events = (
         said("pg1", role="primary", timeline=1),

@@ -59,7 +59,7 @@ def test_a_replica_that_keeps_no_deletions(monkeypatch: pytest.MonkeyPatch) -> N
     ]
 
 
-def test_a_put_with_a_context_says_more_than_one_without() -> None:
+def test_put_with_a_context_proves_more() -> None:
     def put(context: Mapping[str, int]) -> dict[str, Any]:
         env = environment()
         env.bugs = frozenset({"stomp-ignores-context"})
@@ -142,7 +142,7 @@ async def deleted(running: Simulated) -> list[str]:
         ),
     ],
 )
-def test_nobody_was_asked(
+def test_no_replica_was_queried(
     monkeypatch: pytest.MonkeyPatch,
     owner: type,
     name: str,

@@ -84,7 +84,7 @@ def contents(disk: MemoryDisk) -> dict[str, bytes]:
     return {name: bytes(data) for name, data in disk.files.items()}
 
 
-def test_what_was_written_last_comes_back_and_a_purged_key_does_not() -> None:
+def test_last_write_is_recovered_and_a_purged_key_is_not() -> None:
     env = environment()
 
     async def scenario() -> None:

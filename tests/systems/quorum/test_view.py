@@ -22,7 +22,7 @@ def led(node: str, number: int, term: int) -> NodeEvent:
     return NodeEvent(0, node, "range-led", {"range": number, "ranges": RANGES, "term": term})
 
 
-def test_who_leads_a_key_leads_its_range_in_the_latest_term() -> None:
+def test_key_leader_is_the_range_leader_of_the_latest_term() -> None:
     view = SYSTEM.view(Topology(nodes=SYSTEM.nodes(3, CONFIG)))
     mine = get_range_of_key("k", RANGES)
     assert view.select("leader", "k") == ()

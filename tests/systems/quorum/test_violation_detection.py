@@ -135,7 +135,7 @@ def test_an_answer_takes_as_many_replicas_as_the_settings_want() -> None:
     assert said(ReadAnswered("x", "", {"n5": "v1"}, ["n4"], wanted=1)) is None
 
 
-def test_who_compared_all_has_the_same_then() -> None:
+def test_replicas_agree_after_a_full_comparison() -> None:
     old, new = "1 (stamped 00:00:01.000)", "2 (stamped 00:00:02.000)"
 
     def compared(*events: tuple[int, str, Event]) -> str | None:
@@ -167,7 +167,7 @@ def test_who_compared_all_has_the_same_then() -> None:
     assert compared(apart[0], agreed) is None, "a deletion may be forgotten by one of them"
 
 
-def test_what_somebody_missed_keeps_its_place_among_all_writes() -> None:
+def test_missed_write_keeps_its_position() -> None:
     first, again = "1 (stamped 00:00:01.000)", "1 (stamped 00:00:09.000)"
     brings = 9001, "n1", HintReplayed("n2", "x")
 

@@ -33,7 +33,7 @@ def run(workload: str, nemesis: str = "none", *, seed: int = 0, seconds: int = 1
     "workload",
     ["register", "session", "write-once", "counter", "set", "kv-delete", "row", "siblings", "convergence"],
 )
-def test_the_right_store_is_silent_under_partitions_and_kills(workload: str) -> None:
+def test_safe_store_is_valid_under_partitions_and_kills(workload: str) -> None:
     result = run(workload, "partition+kill", seconds=20)
     assert result.verdict is Verdict.VALID, result.reason or [a.summary for a in result.anomalies]
     assert result.situations["peer-down"]
@@ -53,7 +53,7 @@ def test_no_power_loss_takes_what_was_acknowledged() -> None:
         ("register", "wipe"),
     ],
 )
-def test_consensus_is_silent_and_compares(workload: str, nemesis: str) -> None:
+def test_consensus_is_valid_with_compare_and_set(workload: str, nemesis: str) -> None:
     result = run(workload, nemesis, profile="raft", seconds=20)
     assert result.verdict is Verdict.VALID, result.reason or [a.summary for a in result.anomalies]
 

@@ -26,7 +26,7 @@ from chaos_harness.systems.rabbitmq.system import RabbitSystem
         ({"cluster_partition_handling": "autoheal"}, "4.2.5", "4.3.0"),
     ],
 )
-def test_a_removed_feature_is_refused_before_the_run(
+def test_a_removed_feature_is_rejected_before_the_run(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     settings: dict[str, Any],

@@ -111,7 +111,7 @@ def core_of(i: int, now_ms: float = 0.0, **persistent: object) -> RaftCore:
     return RaftCore(config, PersistentState(**persistent), random.Random(i), now_ms, lambda term: b"")  # type: ignore[arg-type]
 
 
-def test_a_pre_vote_changes_nothing_and_is_refused_while_a_leader_lives() -> None:
+def test_a_pre_vote_changes_nothing_and_is_rejected_while_a_leader_lives() -> None:
     core = core_of(1)
     core.on_request(AppendRequest(2, 1, 0, 0, (), 0), 0.0)
     ask = VoteRequest(3, 2, 9, 9, pre=True)

@@ -29,7 +29,7 @@ def test_a_primary_that_is_cut_off_loses_what_it_acknowledged(
 
 
 @pytest.mark.campaign
-def test_what_waited_for_all_replicas_is_not_lost(tmp_path: Path) -> None:
+def test_write_that_waited_for_all_replicas_survives(tmp_path: Path) -> None:
     """What was not acknowledged may be, though it was read on the primary that was cut off."""
     run(tmp_path, "redis", "set", cut_off(PRIMARY), settings="redis.wait=2")
     history = next(tmp_path.glob("*/history.jsonl"))
@@ -56,7 +56,7 @@ def test_without_a_file_a_restart_of_all_loses_everything(tmp_path: Path) -> Non
 
 
 @pytest.mark.campaign
-def test_without_faults_it_is_silent(tmp_path: Path) -> None:
+def test_valid_without_faults(tmp_path: Path) -> None:
     code, output = run(tmp_path, "redis", "register")
     assert code == 0, output
 
@@ -88,7 +88,7 @@ def test_a_missing_program_names_its_package(monkeypatch: pytest.MonkeyPatch, tm
     assert len(output.strip().splitlines()) == 1
 
 
-def test_a_program_that_libfaketime_cannot_move_is_refused(tmp_path: Path) -> None:
+def test_a_program_that_libfaketime_cannot_move_is_rejected(tmp_path: Path) -> None:
     """Redis' allocator asks for the time before the library is ready."""
     words = (
         "--nemesis",

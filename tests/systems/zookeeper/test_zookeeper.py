@@ -28,7 +28,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("fencing", [True, False])
-def test_only_fencing_keeps_out_who_overslept(tmp_path: Path, fencing: bool) -> None:
+def test_only_fencing_stops_a_paused_holder(tmp_path: Path, fencing: bool) -> None:
     """Sessions end at a tick: short ones, so that the lock is somebody else's when the sleeper wakes."""
     settings = f"zookeeper.fencing={fencing} tickTime=100 initLimit=100 syncLimit=20"
     settings += " lock.names=2 lock.ttl.ms=2000 lock.oversleep.share=0.2"

@@ -16,5 +16,5 @@ from chaos_harness.workloads.app.workload import collapse_repeated_lines
         ("", ""),
     ],
 )
-def test_what_is_said_over_and_over_is_shown_once(log: str, shown: str) -> None:
+def test_repeated_line_is_shown_once(log: str, shown: str) -> None:
     assert collapse_repeated_lines(log) == shown

@@ -113,7 +113,7 @@ def run(mistake: str, **settings: object) -> tuple[History, Result]:
         ("names it in a header", [], "complete"),
     ],
 )
-def test_what_a_program_does_is_what_is_found(mistake: str, found: list[str], settled: str) -> None:
+def test_findings_match_the_program(mistake: str, found: list[str], settled: str) -> None:
     history, result = run(mistake, **{"app.each": "1"})
     assert [anomaly.name for anomaly in result.anomalies] == found, result
     assert (str(result.verdict), result.measures["settled"]) == ("invalid" if found else "valid", settled)
@@ -121,7 +121,7 @@ def test_what_a_program_does_is_what_is_found(mistake: str, found: list[str], se
     assert sum(operation.f == "settle" for operation in history.operations) == 1
 
 
-def test_a_program_that_writes_nothing_is_told_with_the_end_of_its_log() -> None:
+def test_program_without_output_is_reported_with_its_log_tail() -> None:
     with pytest.raises(
         UserError, match=r"wrote nothing to invoices for \d s, but requested invoice,(.|\n)*no price list"
     ):

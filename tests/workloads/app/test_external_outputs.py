@@ -36,7 +36,7 @@ from chaos_harness.workloads.app.output_readers.redis_claim import OWNERSHIP_KEY
         ("file:", "file", ""),
     ],
 )
-def test_what_an_output_is(output: str, kind: str, database: str) -> None:
+def test_output_kinds(output: str, kind: str, database: str) -> None:
     config = {"app.output": output}
     endpoints.validate_output_option(config)
     assert endpoints.get_output_kind(config) == kind
@@ -85,7 +85,7 @@ def test_a_server_is_found_through_a_link_that_can_be_cut(
         ("http://localhost:8080/bills", "chaos receives the requests itself"),
     ],
 )
-def test_what_cannot_be_read_is_told(output: str, sentence: str) -> None:
+def test_unreadable_output_is_reported(output: str, sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         endpoints.validate_output_option({"app.output": output})
 
@@ -114,7 +114,7 @@ def test_sql_in_the_url_is_taken_literally(given: str, query: str, form: str) ->
     )
 
 
-def test_calls_leave_what_http_says() -> None:
+def test_calls_follow_http_semantics() -> None:
     """Replaced, removed, repeated under one key, and merely repeated."""
     once = (("Idempotency-Key", "chaos-3"),)
     calls = [
@@ -177,7 +177,7 @@ def redis_url(tmp_path: Path) -> Iterator[str]:
 
 
 @pytest.mark.real
-def test_redis_gives_what_stands_at_its_keys_and_keeps_what_is_not_ours(redis_url: str) -> None:
+def test_redis_reads_its_keys_and_keeps_other_data(redis_url: str) -> None:
     from redis.asyncio import Redis
 
     async def live() -> None:
@@ -286,7 +286,7 @@ def test_a_copy_sees_that_its_output_in_redis_changes(redis_url: str) -> None:
     assert set(steps) == {"program.output.written"}
 
 
-def test_a_redis_that_there_is_not_is_told() -> None:
+def test_missing_redis_is_reported() -> None:
     with (
         reserve_port_without_listening() as port,
         pytest.raises(UserError, match="this Redis server cannot be used"),

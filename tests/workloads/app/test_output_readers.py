@@ -25,7 +25,7 @@ def test_rows_are_objects_and_a_missing_table_has_none(tmp_path: Path) -> None:
     assert asyncio.run(table.rows()) == []
 
 
-def test_a_query_that_cannot_be_asked_is_told(tmp_path: Path) -> None:
+def test_invalid_query_is_reported(tmp_path: Path) -> None:
     path = str(tmp_path / "out.sqlite")
     create_empty_database(path)
     with pytest.raises(UserError, match="--output sqlite:SELEC 1"):

@@ -116,7 +116,7 @@ def test_a_schema_that_chaos_did_not_create_is_kept(url: str) -> None:
     asyncio.run(check())
 
 
-def test_a_second_run_is_refused_and_other_schemas_are_visible_on_request(url: str) -> None:
+def test_a_second_run_is_rejected_and_other_schemas_are_visible_on_request(url: str) -> None:
     config = {"app.output": f"{url}?schemas=public&query=SELECT tax(100) + 100 AS total"}
     first, second = (
         PostgresOutputReader(
@@ -135,7 +135,7 @@ def test_a_second_run_is_refused_and_other_schemas_are_visible_on_request(url: s
     assert asyncio.run(second.rows()) == [["the table", 0, '{"total":119}', None]]
 
 
-def test_a_server_that_there_is_not_is_told() -> None:
+def test_missing_server_is_reported() -> None:
     with (
         reserve_port_without_listening() as port,
         pytest.raises(UserError, match="this PostgreSQL server cannot be used"),

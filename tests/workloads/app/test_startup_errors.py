@@ -40,7 +40,7 @@ def refuse(api_key: int, version: int) -> list[NodeEvent]:
     ("version", "advice"),
     [(1, "--system kafka --set kafka.version=3.9.1"), (10, "configure the client for an older Kafka")],
 )
-def test_a_refused_commit_stops_the_run(version: int, advice: str) -> None:
+def test_a_rejected_commit_stops_the_run(version: int, advice: str) -> None:
     watch, events = RefusalWatch(), refuse(8, version)
     watch.check(events)
     with pytest.raises(UserError, match=f"OffsetCommit version {version} .* versions 2 to 9.*{advice}"):

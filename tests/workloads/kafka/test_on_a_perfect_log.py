@@ -160,13 +160,15 @@ def test_open_outcomes_of_the_others_are_no_anomalies(name: str, errors: float, 
         ("compacted-kv", {"isolation": "read_uncommitted"}, "aborted-read"),
     ],
 )
-def test_what_is_unsafe_shows(name: str, settings: dict[str, Any], expected: str, seed: int) -> None:
+def test_unsafe_configuration_is_detected(
+    name: str, settings: dict[str, Any], expected: str, seed: int
+) -> None:
     assert expected in judged(name, run(name, seed, **settings))[1]
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["sink", "keyed-order", "hot-key"])
-def test_what_looks_alike_is_safe(name: str) -> None:
+def test_similar_safe_configuration_is_valid(name: str) -> None:
     settings: dict[str, dict[str, Any]] = {
         "sink": {"sink__mode": "upsert", "sink__crash__probability": 0.2},
         "keyed-order": {"keyed-order__partitioner": "custom"},

@@ -62,7 +62,9 @@ def test_nothing_to_find_without_faults(tmp_path: Path, workload: str, settings:
         ("hot-key", ["hot-key.strategy=salted"], "counter-under"),
     ],
 )
-def test_what_is_unsafe_is_named(tmp_path: Path, workload: str, settings: list[str], expected: str) -> None:
+def test_unsafe_configuration_is_named(
+    tmp_path: Path, workload: str, settings: list[str], expected: str
+) -> None:
     answer = run(tmp_path, workload, *settings)
     assert answer["verdict"] == "invalid"
     assert expected in {a["name"] for a in answer["anomalies"]}

@@ -37,12 +37,12 @@ def read(keys: int, leading: frozenset[int]) -> tuple[set[object], float]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("keys", [1, 7, 300])
-def test_whoever_leads_is_asked_for_every_key(keys: int) -> None:
+def test_current_leader_is_read_for_every_key(keys: int) -> None:
     found, _ = read(keys, frozenset({4}))
     assert len(found) == keys
 
 
-def test_it_ends_where_nobody_answers() -> None:
+def test_read_ends_without_a_response() -> None:
     found, ended_ms = read(20, frozenset())
     assert not found
     assert ended_ms < 60_000

@@ -91,7 +91,7 @@ def run(out: Path, url: str, *options: str) -> dict[str, Any]:
 @pytest.mark.real
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["upsert", "offsets"])
-def test_what_is_exactly_once(tmp_path: Path, url: str, mode: str) -> None:
+def test_exactly_once_modes(tmp_path: Path, url: str, mode: str) -> None:
     options = ("--on", "local", "--nemesis", "kill", "--time-limit", "10", "--set", f"sink.mode={mode}")
     answer = run(tmp_path, url, *options)
     assert (answer["verdict"], answer["reason"], answer["anomalies"]) == ("valid", None, [])
@@ -114,13 +114,13 @@ def test_a_simulation_reaches_no_database(tmp_path: Path) -> None:
     assert len(done.stderr.strip().splitlines()) == 1
 
 
-def test_an_address_without_a_server_is_refused_before_anything_is_dropped() -> None:
+def test_an_address_without_a_server_is_rejected_before_anything_is_dropped() -> None:
     with pytest.raises(UserError, match=r"sink\.url=postgres:/x: expected postgresql://USER"):
         resolve_plan(Spec(workload="sink", settings={"sink.url": "postgres:/x"}))
 
 
 @pytest.mark.real
-def test_a_database_that_is_not_there_is_told_in_one_line(tmp_path: Path, url: str) -> None:
+def test_missing_database_is_a_one_line_error(tmp_path: Path, url: str) -> None:
     wrong = url.rpartition("/")[0] + "/nowhere"
     command = [CHAOS, "test", "--workload", "sink", "--on", "local", "--out", str(tmp_path)]
     done = subprocess.run(

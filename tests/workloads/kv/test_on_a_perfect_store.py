@@ -171,7 +171,7 @@ class Refusing:
         ([TimeoutError("lost")] * 6, "info"),
     ],
 )
-def test_a_refused_repetition_leaves_the_outcome_open(answers: list[Exception], outcome: str) -> None:
+def test_a_rejected_repetition_leaves_the_outcome_open(answers: list[Exception], outcome: str) -> None:
     test = SimpleNamespace(
         config={"counter.style": "native", "counter.retry": True},
         cluster=None,

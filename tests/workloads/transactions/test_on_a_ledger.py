@@ -42,7 +42,7 @@ def names(result: RunResult) -> set[str]:
 @pytest.mark.sample(7)
 @pytest.mark.parametrize("level", ["read-committed", "repeatable-read", "serializable"])
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_what_a_level_forbids_is_not_reported(workload: str, level: str) -> None:
+def test_forbidden_anomalies_do_not_occur(workload: str, level: str) -> None:
     for seed, nemesis in ((1, "none"), (2, "kill")):
         result = judged(workload, level, seed=seed, nemesis=nemesis)
         assert not names(result) & FORBIDDEN[level], (nemesis, names(result))
@@ -64,6 +64,6 @@ def test_what_a_level_forbids_is_not_reported(workload: str, level: str) -> None
         ("write-skew", "repeatable-read", {"G2-item"}),
     ],
 )
-def test_what_a_level_allows_is_found(workload: str, level: str, shown: set[str]) -> None:
+def test_permitted_anomalies_are_found(workload: str, level: str, shown: set[str]) -> None:
     found = {name for seed in (1, 2, 3) for name in names(judged(workload, level, seed=seed))}
     assert found >= shown

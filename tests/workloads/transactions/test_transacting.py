@@ -56,7 +56,7 @@ def test_write_skew_pairs_read_both_and_write_different_ones() -> None:
     assert {f for f, _, _ in look} == {"r"}
 
 
-def test_a_key_that_nobody_could_use_stays() -> None:
+def test_unused_key_stays() -> None:
     """While the store is down nothing commits, and the keys of before are still there when it is back."""
     rng = random.Random(1)
     keys = LiveKeys("k", 3, 4)

@@ -38,9 +38,9 @@ class HttpCallReader:
 
     async def new(self) -> list[list[Any]]:
         await asyncio.sleep(POLL_MS / 1000)
-        said = await self._fetch_recorded_http_requests(self._from)
-        lines = _requests_to_rows(_parse_recorded_http_requests(said), self._from)
-        self._from += len(said)
+        body = await self._fetch_recorded_http_requests(self._from)
+        lines = _requests_to_rows(_parse_recorded_http_requests(body), self._from)
+        self._from += len(body)
         return lines
 
     async def apart(self, match: Match) -> str:
@@ -73,8 +73,8 @@ class HttpCallReader:
         return None
 
 
-def _parse_recorded_http_requests(said: bytes) -> list[Call]:
-    return [msgspec.json.decode(line, type=Call) for line in said.splitlines()]
+def _parse_recorded_http_requests(body: bytes) -> list[Call]:
+    return [msgspec.json.decode(line, type=Call) for line in body.splitlines()]
 
 
 def _request_to_record(call: Call) -> OutputRecord:

@@ -61,7 +61,7 @@ class RedisOutputReader(SnapshotReader):
                 _values_to_rows(there),
                 {key: kind for key, (kind, _) in there.items()},
             )
-        told = [
+        keys = [
             kinds[place] in SETS
             or (
                 kinds[place] in SINGLE
@@ -69,7 +69,7 @@ class RedisOutputReader(SnapshotReader):
             )
             for place, _, value, key in rows
         ]
-        return "the Redis key of each output" if told and all(told) else ""
+        return "the Redis key of each output" if keys and all(keys) else ""
 
     async def rows(self) -> list[list[Any]]:
         async with _create_client(self._url) as redis:

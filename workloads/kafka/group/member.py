@@ -275,22 +275,22 @@ class Member:
         self, membership: Membership, offsets: dict[TopicPartition, int], turn: dict[str, Any]
     ) -> str:
         assert self._consumer is not None
-        told = self._describe_commit_for_history(offsets, membership, "unknown")
-        turn["commits"].append(told)
+        commit = self._describe_commit_for_history(offsets, membership, "unknown")
+        turn["commits"].append(commit)
         try:
             async with asyncio.timeout(COMMIT_S):
                 was_retried = await self._consumer.commit_as(membership, offsets)
         except PROGRAMMING_ERRORS:
             raise
         except DefiniteFailure as error:
-            told |= {"outcome": "refused", "error": describe_error(error)}
+            commit |= {"outcome": "refused", "error": describe_error(error)}
             return "refused"
         except Exception as error:
-            told["error"] = describe_error(error)
+            commit["error"] = describe_error(error)
             return "unknown"
         if was_retried:
-            turn.setdefault("unanswered_commits", []).append(dict(told))
-        told["outcome"] = "ok"
+            turn.setdefault("unanswered_commits", []).append(dict(commit))
+        commit["outcome"] = "ok"
         return "ok"
 
     @staticmethod

@@ -128,9 +128,9 @@ class ConsumerProtocol:
         member = after.members[beat.member_id]
         self._clocks.restart_timers_on_heartbeat(shard, after.id, member)
         known = before.members.get(member.id)
-        told = beat.has_all_fields_set or known is None or known.assigned != member.assigned
+        sends_assignment = beat.has_all_fields_set or known is None or known.assigned != member.assigned
         return self._build_heartbeat_response(
-            member.id, member.epoch, encode_assignment(member) if told else None
+            member.id, member.epoch, encode_assignment(member) if sends_assignment else None
         )
 
     def _build_heartbeat_response(

@@ -62,9 +62,9 @@ def _describe_assignment(partitions: Sequence[Partition], image: MetadataImage) 
     """Group the partitions by topic for the response. Deleted topics are omitted, because they have no
     name.
     """
-    told = []
+    topics = []
     for topic in group_partitions_by_topic(partitions):
         state = image.get_topic_by_id(topic["topic_id"].bytes)
         if state is not None:
-            told.append(topic | {"topic_name": state.name})
-    return {"topic_partitions": told}
+            topics.append(topic | {"topic_name": state.name})
+    return {"topic_partitions": topics}

@@ -57,10 +57,10 @@ def apply_heartbeat_to_group(
     `KafkaError` if the member is unknown or fenced.
     """
     after, member = _find_or_admit_member(group, beat, rules)
-    told = _update_member_from_heartbeat(member, beat)
-    if _assignment_fields(told) != _assignment_fields(member):
+    updated = _update_member_from_heartbeat(member, beat)
+    if _assignment_fields(updated) != _assignment_fields(member):
         after = msgspec.structs.replace(after, epoch=after.epoch + 1)
-    after = after.copy_with_member(told)
+    after = after.copy_with_member(updated)
     topics = get_topic_metadata(after.members.values(), image)
     if topics != after.topics:
         # Bump the epoch only once, even if the subscription also changed.
@@ -70,7 +70,7 @@ def apply_heartbeat_to_group(
         after = msgspec.structs.replace(
             after, assignment_epoch=after.epoch, target=compute_target_assignment(after)
         )
-    step = reconcile_member(after, told, beat.owned, hurries=rules.hurries)
+    step = reconcile_member(after, updated, beat.owned, hurries=rules.hurries)
     return after.copy_with_member(step), step
 
 

@@ -83,13 +83,13 @@ def test_containers_run_in_containers_only(tmp_path: Path, backend: str) -> None
 
 
 @pytest.mark.parametrize("backend", ["docker", "ssh"])
-def test_nodes_that_would_not_see_the_file_are_refused(tmp_path: Path, backend: str) -> None:
+def test_nodes_that_would_not_see_the_file_are_rejected(tmp_path: Path, backend: str) -> None:
     file = str(written(tmp_path, f"start = 'true'\n{CALLS}"))
     with pytest.raises(UserError, match="runs on this machine only: pass --on local"):
         resolve_plan(Spec(system=file, workload="register", backend=backend))
 
 
-def test_a_file_that_does_not_exist_says_how_to_write_one() -> None:
+def test_missing_file_explains_how_to_write_one() -> None:
     with pytest.raises(
         UserError, match="No such file or directory: create an adapter file with `chaos new system"
     ):
@@ -109,7 +109,7 @@ def test_places_are_filled_word_by_word(tmp_path: Path) -> None:
     ]
 
 
-def test_what_a_file_offers_follows_from_its_functions(tmp_path: Path) -> None:
+def test_capabilities_follow_from_the_functions(tmp_path: Path) -> None:
     more = "def compare_and_set(node, key, old, new): ...\ndef add(node, key, element): ...\n"
     file = written(tmp_path, f"start = 'true'\n{CALLS}{more}def members(node, key): ...\n")
     assert load_adapter(file).capabilities == {"key-value", "compare-and-set", "sets"}
@@ -123,13 +123,13 @@ def test_what_a_file_offers_follows_from_its_functions(tmp_path: Path) -> None:
         ("acquire release use ack", {"locks", "fencing"}),
     ],
 )
-def test_what_goes_with_something_is_nothing_alone(tmp_path: Path, functions: str, offered: set[str]) -> None:
+def test_function_requires_its_companions(tmp_path: Path, functions: str, offered: set[str]) -> None:
     calls = "".join(f"def {name}(*_): ...\n" for name in functions.split())
     assert load_adapter(written(tmp_path, f"start = 'true'\n{calls}")).capabilities == offered
 
 
 @pytest.mark.long
-def test_what_stands_beside_the_file_hides_no_module_of_python(tmp_path: Path) -> None:
+def test_neighbouring_file_does_not_shadow_a_module(tmp_path: Path) -> None:
     (tmp_path / "queue.py").write_text("")
     (tmp_path / "pytest.py").write_text("mine = True")
     file = written(tmp_path, f"import pytest\nassert pytest.mine\nstart = 'x'\n{CALLS}")
@@ -139,7 +139,7 @@ def test_what_stands_beside_the_file_hides_no_module_of_python(tmp_path: Path) -
     assert told.returncode == 0, told.stderr
 
 
-def test_an_edited_file_is_read_anew(tmp_path: Path) -> None:
+def test_an_edited_file_is_read_again(tmp_path: Path) -> None:
     assert load_adapter(written(tmp_path, f"start = 'true'\n{CALLS}")).get("start") == "true"
     assert load_adapter(written(tmp_path, f"start = 'false'\n{CALLS}")).get("start") == "false"
 

@@ -151,7 +151,7 @@ def test_a_client_that_was_killed_leaves_no_thread(tmp_path: Path) -> None:
     assert [thread.is_alive() for thread in threads] == [False, False]
 
 
-def test_an_answer_that_is_not_understood_is_told(tmp_path: Path) -> None:
+def test_unrecognized_result_is_reported(tmp_path: Path) -> None:
     file = tmp_path / "store.py"
     file.write_text(FILE)
     client = KeyValueAdapterClient(load_adapter(file), "n1", reach, {}, ClientObservations())

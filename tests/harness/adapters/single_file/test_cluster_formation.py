@@ -25,14 +25,14 @@ def test_the_nodes_are_joined_once_by_the_addresses_that_they_have_for_each_othe
             forming.get(n2, "x")
 
 
-def test_what_it_raises_is_told_with_its_line() -> None:
+def test_exception_is_reported_with_its_line() -> None:
     line = next(at for at, text in enumerate(FILE.read_text().splitlines(), 1) if "raise Conn" in text)
     said = rf"forming.py:{line} in form: ConnectionError: already in a cluster"
     with pytest.raises(UserError, match=said), chaos_harness.cluster(FILE, settings={"twice": True}):
         pass
 
 
-def test_nodes_that_nobody_joins_are_told_how(tmp_path: Path) -> None:
+def test_unjoined_nodes_get_advice(tmp_path: Path) -> None:
     file = tmp_path / "alone.py"
     file.write_text(FILE.read_text().replace("def form(", "def forgotten("))
     (tmp_path / "forming_server.py").symlink_to(FILE.with_name("forming_server.py"))

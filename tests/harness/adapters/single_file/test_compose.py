@@ -87,7 +87,7 @@ def test_values_come_from_the_environment_before_the_file_beside(
 
 
 @pytest.mark.usefixtures("_either_reader")
-def test_an_image_is_built_from_a_folder_beside_the_file(tmp_path: Path) -> None:
+def test_an_image_is_built_from_a_directory_beside_the_file(tmp_path: Path) -> None:
     text = "services: {a: {build: {context: ./app, args: {V: 1}}, expose: [80]}}"
     image = told(tmp_path, text)["a"].container.image
     assert (image.folder, image.arguments) == (str(tmp_path / "app"), {"V": "1"})
@@ -206,7 +206,7 @@ def test_both_readers_resolve_values_as_compose_does(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("line", ["A='secret", "A B=secret", 'A="secret"more', r'A="secret\x41"'])
-def test_an_env_file_line_that_is_not_understood_is_refused_without_its_value(
+def test_an_env_file_line_that_is_not_understood_is_rejected_without_its_value(
     tmp_path: Path, line: str
 ) -> None:
     (tmp_path / ".env").write_text(f"# first\n{line}\n")

@@ -37,7 +37,7 @@ def test_places_are_filled_in_commands_and_environments(tmp_path: Path) -> None:
     assert container.environment == {"ME": "n1", "N": "3"}
 
 
-def test_an_image_runs_as_it_says_where_the_file_does_not(tmp_path: Path) -> None:
+def test_image_defaults_apply_unless_overridden(tmp_path: Path) -> None:
     assert (
         containers.configure_container(system(tmp_path, "image = 'ledger:1'\n").adapter, N1).command is None
     )
@@ -63,7 +63,7 @@ def test_clients_speak_to_the_services_that_are_named(tmp_path: Path) -> None:
         ("compose = 'gone.yaml'\n", "gone.yaml: No such file"),
     ],
 )
-def test_a_mistake_is_told_before_anything_starts(tmp_path: Path, text: str, said: str) -> None:
+def test_error_is_reported_before_the_start(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(UserError, match=said):
         made = system(tmp_path, text)
         nodes = made.nodes(3, {})

@@ -55,7 +55,7 @@ def test_an_answer_over_a_cut_link_is_suspicious() -> None:
     assert "at 3.000 s" in told[0]
 
 
-def test_what_was_asked_before_answered_after_or_sent_elsewhere_is_not() -> None:
+def test_requests_outside_the_fault_or_node_do_not_count() -> None:
     for events in (
         ((0, 0, "invoke", "read", ""), (4, 0, "ok", "read", "n1")),
         ((3, 0, "invoke", "read", ""), (10, 0, "ok", "read", "n1")),
@@ -160,7 +160,7 @@ def gone(kind: str, target: str, begin: int, end: int | None) -> History:
         ("slow", "n1", 5, 12, None),
     ],
 )
-def test_a_leader_whom_nobody_replaced_asks_for_longer_faults(
+def test_unreplaced_leader_suggests_longer_faults(
     kind: str, target: str, begin: int, end: int | None, told: tuple[str, int] | None
 ) -> None:
     said = list(iter_untested_failover_hints("n1", "./l.py", gone(kind, target, begin, end)))

@@ -48,7 +48,7 @@ class Silent:
         return "    (empty)"
 
 
-def test_an_error_that_nobody_knows_is_told_with_its_line(tmp_path: Path) -> None:
+def test_unknown_error_is_reported_with_its_line(tmp_path: Path) -> None:
     """Not that the value, which was perhaps written, is not there."""
     file = tmp_path / "mine.py"
     calls = "def get(node, key): ...\ndef put(node, key, value):\n    raise Exception('code 4711')\n"

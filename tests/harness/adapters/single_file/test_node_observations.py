@@ -18,7 +18,7 @@ from chaos_harness.harness.adapters.single_file.node_observations import ClientO
         ("n1+ n2- n2+ n3-", "n2"),
     ],
 )
-def test_whoever_takes_writes_that_others_refuse_leads(met: str, leader: str | None) -> None:
+def test_node_that_accepts_rejected_writes_leads(met: str, leader: str | None) -> None:
     learned = ClientObservations()
     for each in met.split():
         learned.record_response("put", each[:-1], taken=each.endswith("+"))
@@ -30,7 +30,7 @@ def test_whoever_takes_writes_that_others_refuse_leads(met: str, leader: str | N
     ("met", "only"),
     [("n1+ n2+", None), ("n1+", None), ("n1- n2-", None), ("n2- n1+ n2-", "n1"), ("n1+ n2- n1- n2+", None)],
 )
-def test_who_alone_has_ever_led(met: str, only: str | None) -> None:
+def test_only_node_that_ever_led(met: str, only: str | None) -> None:
     learned = ClientObservations()
     for each in met.split():
         learned.record_response("put", each[:-1], taken=each.endswith("+"))

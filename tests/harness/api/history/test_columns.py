@@ -107,7 +107,7 @@ def read_history_lines(lines: list[str]) -> History:
         ("{", "line 11: not JSON"),
     ],
 )
-def test_what_is_wrong_is_named_with_its_line(tmp_path: Path, line: str, says: str) -> None:
+def test_error_names_the_line(tmp_path: Path, line: str, says: str) -> None:
     with pytest.raises(UserError, match=says.replace("'", ".")):
         read_history_file_as_columns(written(tmp_path / "h.jsonl", [*LINES, line]))
 

@@ -27,9 +27,7 @@ def write(path: Path, *lines: str, end: str = "\n") -> Path:
 
 
 @given(values=st.lists(VALUES, max_size=5))
-def test_what_was_written_is_read_back(
-    tmp_path_factory: pytest.TempPathFactory, values: list[object]
-) -> None:
+def test_write_read_round_trip(tmp_path_factory: pytest.TempPathFactory, values: list[object]) -> None:
     path = tmp_path_factory.mktemp("history") / "history.jsonl"
     times = iter(range(100))
     writer = HistoryWriter(path, lambda: next(times))
@@ -48,7 +46,7 @@ def test_each_line_is_on_disk_at_once(tmp_path: Path) -> None:
     writer.close()
 
 
-def test_a_torn_last_line_is_left_out_and_told(tmp_path: Path) -> None:
+def test_torn_last_line_is_skipped_with_a_warning(tmp_path: Path) -> None:
     history = read_history(write(tmp_path, INVOKE, OK[:20], end=""))
     assert len(history) == 1
     assert history.warnings == ("line 2 is torn (20 bytes) and was left out",)
@@ -79,7 +77,7 @@ def test_an_operation_without_completion_counts_as_info(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_is_wrong_is_named_with_file_and_line(tmp_path: Path, lines: list[str], message: str) -> None:
+def test_error_names_the_file_and_line(tmp_path: Path, lines: list[str], message: str) -> None:
     file = write(tmp_path, *lines)
     with pytest.raises(UserError) as raised:
         read_history(file)

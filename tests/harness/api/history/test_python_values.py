@@ -24,7 +24,7 @@ def done(f: Any, value: Any = None, answer: Any = None) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("several", [set, deque, tuple, np.array, lambda given: dict.fromkeys(given).keys()])
-def test_what_was_read_may_be_of_any_kind(several: Any) -> None:
+def test_read_value_may_have_any_type(several: Any) -> None:
     adds = [*done(Command.ADD, 1), *done("add", np.int64(2))]
     assert chaos_harness.check([*adds, *done(Command.READ, None, several([1, 2]))], checker="set")
     assert not chaos_harness.check([*adds, *done("read", None, several([2]))], checker="set")

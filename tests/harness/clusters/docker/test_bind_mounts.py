@@ -20,7 +20,7 @@ def define(*files: tuple[Path, str, str]) -> Container:
     return Container(image=Image(BASE_NAME), files=tuple((str(source), *rest) for source, *rest in files))
 
 
-def test_a_mount_that_is_too_large_is_refused_unless_it_is_read_only(tmp_path: Path) -> None:
+def test_a_mount_that_is_too_large_is_rejected_unless_it_is_read_only(tmp_path: Path) -> None:
     (tmp_path / "big").write_bytes(bytes(1_100_000))
     BindMountCopies({"a": define((tmp_path, "/data", "ro"))}, tmp_path / "run").validate(1)
     writable = BindMountCopies({"a": define((tmp_path, "/data", "rw"))}, tmp_path / "run")
@@ -29,7 +29,7 @@ def test_a_mount_that_is_too_large_is_refused_unless_it_is_read_only(tmp_path: P
         writable.validate(1)
 
 
-def test_a_mount_that_cannot_be_copied_is_refused(tmp_path: Path) -> None:
+def test_a_mount_that_cannot_be_copied_is_rejected(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     with pytest.raises(UserError, match="neither a file nor a directory"):
         BindMountCopies({"a": define((tmp_path / "pipe", "/pipe", "rw"))}, tmp_path / "run").validate(1)

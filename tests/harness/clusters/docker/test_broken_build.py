@@ -30,7 +30,7 @@ def base_without_a_mirror(engine: Any) -> Iterator[str]:
     engine.images.remove(TAG, force=True)
 
 
-def test_a_step_that_fails_is_told_with_the_end_of_its_log(
+def test_failed_step_is_reported_with_its_log_tail(
     tmp_path: Path, engine: Any, base_without_a_mirror: str
 ) -> None:
     told = subprocess.run(

@@ -98,7 +98,7 @@ def test_killed_nodes_come_back_with_their_disks(tmp_path: Path, engine: Any) ->
     assert of_this_process(engine) == []
 
 
-def test_what_was_kept_in_memory_only_is_lost(tmp_path: Path) -> None:
+def test_data_in_memory_is_lost(tmp_path: Path) -> None:
     assert run(tmp_path, nemesis="toy-kill", bugs=("amnesia",)).result.verdict is Verdict.INVALID
 
 
@@ -114,7 +114,7 @@ def test_a_paused_node_answers_late(tmp_path: Path) -> None:
     assert max(op.end - op.start for op in history.operations if op.end is not None) > 600e6
 
 
-def test_every_fault_bites_and_is_undone(tmp_path: Path) -> None:
+def test_every_fault_takes_effect_and_is_undone(tmp_path: Path) -> None:
     async def scenario(cluster: DockerCluster) -> None:
         nodes = cluster._nodes
 
@@ -187,7 +187,7 @@ def test_every_fault_bites_and_is_undone(tmp_path: Path) -> None:
     with_cluster(scenario, tmp_path, **{"docker.disk.mb": 16})
 
 
-def test_what_nodes_say_to_each_other_is_slow_in_one_direction(tmp_path: Path, engine: Any) -> None:
+def test_peer_traffic_is_slow_in_one_direction(tmp_path: Path, engine: Any) -> None:
     script = (
         "import socket, sys, time; s = socket.create_connection((sys.argv[1], int(sys.argv[2])), 5);"
         "t = time.monotonic(); s.sendall(b'all\\n'); s.recv(100); print(time.monotonic() - t)"
@@ -249,7 +249,7 @@ def test_a_node_that_never_starts_shows_the_end_of_its_log(tmp_path: Path, engin
     assert of_this_process(engine) == []
 
 
-def test_an_image_that_cannot_be_built_is_told_with_the_end_of_its_log(tmp_path: Path, engine: Any) -> None:
+def test_failed_image_build_is_reported_with_its_log_tail(tmp_path: Path, engine: Any) -> None:
     with pytest.raises(
         UserError, match="base image nobody/nothing:never is not available locally and cannot be pulled"
     ):
@@ -298,9 +298,7 @@ def test_a_missing_engine_is_one_line(tmp_path: Path) -> None:
     assert len(told.stderr.splitlines()) == 1
 
 
-def test_what_a_killed_harness_leaves_is_removed_and_a_run_that_goes_on_is_not(
-    tmp_path: Path, engine: Any
-) -> None:
+def test_leftovers_are_removed_and_a_live_run_is_not(tmp_path: Path, engine: Any) -> None:
     asked = ["test", "--system", "toy-bag", "--workload", "bag", "--on", "docker", "--out", str(tmp_path)]
     pause = tmp_path / "pause.json"
     pause.write_text(

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.real, pytest.mark.heavy]
 AHEAD_MS = 3_600_000
 
 
-def test_the_clock_of_a_foreign_program_jumps_and_is_set_right(tmp_path: Path, engine: Any) -> None:
+def test_the_clock_of_an_external_program_jumps_and_is_set_right(tmp_path: Path, engine: Any) -> None:
     schedule = tmp_path / "schedule.json"
     jump = {
         "at_ms": 500,

@@ -93,7 +93,7 @@ def test_services_of_a_compose_file_find_each_other(tmp_path: Path) -> None:
     assert not list((tmp_path / "data").iterdir())
 
 
-def test_an_image_that_nobody_has_is_one_line(tmp_path: Path) -> None:
+def test_missing_image_is_a_one_line_error(tmp_path: Path) -> None:
     code, said = tried(tmp_path, "image = '127.0.0.1:1/none'\n", "doctor")
     assert code == 2
     assert "image 127.0.0.1:1/none is not available locally and cannot be pulled" in said

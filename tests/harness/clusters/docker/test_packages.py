@@ -21,7 +21,7 @@ from chaos_harness.harness.clusters.docker.base import MIRROR, find_debian_mirro
 from chaos_harness.systems.clients.cql.system import CqlSystem
 
 
-def test_nodes_get_the_dependencies_of_their_system_and_not_those_of_judges() -> None:
+def test_nodes_get_the_dependencies_of_their_system_and_not_those_of_checks() -> None:
     names = {Requirement(line).name for line in packages.collect_third_party_requirements([], "broker")}
     assert {"msgspec", "kio", "crc32c", "psutil"} <= names
     assert not names & packages.HARNESS_ONLY_DEPENDENCIES
@@ -30,7 +30,7 @@ def test_nodes_get_the_dependencies_of_their_system_and_not_those_of_judges() ->
 
 
 @pytest.mark.long
-def test_a_system_of_somebody_else_brings_the_client_of_its_protocol() -> None:
+def test_third_party_system_brings_its_protocol_client() -> None:
     class Scylla(CqlSystem):
         __module__ = "scylla.system"
         name, module, description = "scylla", "scylla.node", ""

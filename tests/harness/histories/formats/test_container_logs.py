@@ -143,7 +143,7 @@ def test_the_times_of_the_events_count_and_those_of_the_lines_do_not(
 
 
 @pytest.mark.parametrize("collected", [docker, kubernetes])
-def test_what_is_torn_at_the_end_is_left_out_and_else_named(
+def test_torn_line_is_skipped_at_the_end_and_rejected_elsewhere(
     tmp_path: Path, collected: Callable[[Iterable[str]], str]
 ) -> None:
     path = tmp_path / "0.log"

@@ -56,7 +56,7 @@ def test_other_ways_to_write_the_same(tmp_path: Path, text: str) -> None:
     assert read(other).ops == read(plain).ops
 
 
-def test_what_old_histories_leave_out_is_counted(tmp_path: Path) -> None:
+def test_missing_fields_of_old_histories_are_numbered(tmp_path: Path) -> None:
     path = tmp_path / "history"
     path.write_text(
         "{:process 3 :type :invoke :f :read :value nil}\n{:process 3 :type :ok :f :read :value 4}\n"
@@ -110,7 +110,7 @@ def test_the_quick_way_reads_what_the_slow_way_reads(line: str) -> None:
         ("{:type :ok :f}\n", "line 1: character 14: a map has a key without a value"),
     ],
 )
-def test_what_is_wrong_is_named(tmp_path: Path, text: str, complaint: str) -> None:
+def test_error_names_the_problem(tmp_path: Path, text: str, complaint: str) -> None:
     path = tmp_path / "history.edn"
     path.write_text(text)
     with pytest.raises(UserError) as told:
@@ -119,7 +119,7 @@ def test_what_is_wrong_is_named(tmp_path: Path, text: str, complaint: str) -> No
     assert str(path) in str(told.value)
 
 
-def test_what_is_torn_off_is_left_out_and_said(tmp_path: Path) -> None:
+def test_torn_line_is_skipped_with_a_warning(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(OPERATIONS + "{:type :ok, :f :tx")
     history = read(path)
@@ -127,7 +127,7 @@ def test_what_is_torn_off_is_left_out_and_said(tmp_path: Path) -> None:
     assert history.warnings == ("line 6 is torn (18 bytes) and was left out",)
 
 
-def test_indices_that_every_process_counts_for_itself_are_counted_anew(tmp_path: Path) -> None:
+def test_indices_that_every_process_counts_for_itself_are_counted_again(tmp_path: Path) -> None:
     """As in histories written by hand for Elle: two operations of one index would be taken for one."""
     path = tmp_path / "history.edn"
     path.write_text(
@@ -144,7 +144,7 @@ def test_indices_that_every_process_counts_for_itself_are_counted_anew(tmp_path:
 
 
 @pytest.mark.parametrize("f", ["", ":f nil,", ":f :read,", ":f :txn,"])
-def test_micro_operations_are_a_transaction_whatever_f_says(tmp_path: Path, f: str) -> None:
+def test_micro_operations_are_a_transaction_regardless_of_f(tmp_path: Path, f: str) -> None:
     path = tmp_path / "history.edn"
     path.write_text(f"{{:type :invoke, {f} :process 0, :value [[:append 1 2] [:r 1]]}}\n")
     [op] = read(path)

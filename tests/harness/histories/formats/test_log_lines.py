@@ -20,7 +20,7 @@ def log(seen: int) -> str:
     )
 
 
-def test_the_events_are_read_and_other_lines_told(tmp_path: Path) -> None:
+def test_events_are_read_and_other_lines_are_reported(tmp_path: Path) -> None:
     path = tmp_path / "test.log"
     for seen, verdict in ((1, "valid"), (2, "invalid")):
         path.write_text(log(seen))

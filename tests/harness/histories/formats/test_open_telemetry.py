@@ -87,7 +87,7 @@ def test_the_times_of_spans_count(tmp_path: Path) -> None:
         assert verdict(written(tmp_path / "traces.json", sent(reader, WRITE))) == right
 
 
-def test_an_error_leaves_open_what_happened_unless_the_attributes_say_it(tmp_path: Path) -> None:
+def test_error_is_indeterminate_unless_attributes_decide(tmp_path: Path) -> None:
     path = tmp_path / "traces.json"
     first = span("write", 0, 1, f="write", key="x", value=1)
     for said, seen, right in (({}, 1, "valid"), ({}, 2, "valid"), ({}, 3, "invalid"), ({"type": "fail"}, 1, "valid"), ({"type": "fail"}, 2, "invalid"), ({"type": "ok"}, 1, "valid")):  # fmt: skip
@@ -96,7 +96,7 @@ def test_an_error_leaves_open_what_happened_unless_the_attributes_say_it(tmp_pat
         assert verdict(written(path, sent(first, second, reader))) == right
 
 
-def test_what_was_done_may_be_told_by_a_convention_or_the_name(tmp_path: Path) -> None:
+def test_operation_comes_from_a_convention_or_the_span_name(tmp_path: Path) -> None:
     path = tmp_path / "traces.json"
     for seen, right in ((1, "valid"), (2, "invalid")):
         named = (span("put", 0, 1, key="x", value=1), span("get", 2, 3, key="x", value=seen))
@@ -145,13 +145,13 @@ def test_clients_of_several_programs_may_have_the_same_number(tmp_path: Path) ->
         ([{**WRITE, "startTimeUnixNano": "soon"}], "line 1: not valid OpenTelemetry traces .*startTimeUnixNano"),
     ],
 )  # fmt: skip
-def test_what_is_not_known_is_asked_for(tmp_path: Path, spans: list[Span], message: str) -> None:
+def test_missing_information_is_requested(tmp_path: Path, spans: list[Span], message: str) -> None:
     path = written(tmp_path / "traces.json", sent(*spans))
     with pytest.raises(UserError, match=message):
         verdict(path)
 
 
-def test_a_torn_export_is_refused(tmp_path: Path) -> None:
+def test_a_torn_export_is_rejected(tmp_path: Path) -> None:
     """It holds operations of any time: a read of what one of them wrote would be a violation."""
     path = written(tmp_path / "traces.json", sent(span("read", 6, 9, key="x", value=1)), sent(WRITE))
     path.write_text(path.read_text()[:-20])

@@ -63,7 +63,7 @@ def test_ids_may_be_counted_by_each_client() -> None:
     assert chaos_harness.check(events, model="register").verdict == "valid"
 
 
-def test_clients_may_stand_one_after_the_other() -> None:
+def test_clients_may_be_listed_consecutively() -> None:
     """By their times the read comes first."""
     for begins, verdict in ((5, "valid"), (25, "invalid")):
         events = [
@@ -77,7 +77,7 @@ def test_clients_may_stand_one_after_the_other() -> None:
         assert chaos_harness.check(events, model="register").verdict == verdict
 
 
-def test_a_return_may_say_that_it_failed() -> None:
+def test_return_may_record_a_failure() -> None:
     write = {"kind": "call", "id": 0, "client": 0, "op": "write", "value": 1}
     back = {"kind": "return", "id": 0, "client": 0, "error": "timeout"}
     for n, (first, second, verdict) in enumerate([(None, 1, "valid"), (1, None, "invalid")]):
@@ -103,12 +103,12 @@ def test_a_return_may_say_that_it_failed() -> None:
         ([{"kind": "call", "id": 0, "op": "read"}] * 2 + [{"kind": "return", "id": 0}], "event 2: an earlier call with the same id"),
     ],
 )  # fmt: skip
-def test_what_belongs_to_no_call_is_named(events: list[Event], sentence: str) -> None:
+def test_return_without_a_call_is_named(events: list[Event], sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         chaos_harness.check(events, model="register")
 
 
-def test_locks_without_clients_are_held_by_nobody_known() -> None:
+def test_locks_without_clients_have_unknown_holders() -> None:
     steps = [("acquire", 0, 1), ("release", 2, 3), ("acquire", 4, 5)]
     alone = [{"op": op, "start": start, "end": end} for op, start, end in steps]
     assert chaos_harness.check(alone, model="lock").verdict == "valid"

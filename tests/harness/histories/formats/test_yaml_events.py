@@ -103,14 +103,14 @@ def test_aliases_are_what_they_name(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(tmp_path: Path, text: str, message: str) -> None:
+def test_error_names_the_line(tmp_path: Path, text: str, message: str) -> None:
     path = tmp_path / "history.yaml"
     path.write_text(text)
     with pytest.raises(UserError, match=message):
         read(path)
 
 
-def test_without_the_package_it_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_package_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "history.yaml"
     path.write_text(by_hand(events(1)))
     monkeypatch.setattr(yaml_events, "find_spec", lambda _: None)

@@ -77,7 +77,7 @@ def test_an_unambiguous_file_needs_no_option(name: str, options: dict[str, Any],
         ("c-reader-aborted.jsonl", "list-append", "invalid"),
     ],
 )
-def test_an_ambiguous_file_is_refused_with_options_that_settle_it(
+def test_an_ambiguous_file_is_rejected_with_options_that_settle_it(
     name: str, model: str, verdict: str
 ) -> None:
     with pytest.raises(UserError) as refused:
@@ -87,7 +87,7 @@ def test_an_ambiguous_file_is_refused_with_options_that_settle_it(
     assert verdicts == [verdict, "valid" if verdict == "invalid" else "invalid"]
 
 
-def test_ambiguity_that_does_not_change_the_verdict_is_not_refused() -> None:
+def test_ambiguity_that_does_not_change_the_verdict_is_not_rejected() -> None:
     steps = [("write", "u1", 1), ("write", "u1", 2), ("write", "u2", 3), ("read", "u2", 3)]
     rows = [
         {"op": f, "user": user, "value": v, "start": 2 * n, "end": 2 * n + 1}
@@ -182,7 +182,7 @@ def test_nested_paths_read_the_reports_of_etcd(tmp_path: Path) -> None:
     ],
     ids=["no operation", "units", "unknown times", "nesting"],
 )
-def test_a_table_is_refused_in_its_own_terms(tmp_path: Path, text: str, message: str) -> None:
+def test_a_table_is_rejected_in_its_own_terms(tmp_path: Path, text: str, message: str) -> None:
     (tmp_path / "h.csv").write_text(text)
     with pytest.raises(UserError, match=message):
         chaos_harness.check(tmp_path / "h.csv", model="register")
@@ -203,7 +203,7 @@ def test_a_table_is_refused_in_its_own_terms(tmp_path: Path, text: str, message:
     ],
     ids=str,
 )
-def test_a_wrong_mapping_is_refused(mapping: Any, message: str) -> None:
+def test_a_wrong_mapping_is_rejected(mapping: Any, message: str) -> None:
     with pytest.raises(UserError, match=message):
         chaos_harness.check(FILES / "key-named-user.csv", model="register", mapping=mapping)
 

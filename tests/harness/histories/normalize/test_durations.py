@@ -72,6 +72,6 @@ def test_tables_may_have_durations(tmp_path: Path) -> None:
         ({"timestamp": 1, "duration": 5}, "'timestamp' may be when an operation began or ended"),
     ],
 )  # fmt: skip
-def test_times_that_may_mean_two_things_are_refused(fields: dict[str, Any], sentence: str) -> None:
+def test_times_that_may_mean_two_things_are_rejected(fields: dict[str, Any], sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         chaos_harness.check([{"op": "read", **fields}], model="register")

@@ -26,7 +26,7 @@ def register(*steps: tuple[int, str, Any], **fields: list[Any]) -> list[Event]:
 @pytest.mark.parametrize(
     "field", ["time", "timestamp", "ts", "@timestamp", "time_ns", "tsMs", "created_at", "nanos", "unix_time"]
 )
-def test_files_of_several_clients_may_stand_one_after_the_other(field: str) -> None:
+def test_client_files_may_be_concatenated(field: str) -> None:
     writes = (0, "write", 1), (0, "write", 2)
     times = [10, 20, 50, 60, 30, 40]
     assert chaos_harness.check(register(*writes, (1, "read", 1), **{field: times}), model="register")
@@ -59,7 +59,7 @@ def test_a_unit_in_the_name_is_that_of_the_times() -> None:
 
 
 @pytest.mark.parametrize("field", ["val", "arg", "input", "payload"])
-def test_what_was_written_has_to_be_the_value(field: str) -> None:
+def test_written_value_must_be_in_the_value_field(field: str) -> None:
     stale = register((0, "write", 1), (0, "write", 2), (1, "read", 1))
     events = [{field if name == "value" else name: one for name, one in event.items()} for event in stale]
     with pytest.raises(UserError, match=f"no 'write' has a mapped argument, and '{field}' is unused"):
@@ -70,7 +70,7 @@ def test_what_was_written_has_to_be_the_value(field: str) -> None:
     ("field", "names"),
     [("topic", "ab"), ("account_id", "ab"), ("name", "aabb"), ("id", "aabb")],
 )
-def test_what_may_be_the_key_has_to_be_the_key(field: str, names: str) -> None:
+def test_possible_key_must_be_in_the_key_field(field: str, names: str) -> None:
     steps = [(process, "write", n) for n, process in enumerate((0, 1) * (len(names) // 2), start=1)]
     told = list(chain.from_iterable(zip(names, names, strict=True)))
     with pytest.raises(UserError, match=f"'{field}' is ignored: pass --field key={field}"):
@@ -83,7 +83,7 @@ def test_operations_and_clients_may_have_names(field: str, names: list[Any]) -> 
     assert chaos_harness.check(register(*steps, **{field: names}), model="register")
 
 
-def test_an_index_says_more_than_clocks() -> None:
+def test_index_overrides_timestamps() -> None:
     """Jepsen's clients look at the clock before they write, and its files in JSON have times that go back."""
     steps = (0, "write", 1), (0, "write", 2), (1, "read", 1)
     for times in ([10, 20, 50, 60, 30, 40], [10, 30, 20, 60, 50, 70]):

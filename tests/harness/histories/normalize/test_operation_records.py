@@ -69,7 +69,7 @@ def test_a_transaction_is_a_list_of_what_it_did(
         assert judged(tmp_path, told, model="rw-register", consistency_model="serializable") == verdict
 
 
-def test_what_an_aborted_transaction_wrote_is_not_there(tmp_path: Path) -> None:
+def test_aborted_writes_are_absent(tmp_path: Path) -> None:
     for status, verdict in (("committed", "valid"), ("aborted", "invalid")):
         told = [
             {"session": 0, "status": status, "ops": [["append", "x", 1]]},
@@ -166,7 +166,7 @@ def test_a_compare_and_set_may_name_its_values(tmp_path: Path, old: str, new: st
         ({"error_message": "reset by peer"}, False),
     ],
 )
-def test_what_went_wrong_may_not_have_happened(tmp_path: Path, said: dict[str, Any], done: bool) -> None:
+def test_errored_operation_is_indeterminate(tmp_path: Path, said: dict[str, Any], done: bool) -> None:
     write = {"client": 0, "op": "write", "value": 1, "start": 0, "end": 1, **said}
     read = {"client": 0, "op": "read", "value": None, "start": 2, "end": 3}
     assert judged(tmp_path, [write, read], model="register") == ("invalid" if done else "valid")
@@ -231,14 +231,14 @@ def test_events_may_call_their_type_an_event(tmp_path: Path) -> None:
         ({"result": "timeout"}, "the answer 'timeout'"),
     ],
 )
-def test_an_ok_that_says_that_it_was_none_is_named(said: dict[str, Any], sentence: str) -> None:
+def test_ok_with_a_failure_sign_is_named(said: dict[str, Any], sentence: str) -> None:
     write = {"process": 0, "f": "write", "value": 1}
     with pytest.raises(UserError, match=f"'write' is ok, but has {sentence}"):
         chaos_harness.check([{**write, "type": "invoke"}, {**write, "type": "ok", **said}], model="register")
 
 
 @pytest.mark.parametrize("name", ["got", "returned_value", "observed"])
-def test_what_was_read_under_an_unknown_name_is_found_out(name: str) -> None:
+def test_read_result_in_an_unknown_field_is_detected(name: str) -> None:
     write, read = {"process": 0, "f": "write", "value": 1}, {"process": 0, "f": "read"}
     events = [{**write, "type": "invoke"}, {**write, "type": "ok"}, {**read, "type": "invoke"}]
     with pytest.raises(UserError, match=f"no 'read' has a mapped result.*--field result=value,{name}"):

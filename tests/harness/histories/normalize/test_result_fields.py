@@ -37,13 +37,13 @@ def test_a_word_beside_what_was_read_is_none() -> None:
 
 
 @pytest.mark.parametrize("beside", [{"success": False}, {"status": 503}, {"error": "connection refused"}])
-def test_who_is_ok_and_says_no_is_asked_what_he_means(beside: dict[str, Any]) -> None:
+def test_ok_with_a_false_result_requires_an_option(beside: dict[str, Any]) -> None:
     with pytest.raises(UserError, match=r"index 3: 'write' is ok, but has .*: set its type to 'fail' if"):
         chaos_harness.check([*done("write", 1), *done("write", 2, **beside)], model="register")
 
 
 @pytest.mark.parametrize("beside", [{"success": True}, {"status": 200}, {"error": ""}, {"status": "paid"}])
-def test_who_says_yes_is_ok(beside: dict[str, Any]) -> None:
+def test_true_result_is_ok(beside: dict[str, Any]) -> None:
     assert chaos_harness.check([*done("write", 1), *done("write", 2, **beside)], model="register")
 
 

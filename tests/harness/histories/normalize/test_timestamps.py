@@ -51,7 +51,7 @@ def test_dates_of_a_table(tmp_path: Any) -> None:
 
 
 @pytest.mark.parametrize("told", ["24:59:58", "2026-13-01T00:00", "yesterday", 7, None])
-def test_what_is_no_date_stays_what_it_is(told: Any) -> None:
+def test_non_date_is_unchanged(told: Any) -> None:
     assert parse_timestamp(told) is told
 
 

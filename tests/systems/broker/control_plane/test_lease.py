@@ -114,7 +114,7 @@ def violations(seed: int) -> list[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(9))
-def test_under_a_lease_nobody_else_leads(seed: int) -> None:
+def test_no_other_leader_during_a_lease(seed: int) -> None:
     assert violations(seed) == []
 
 
@@ -122,7 +122,7 @@ async def _unconfirmed(log: MetadataLog) -> None: ...
 
 
 @pytest.mark.long
-def test_it_takes_a_majority_to_know_who_is_active(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_active_controller_needs_a_majority(monkeypatch: pytest.MonkeyPatch) -> None:
     """A controller that was deposed behind its back acknowledges heartbeats all the same."""
     monkeypatch.setattr(MetadataLog, "confirm_active", _unconfirmed)
     assert any(violations(seed) for seed in range(3))

@@ -106,7 +106,7 @@ def test_a_fenced_follower_leaves_the_isr_without_a_new_leader_epoch() -> None:
     assert story.reasons == ["isr-shrunk"]
 
 
-def test_below_min_isr_who_leaves_becomes_eligible_and_above_it_nobody_is() -> None:
+def test_leaving_replica_is_eligible_only_below_min_isr() -> None:
     story = Story(cluster()).isr(1, 2)
     assert story.now.elr == ()
     assert story.isr(1).now.elr == (2,)
@@ -157,7 +157,7 @@ def choice(story: Story, *, overdue: bool = False, **logs: tuple[int, int]) -> R
     )
 
 
-def test_when_everybody_restarted_uncleanly_nobody_leads_before_the_logs_were_compared() -> None:
+def test_no_leader_after_unclean_restarts_until_logs_are_compared() -> None:
     story = everybody_lost()
     for broker in (1, 2, 3):
         story.unfence(broker)
@@ -170,7 +170,7 @@ def test_when_everybody_restarted_uncleanly_nobody_leads_before_the_logs_were_co
     assert choice(story, b1=(3, 8), b2=(3, 8)) == RecoveryChoice(1, complete=True)
 
 
-def test_the_recovered_leader_stands_alone_until_others_are_in_sync() -> None:
+def test_recovered_leader_is_alone_until_others_are_in_sync() -> None:
     story = everybody_lost().unfence(1).unfence(2)
     story.apply([unclean_leader_change(story.rules, story.image.topics["t"], 0, 2, complete=True)])
     now = story.now
@@ -190,7 +190,7 @@ def test_the_replica_with_the_furthest_log_is_waited_for() -> None:
     assert choice(story, b1=(3, 8), b2=(3, 8)) == RecoveryChoice(1, complete=True)
 
 
-def test_an_aggressive_recovery_takes_who_answers_in_time() -> None:
+def test_aggressive_recovery_takes_timely_responders() -> None:
     story = everybody_lost(unclean_recovery_strategy="aggressive").unfence(1).unfence(3)
     assert choice(story, b1=(3, 7)) is None
     assert choice(story, b1=(3, 7), overdue=True) == RecoveryChoice(1, complete=False)
@@ -200,7 +200,7 @@ def test_an_aggressive_recovery_takes_who_answers_in_time() -> None:
     assert (story.now.isr, story.now.last_known_elr, story.reasons) == ((3,), (), ["unclean-elected"])
 
 
-def test_without_a_recovery_strategy_nobody_leads() -> None:
+def test_no_leader_without_a_recovery_strategy() -> None:
     story = everybody_lost(unclean_recovery_strategy="none").unfence(1).unfence(2)
     assert choice(story, b1=(3, 7), b2=(3, 8), overdue=True) is None
 
@@ -223,7 +223,7 @@ def test_nothing_changes_where_nothing_changes() -> None:
 
 
 @pytest.mark.parametrize("seed", range(200))
-def test_who_may_lead_has_every_committed_record(seed: int) -> None:
+def test_electable_replica_has_every_committed_record(seed: int) -> None:
     """Model: a committed record is on every member of ISR and ELR, as long as at most one of the
     replicas that have it has crashed and lost data since it was committed (min ISR 2)."""
     rng = random.Random(seed)
@@ -282,9 +282,7 @@ def proposal(epoch: int = 0, partition_epoch: int = 0, **members: int) -> Partit
         (1, proposal(b1=1, b3=3), ErrorCode.ineligible_replica),
     ],
 )
-def test_alter_partition_is_accepted_only_as_rule_8_says(
-    sender: int, data: PartitionData, expected: ErrorCode | None
-) -> None:
+def test_alter_partition_follows_rule_8(sender: int, data: PartitionData, expected: ErrorCode | None) -> None:
     image = cluster()
     image = msgspec.structs.replace(
         image, brokers={**image.brokers, 3: msgspec.structs.replace(image.brokers[3], fenced=True)}

@@ -41,7 +41,7 @@ CHECKED_OFTEN = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": 
 
 
 @pytest.mark.parametrize("forgotten", ["set_deadline", "_check_deadlines"])
-def test_a_transaction_that_nobody_ends_is_told_once(monkeypatch: pytest.MonkeyPatch, forgotten: str) -> None:
+def test_hanging_transaction_is_reported_once(monkeypatch: pytest.MonkeyPatch, forgotten: str) -> None:
     monkeypatch.setattr(Deadlines, forgotten, lambda *_, **__: None)
 
     async def scenario(broker: FakeBroker) -> None:
@@ -52,7 +52,7 @@ def test_a_transaction_that_nobody_ends_is_told_once(monkeypatch: pytest.MonkeyP
     run(scenario, **CHECKED_OFTEN)
 
 
-def test_one_that_is_ended_or_cannot_be_yet_is_not_told() -> None:
+def test_ended_or_recent_transaction_is_not_reported() -> None:
     async def ended(broker: FakeBroker) -> None:
         await run_out(broker)
         assert broker.emitted("txn-aborted")
@@ -93,7 +93,7 @@ def test_a_replaced_producer_that_is_believed(monkeypatch: pytest.MonkeyPatch) -
     run(scenario)
 
 
-def test_a_commit_that_is_done_and_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_commit_that_is_done_and_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     """It tells where the transaction had written, also after a failover."""
 
     async def scenario(broker: FakeBroker) -> None:
@@ -137,7 +137,7 @@ def test_a_marker_that_the_leader_alone_has(monkeypatch: pytest.MonkeyPatch) -> 
     run(scenario)
 
 
-def test_a_commit_of_somebody_who_is_no_member(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commit_by_a_non_member(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(commits, "check_transactional_commit", lambda *_: None)
 
     async def scenario(broker: FakeBroker) -> None:

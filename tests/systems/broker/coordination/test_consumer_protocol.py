@@ -91,7 +91,7 @@ async def pair(broker: FakeBroker) -> int:
     return kept[0]
 
 
-def test_a_member_that_is_silent_for_a_session_is_expelled() -> None:
+def test_unresponsive_member_is_expelled() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await beat(broker, "a", 0)
         await asyncio.sleep(2)
@@ -107,7 +107,7 @@ def test_a_member_that_is_silent_for_a_session_is_expelled() -> None:
     run(scenario, **BRIEF)
 
 
-def test_what_a_silent_member_had_is_free_only_then() -> None:
+def test_partitions_are_free_only_after_the_expulsion() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await pair(broker)
         for _ in range(2):
@@ -135,7 +135,7 @@ def test_a_member_that_does_not_give_up_in_time_is_expelled_though_it_lives() ->
     run(scenario, **BRIEF)
 
 
-def test_a_rebalance_that_ends_in_time_expels_nobody() -> None:
+def test_timely_rebalance_expels_no_member() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await pair(broker)
         assert told(await beat(broker, "a", 2, owned=[0, 1])) == (3, [0, 1])
@@ -177,7 +177,7 @@ def test_the_next_coordinator_gives_everybody_a_full_session() -> None:
 
 
 @pytest.mark.parametrize("after", [False, True])
-def test_nothing_is_told_that_was_not_written(after: bool) -> None:
+def test_unwritten_change_is_not_announced(after: bool) -> None:
     async def scenario(broker: FakeBroker) -> None:
         code = ErrorCode.request_timed_out if after else ErrorCode.not_enough_replicas
         await beat(broker, "a", 0)
@@ -226,7 +226,7 @@ def test_a_static_member_keeps_its_place_until_its_session_ends() -> None:
     run(scenario, **BRIEF)
 
 
-def test_a_commit_under_an_old_epoch_is_refused_and_told() -> None:
+def test_commit_with_an_old_epoch_is_rejected_and_reported() -> None:
     async def scenario(broker: FakeBroker) -> None:
         kept = await pair(broker)
         gone = 2 if kept != 2 else 0
@@ -289,7 +289,7 @@ def test_while_a_classic_group_is_removed_its_members_may_come_back() -> None:
     run(scenario)
 
 
-def test_while_a_group_is_removed_who_joins_it_waits() -> None:
+def test_join_waits_while_the_group_is_removed() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await beat(broker, "a", 0)
         await beat(broker, "a", -1)
@@ -305,7 +305,7 @@ def test_while_a_group_is_removed_who_joins_it_waits() -> None:
     run(scenario)
 
 
-def test_it_is_deleted_when_nobody_is_in_it() -> None:
+def test_empty_group_is_deleted() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await beat(broker, "a", 0)
         await commit(broker, 5, "a", 2)
@@ -320,7 +320,7 @@ def test_it_is_deleted_when_nobody_is_in_it() -> None:
     run(scenario)
 
 
-def test_offsets_expire_when_nobody_has_been_in_it_for_a_while() -> None:
+def test_offsets_of_an_empty_group_expire() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await beat(broker, "a", 0)
         await commit(broker, 5, "a", 2)
@@ -334,7 +334,7 @@ def test_offsets_expire_when_nobody_has_been_in_it_for_a_while() -> None:
     run(scenario, **SOON)
 
 
-def test_members_beyond_the_limit_are_refused() -> None:
+def test_members_beyond_the_limit_are_rejected() -> None:
     async def scenario(broker: FakeBroker) -> None:
         await beat(broker, "a", 0)
         assert await refused(broker, "b", 0) == "group_max_size_reached"

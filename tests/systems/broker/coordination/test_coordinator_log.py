@@ -95,7 +95,7 @@ def test_a_batch_is_what_kio_writes(size: int) -> None:
     assert out.getvalue() == batch
 
 
-def test_what_was_appended_is_replayed_by_the_next_leader() -> None:
+def test_next_leader_replays_appends() -> None:
     async def scenario() -> None:
         setup = await Setup().started()
         await setup.log.append(setup.log.get_loaded_partition(0), [(b"a", b"1"), (b"b", b"2")])
@@ -171,7 +171,7 @@ def test_after_an_append_of_unknown_outcome_memory_follows_the_log(code: ErrorCo
     virtually(scenario())
 
 
-def test_a_refused_append_changes_nothing() -> None:
+def test_a_rejected_append_changes_nothing() -> None:
     async def scenario() -> None:
         setup = await Setup().started()
         shard = setup.log.get_loaded_partition(0)

@@ -40,7 +40,7 @@ async def delete_offset(broker: FakeBroker, partition: int = 0) -> str:
     return str(answer.topics[0].partitions[0].error_code.name)
 
 
-def test_a_group_that_nobody_is_in_forgets_after_a_while() -> None:
+def test_empty_group_expires_its_offsets() -> None:
     async def scenario(broker: FakeBroker) -> None:
         member = await stable(broker)
         await commit(broker, 7, member)
@@ -58,7 +58,7 @@ def test_a_group_that_nobody_is_in_forgets_after_a_while() -> None:
     run(scenario, **SOON)
 
 
-def test_a_new_coordinator_knows_since_when_nobody_is_in_it() -> None:
+def test_new_coordinator_knows_when_the_group_emptied() -> None:
     async def scenario(broker: FakeBroker) -> None:
         member = await stable(broker)
         await commit(broker, 7, member)
@@ -129,7 +129,7 @@ def test_offsets_in_use_cannot_be_deleted() -> None:
 
 
 @pytest.mark.parametrize(("topics", "kept"), [(["orders"], True), (["other"], False)])
-def test_of_a_group_with_members_only_what_none_of_them_reads(topics: list[str], kept: bool) -> None:
+def test_active_group_expires_only_unsubscribed_offsets(topics: list[str], kept: bool) -> None:
     from chaos_harness.systems.broker.groups.expiry import find_expired_offsets
     from chaos_harness.systems.broker.groups.offsets import CommittedOffset
     from chaos_harness.systems.broker.groups.shard import Groups

@@ -124,7 +124,7 @@ def test_members_of_one_generation_share_the_leaders_assignment() -> None:
     run(scenario)
 
 
-def test_who_does_not_rejoin_in_time_is_out() -> None:
+def test_late_member_is_removed() -> None:
     async def scenario(broker: FakeBroker) -> None:
         silent = await stable(broker, session_ms=50)
         second = await join(broker, client="d")
@@ -135,7 +135,7 @@ def test_who_does_not_rejoin_in_time_is_out() -> None:
     run(scenario)
 
 
-def test_a_silent_member_is_expelled() -> None:
+def test_unresponsive_member_is_expelled() -> None:
     async def scenario(broker: FakeBroker) -> None:
         member = await stable(broker, session_ms=60)
         for _ in range(3):

@@ -77,7 +77,7 @@ def test_it_comes_back_without_a_rebalance() -> None:
     run(scenario)
 
 
-def test_whom_it_replaces_is_fenced() -> None:
+def test_replaced_member_is_fenced() -> None:
     async def scenario(broker: FakeBroker) -> None:
         first = await stable(broker)
         await join(broker, "i")

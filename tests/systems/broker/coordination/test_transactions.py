@@ -183,7 +183,7 @@ def test_a_marker_is_sent_again_until_it_is_acknowledged() -> None:
     run(scenario)
 
 
-def test_a_decision_of_unknown_outcome_is_what_the_log_says() -> None:
+def test_log_decides_an_unknown_outcome() -> None:
     """The append timed out, but is in the log: the replay finds it and carries it out."""
 
     async def scenario(broker: FakeBroker) -> None:
@@ -378,7 +378,7 @@ def test_offsets_of_a_transaction_wait_for_its_marker(commit: bool, failover: bo
     run(scenario)
 
 
-def test_a_late_offset_commit_opens_no_transaction_that_nobody_ends() -> None:
+def test_late_offset_commit_opens_no_hanging_transaction() -> None:
     async def scenario(broker: FakeBroker) -> None:
         who = await init(broker)
         await commit_offset(broker, who, 5)

@@ -80,7 +80,7 @@ def test_a_partition_given_before_it_was_given_up_is_named(tmp_path: Path) -> No
 
 
 @pytest.mark.long
-def test_a_storm_of_rebalances_is_silent(tmp_path: Path) -> None:
+def test_rebalance_storm_is_valid(tmp_path: Path) -> None:
     assert found(tmp_path, *STORM, **MOVING) == ("valid", set())
 
 
@@ -92,14 +92,14 @@ def test_a_commit_under_an_old_epoch_that_is_taken_is_named(tmp_path: Path) -> N
 
 
 @pytest.mark.long
-def test_members_that_are_silent_for_too_long_are_fenced(tmp_path: Path) -> None:
+def test_unresponsive_members_are_fenced(tmp_path: Path) -> None:
     verdict, names = found(tmp_path, *STALLS, schedule=SILENT, **IMPATIENT)
     assert (verdict, names - {"consume-duplicate"}) == ("valid", set())
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("static", [False, True])
-def test_what_is_processed_in_transactions_is_processed_once(tmp_path: Path, static: bool) -> None:
+def test_transactional_processing_is_exactly_once(tmp_path: Path, static: bool) -> None:
     settings = {"group.policy": "eos", "group.static": static, **MOVING}
     assert found(tmp_path, "--workload", "group", "--time-limit", "10", **settings) == ("valid", set())
 

@@ -76,7 +76,7 @@ def proofs(folder: Path, entry: Entry) -> list[str]:
 @pytest.mark.sample(6)
 @pytest.mark.timeout(SEEDS * 120)
 @pytest.mark.parametrize("entry", CASES)
-def test_the_mistake_is_named_and_its_absence_is_silent(entry: Entry, tmp_path: Path) -> None:
+def test_bug_is_named_and_its_control_is_valid(entry: Entry, tmp_path: Path) -> None:
     """What is under way when the schedule strikes differs from seed to seed: a few are tried."""
     for seed in range(SEEDS):
         found = named(entry, seed, tmp_path, wrong=True)

@@ -19,7 +19,7 @@ SMALL = ("--set", "log.segment.bytes=1024", "--set", "log.retention.check.interv
     ("nemesis", "limit"),
     [("partition+kill", "log.retention.ms=4000"), ("power", "log.retention.bytes=2048")],
 )
-def test_what_retention_removes_is_not_lost(nemesis: str, limit: str, tmp_path: Path) -> None:
+def test_retention_is_not_a_loss(nemesis: str, limit: str, tmp_path: Path) -> None:
     words = ["test", "--workload", "produce", "--nemesis", nemesis, "--seed", "1", "--time-limit", "20"]
     words += [*SMALL, "--set", limit, "--out", str(tmp_path), "--json"]
     pinned = {**os.environ, "PYTHONHASHSEED": "0"}

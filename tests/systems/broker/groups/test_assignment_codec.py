@@ -20,12 +20,12 @@ def test_an_assignment_is_read() -> None:
     assert decode_assignment(b"") == []
 
 
-def test_who_joins_anew_keeps_nothing_unless_it_says_so() -> None:
+def test_rejoining_member_keeps_only_declared_partitions() -> None:
     assert decode_owned_partitions(Subscription(0, ["orders"], b"").encode()) == []
     assert decode_owned_partitions(OWNED) == ["orders/2"]
 
 
 @pytest.mark.parametrize("message", [b"junk", b"\0", b"\0\1xx"])
-def test_other_kinds_of_groups_say_nothing(message: bytes) -> None:
+def test_other_group_types_are_not_decoded(message: bytes) -> None:
     assert decode_assignment(message) is None
     assert decode_owned_partitions(message) is None

@@ -52,7 +52,7 @@ EVENTS = st.lists(
 
 
 @given(EVENTS)
-def test_a_replay_sees_what_the_log_says(events: list[Event]) -> None:
+def test_replay_matches_the_log(events: list[Event]) -> None:
     offsets = OffsetStore()
     for position, event in enumerate(events):
         apply(offsets, position, event)

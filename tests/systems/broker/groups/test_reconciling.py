@@ -151,7 +151,7 @@ def disturb(cluster: Cluster, rng: random.Random) -> None:
 
 @given(st.randoms(use_true_random=False), st.integers(5, 60))
 @examples(60)
-def test_nobody_has_what_somebody_else_may_still_have(rng: random.Random, steps: int) -> None:
+def test_partition_never_has_two_owners(rng: random.Random, steps: int) -> None:
     cluster = Cluster()
     for _ in range(steps):
         disturb(cluster, rng)
@@ -159,7 +159,7 @@ def test_nobody_has_what_somebody_else_may_still_have(rng: random.Random, steps:
     cluster.comes_to_rest()
 
 
-def test_who_hurries_gives_a_partition_to_two() -> None:
+def test_early_assignment_gives_two_owners() -> None:
     with pytest.raises(AssertionError, match="two members"):
         for seed in range(50):
             cluster, rng = Cluster(hurries=True), random.Random(seed)
@@ -179,7 +179,7 @@ def pair() -> tuple[Cluster, Client, Client]:
     return cluster, first, second
 
 
-def test_a_partition_moves_when_its_owner_says_that_it_has_given_it_up() -> None:
+def test_partition_moves_after_its_owner_revokes_it() -> None:
     cluster, first, second = pair()
     assert (len(first.held), len(first.told), second.held) == (3, 2, ())
     assert (first.epoch, second.epoch, cluster.group.state) == (2, 3, "Reconciling")
@@ -193,7 +193,7 @@ def test_a_partition_moves_when_its_owner_says_that_it_has_given_it_up() -> None
     assert (first.epoch, len(second.held), cluster.group.state) == (3, 1, "Stable")
 
 
-def test_a_member_whose_answer_was_lost_is_heard_and_one_that_holds_too_much_is_not() -> None:
+def test_lost_response_is_tolerated_and_excess_ownership_is_not() -> None:
     cluster, first, _ = pair()
     first.obeys()
     cluster.hears(first, answered=False)
@@ -207,7 +207,7 @@ def test_a_member_whose_answer_was_lost_is_heard_and_one_that_holds_too_much_is_
         cluster.hears(first)
 
 
-def test_what_stays_is_held_since_it_was_given() -> None:
+def test_retained_partition_keeps_its_epoch() -> None:
     cluster, first, second = pair()
     first.obeys()
     cluster.hears(first)

@@ -183,7 +183,7 @@ def test_the_last_batch_of_a_producer_stays_empty() -> None:
     assert known is not None and known.last_sequence == 1, "its next batch is recognised"
 
 
-def test_a_pass_tells_whose_last_batch_it_removed() -> None:
+def test_pass_reports_removed_last_batches() -> None:
     def forgotten(*bugs: str) -> Sequence[tuple[int, int]]:
         disk = MemoryDisk()
         log = open_log(disk)
@@ -210,7 +210,7 @@ def test_a_pass_tells_whose_last_batch_it_removed() -> None:
         ("marker-removed-before-data", "removes the marker that ends a transaction whose records"),
     ],
 )
-def test_a_pass_tells_what_it_did_wrong(bug: str, wrong: str) -> None:
+def test_pass_reports_broken_rules(bug: str, wrong: str) -> None:
     disk = MemoryDisk()
     log = open_log(disk)
     put(log, batch_of(("a", "1")), batch_of(("a", "2")), batch_of(("b", None)))

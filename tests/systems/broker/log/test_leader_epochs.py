@@ -20,7 +20,7 @@ def test_the_end_of_an_epoch_is_the_start_of_the_next() -> None:
     assert epochs.find_epoch_end(9, 30) == EpochEnd(5, 30)
 
 
-def test_of_an_unknown_epoch_the_largest_smaller_one_is_told() -> None:
+def test_unknown_epoch_returns_the_largest_smaller_one() -> None:
     """KIP-279; before, the answer was the next start under the asked name."""
     epochs = _of((1, 0), (3, 12))
     assert epochs.find_epoch_end(2, 13) == EpochEnd(1, 12)

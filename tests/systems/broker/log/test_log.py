@@ -164,7 +164,7 @@ def test_against_a_list(seed: int) -> None:
         assert _state(fresh) == _state(log.producers)
 
 
-def test_what_is_large_stays_in_its_file_until_it_is_sent(tmp_path: Path) -> None:
+def test_large_read_stays_in_its_file_until_sent(tmp_path: Path) -> None:
     disk = DirectoryDisk(tmp_path)
     log = Log(disk, "t-0", segment_bytes=10_000, flush_every_append=False, sent_from_file_bytes=500)
     for number in range(60):
@@ -182,7 +182,7 @@ def test_what_is_large_stays_in_its_file_until_it_is_sent(tmp_path: Path) -> Non
     assert log.read_batches_for_fetch_response(60, 60, 1_000) == (b"", 60)
 
 
-def test_a_log_whose_last_batch_was_half_written_can_tell() -> None:
+def test_torn_last_batch_is_detected() -> None:
     disk = MemoryDisk()
     log = _open(disk)
     assert log.is_last_batch_checksum_valid()

@@ -92,7 +92,7 @@ def test_a_log_that_lost_everything_above_its_start_begins_there() -> None:
     assert (again.start_offset, again.end_offset) == (17, 17)
 
 
-def test_a_cut_below_the_start_begins_anew() -> None:
+def test_a_cut_below_the_start_begins_again() -> None:
     disk = MemoryDisk()
     log = _filled(disk)
     log.advance_start_offset(17)
@@ -169,7 +169,7 @@ def test_an_old_segment_gets_a_successor() -> None:
     assert _bases(disk) == [0, 2]
 
 
-def test_silent_producers_are_forgotten_unless_a_transaction_is_open() -> None:
+def test_idle_producers_expire_unless_a_transaction_is_open() -> None:
     log = _filled(MemoryDisk(), 3)
     log.append(*at(batch(producer_id=8, producer_epoch=0, sequence=0, transactional=True, timestamp=T0), 3))
     assert log.producers.expire_producers(T0) == []

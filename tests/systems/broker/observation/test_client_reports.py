@@ -39,7 +39,7 @@ def events_of(**settings: object) -> list[NodeEvent]:
     return recording.events
 
 
-def test_reads_writes_and_commits_are_told() -> None:
+def test_reads_writes_and_commits_are_reported() -> None:
     told = [event for event in events_of(**{"client.reports": True}) if event.kind in KINDS]
     # The clients are the harness's own here, which a program's story leaves out.
     assert ClientActivity(told).deeds == []

@@ -189,7 +189,7 @@ def test_a_transaction_that_its_coordinator_knows(events: tuple[tuple[str, Event
     assert said(*events) is None
 
 
-def test_offsets_are_forgotten_only_when_nobody_reads() -> None:
+def test_offsets_expire_only_without_readers() -> None:
     def forgets(*subscribed: str) -> tuple[str, Event]:
         return "b3", GroupOffsetsExpired("g", [HERE, "orders/1"], subscribed)
 
@@ -200,7 +200,7 @@ def test_offsets_are_forgotten_only_when_nobody_reads() -> None:
     assert said(forgets("orders/1")) is None
 
 
-def test_compaction_keeps_what_tells_of_a_producer() -> None:
+def test_compaction_keeps_producer_state() -> None:
     forgets = "b2", ProducerForgotten(HERE, 7, 198)
     assert said(forgets) == "compaction at b2 removed the last batch of a producer from orders/0"
     assert said(("b2", ProducerForgotten("orders/1", 7, 198))) is None
@@ -221,7 +221,7 @@ def test_a_controller_has_one_vote_a_term_and_only_for_a_log_that_is_no_shorter(
     assert said(vote("c1", 3), vote("c2", 3, voter=104)) is None
 
 
-def test_what_controllers_decided_is_not_forgotten() -> None:
+def test_controller_decisions_are_not_lost() -> None:
     def decided(node: str, change: int, isr: list[str], reason: str = "isr-shrunk") -> tuple[str, Event]:
         return node, PartitionChanged(HERE, "b1", 0, isr, [], ["b1", "b2", "b3"], change, reason)
 
@@ -249,7 +249,7 @@ def test_a_follower_asks_where_the_logs_part() -> None:
     assert "high watermark" in asked
 
 
-def test_votes_are_read_once_whoever_asks() -> None:
+def test_votes_are_read_once() -> None:
     class Counted(list[NodeEvent]):
         read = 0
 

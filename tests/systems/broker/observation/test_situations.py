@@ -37,7 +37,7 @@ def test_a_transaction_coordinator_that_replays_its_log_again_was_not_replaced()
     }
 
 
-def test_what_becomes_of_members_and_offsets() -> None:
+def test_member_and_offset_situations() -> None:
     expired = "b1", GroupMemberExpired("g", "m")
     forgotten = "b1", GroupOffsetsExpired("g", ["t/0"])
     assert counted(expired, expired, forgotten) == {"group-member-expired": 2, "group-offsets-expired": 1}

@@ -84,7 +84,7 @@ def test_situations_count_changes() -> None:
         ({"transaction.timeout.ms": 900_001}, "transaction.max.timeout.ms"),
     ],
 )
-def test_contradictions_are_refused_with_what_to_do(given: dict[str, int], word: str) -> None:
+def test_contradictions_are_rejected_with_what_to_do(given: dict[str, int], word: str) -> None:
     with pytest.raises(UserError, match=word):
         SYSTEM.validate(TOPOLOGY, parse_settings_and_fill_defaults(SYSTEM.settings, given))
 

@@ -120,7 +120,7 @@ def test_answers_from_files_and_others_come_in_order(loop: Any, tmp_path: Path) 
 
 @pytest.mark.long
 @LOOPS
-def test_a_slow_reader_gets_everything_and_blocks_nobody(loop: Any, tmp_path: Path) -> None:
+def test_slow_reader_gets_everything_and_blocks_no_other(loop: Any, tmp_path: Path) -> None:
     async def body(stored: Stored, reader: Any, writer: Any) -> None:
         size = LARGE - 7
         writer.write(asked(size) + asked("plain"))

@@ -59,7 +59,7 @@ def test_every_well_formed_request_is_taken(api_key: int, version: int) -> None:
         assert decode_request_body(frame, header).api_key == api_key
 
 
-def test_an_array_is_not_as_long_as_it_says() -> None:
+def test_array_shorter_than_its_length() -> None:
     """Once: kio made room for two billion elements, and the process was no more."""
     frame = struct.pack(">hhihi", 20, 1, 1, -1, 0x7FFFFFFF)
     with pytest.raises(WireError, match="2147483647 elements in 0 bytes"):

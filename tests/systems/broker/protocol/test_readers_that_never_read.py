@@ -40,7 +40,7 @@ async def _ask_for_ever(port: int) -> None:
 
 
 @pytest.mark.long
-def test_what_is_not_read_is_not_answered_and_not_taken() -> None:
+def test_unread_responses_stop_request_processing() -> None:
     carried_out = 0
 
     async def handler(context: RequestContext, request: Any) -> Any:

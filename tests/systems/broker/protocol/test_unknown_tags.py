@@ -58,7 +58,7 @@ def of_a_newer_client(frame: bytes) -> bytes:
 
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("api_key", sorted(served().keys() - WITHOUT_TAGS))
-def test_what_a_newer_client_adds_is_skipped(api_key: int) -> None:
+def test_unknown_tags_are_skipped(api_key: int) -> None:
     versions = [one for one in served()[api_key] if load_request_schema(api_key, one).__flexible__]
     assert versions
     for version in versions:

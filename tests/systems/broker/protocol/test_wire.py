@@ -44,7 +44,7 @@ def test_frames_survive_any_cut_of_the_stream(bodies: list[bytes], cuts: list[in
 
 
 @pytest.mark.parametrize("length", [-1, 1 << 30])
-def test_a_length_that_no_client_sends_is_refused(length: int) -> None:
+def test_a_length_that_no_client_sends_is_rejected(length: int) -> None:
     with pytest.raises(WireError):
         FrameSplitter().feed_frames(struct.pack(">i", length))
 
@@ -153,7 +153,7 @@ def test_undecodable_bytes_close_the_connection(caplog: pytest.LogCaptureFixture
     assert "closing the connection" in caplog.text
 
 
-def test_nobody_listens() -> None:
+def test_no_listener() -> None:
     async def main() -> None:
         channel = Channel(lambda: None)
         with pytest.raises(OSError, match="address is not known"):

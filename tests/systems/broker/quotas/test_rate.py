@@ -27,14 +27,14 @@ def test_the_oldest_window_goes() -> None:
     assert rate.has_no_recent_usage(7.0)
 
 
-def test_what_did_not_happen_is_taken_back() -> None:
+def test_unused_quota_is_refunded() -> None:
     rate = Rate(windows=3, window_s=1.0)
     rate.record(700, now=0.0)
     rate.record(-700, now=0.0)
     assert rate.compute_usage_per_second(0.0).rate == 0
 
 
-def test_within_the_bound_nobody_waits() -> None:
+def test_no_throttling_within_the_bound() -> None:
     assert compute_throttle_seconds(RateMeasurement(1_000.0, 10.0), 1_000.0) == 0
     assert compute_throttle_seconds(RateMeasurement(1_500.0, 10.0), 1_000.0) == 5.0
 
@@ -44,7 +44,7 @@ def test_within_the_bound_nobody_waits() -> None:
     bound=st.integers(500, 5_000),
     windows=st.integers(2, 11),
 )
-def test_whoever_waits_as_told_keeps_to_the_bound(shares: list[float], bound: int, windows: int) -> None:
+def test_throttled_client_stays_within_the_bound(shares: list[float], bound: int, windows: int) -> None:
     """But for the burst that is free, and for the window that is forgotten at once when the next one begins."""
     rate, now, sent = Rate(windows, 1.0), 0.0, 0.0
     for share in shares:

@@ -86,7 +86,7 @@ def heartbeat() -> Any:
 
 
 @pytest.mark.long
-def test_what_was_asked_behind_a_fetch_waits_for_it() -> None:
+def test_request_behind_a_fetch_waits() -> None:
     async def scenario(leader: Leader, channel: Channel) -> None:
         await channel.call(heartbeat(), timeout_ms=5_000)
         fetching = asyncio.ensure_future(channel.call(fetch(1), timeout_ms=5_000))
@@ -130,7 +130,7 @@ def test_each_request_of_a_row_has_its_own_time() -> None:
     run(scenario)
 
 
-def test_a_mistake_in_what_follows_is_whose_who_asked() -> None:
+def test_error_in_a_later_request_goes_to_its_sender() -> None:
     def follow(answer: Any) -> Encoded:
         raise LookupError("no such follower")
 

@@ -68,7 +68,7 @@ def test_only_the_last_five_batches_are_recognised() -> None:
         partition.send(0)
 
 
-def test_a_gap_is_refused() -> None:
+def test_a_gap_is_rejected() -> None:
     partition = Partition()
     partition.send(0, 3)
     with _refused(ErrorCode.out_of_order_sequence_number):
@@ -133,7 +133,7 @@ def test_aborted_ranges_are_named_where_they_overlap() -> None:
     assert named(0, 1) == [(1, 0)]
 
 
-def test_a_marker_of_an_older_coordinator_is_refused() -> None:
+def test_a_marker_of_an_older_coordinator_is_rejected() -> None:
     partition = Partition()
     partition.send(0, transactional=True)
     partition.mark(coordinator=5)

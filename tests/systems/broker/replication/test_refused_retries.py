@@ -21,7 +21,7 @@ from tests.systems.broker.test_begun_again import CONFIG, Surroundings
         ("oos-then-client-epoch-bump", 2, "although it is the producer's latest batch in the log"),
     ],
 )
-def test_which_batch_is_refused(bug: str, again: int, has: str) -> None:
+def test_rejected_batch(bug: str, again: int, has: str) -> None:
     async def scenario() -> list[str]:
         around: Any = Surroundings()
         around.env.bugs = frozenset({bug})

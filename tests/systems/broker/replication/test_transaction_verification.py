@@ -49,7 +49,7 @@ def test_a_marker_of_the_transaction_before_does_not() -> None:
         verifications.check_verified(header(0, epoch=1), guard, None)
 
 
-def test_a_batch_does_not_overtake_one_that_was_refused_before_it() -> None:
+def test_a_batch_does_not_overtake_one_that_was_rejected_before_it() -> None:
     """Both were sent; the verification of the first one failed for a moment."""
     verifications = Verifications()
     verifications.begin_verification(header(5), raises_epoch=False)
@@ -59,7 +59,7 @@ def test_a_batch_does_not_overtake_one_that_was_refused_before_it() -> None:
     verifications.check_verified(header(5), guard, None)
 
 
-def test_a_newer_epoch_begins_anew() -> None:
+def test_a_newer_epoch_begins_again() -> None:
     verifications = Verifications()
     verifications.begin_verification(header(2), raises_epoch=False)
     guard = verifications.begin_verification(header(7, epoch=1), raises_epoch=False)

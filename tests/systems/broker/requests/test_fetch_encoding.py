@@ -177,7 +177,7 @@ def test_a_followers_request(
         assert written.body == with_kio(expected)
 
 
-def test_what_stays_in_files_is_the_same_answer(tmp_path: Path) -> None:
+def test_file_backed_response_is_identical(tmp_path: Path) -> None:
     disk = DirectoryDisk(tmp_path)
     disk.append("log", bytes(range(256)) * 4)
     fetched = FetchResult(

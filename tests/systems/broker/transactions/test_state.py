@@ -67,7 +67,7 @@ def test_init_takes_a_new_producer_id_when_epochs_run_out() -> None:
     assert (after.producer_id, after.producer_epoch, after.previous_producer_id) == (8, 0, 7)
 
 
-def test_who_continues_must_be_the_newest_producer() -> None:
+def test_only_the_newest_producer_continues() -> None:
     current = fresh(last_producer_epoch=2)
     assert state.assign_next_producer(current, timeout_ms=1, expected=(7, 3), now_ms=1).producer_epoch == 4
     retried = state.assign_next_producer(current, timeout_ms=1, expected=(7, 2), now_ms=1)
@@ -144,7 +144,7 @@ def test_version_2_fences_what_the_ended_transaction_left_in_the_network() -> No
             end(following, 3, commit=commit)
 
 
-def test_version_1_cannot_tell_a_delayed_request_from_the_next_one() -> None:
+def test_version_1_confuses_a_delayed_request_with_the_next() -> None:
     """Under transaction.version=1: the known anomaly, kept as it is."""
     done = completed(end(ongoing(), 3, commit=True, bump=False))
     assert done.producer_epoch == 3 and end(done, 3, commit=True, bump=False) is None

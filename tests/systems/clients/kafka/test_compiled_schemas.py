@@ -91,7 +91,7 @@ def test_bytes_and_values_are_those_of_aiokafka() -> None:
     assert compiled > 100
 
 
-def test_what_is_wrong_is_said_by_aiokafka() -> None:
+def test_errors_come_from_aiokafka() -> None:
     from aiokafka.protocol.metadata import MetadataResponse_v1 as Response
 
     rng = random.Random(2)

@@ -43,7 +43,7 @@ async def pair(sim: Simulated) -> dict[str, GroupMember]:
     return members
 
 
-def test_members_share_and_who_stays_inherits() -> None:
+def test_members_share_and_survivors_inherit() -> None:
     async def work(sim: Simulated) -> None:
         members = await pair(sim)
         first, second = members["k1"], members.pop("k2")

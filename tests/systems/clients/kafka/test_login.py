@@ -15,7 +15,7 @@ def written(tmp_path: Path, text: str) -> str:
     return str(tmp_path / "client.properties")
 
 
-def test_a_password_may_stand_in_the_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_password_from_the_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_PASSWORD", "s3cret=${x}")
     file = written(
         tmp_path,
@@ -30,7 +30,7 @@ def test_a_password_may_stand_in_the_environment(tmp_path: Path, monkeypatch: py
     }
 
 
-def test_what_java_calls_a_login_is_one(tmp_path: Path) -> None:
+def test_java_login_settings_are_accepted(tmp_path: Path) -> None:
     file = written(
         tmp_path,
         "security.protocol=SASL_PLAINTEXT\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \\\n"
@@ -62,7 +62,7 @@ def test_a_plain_cluster_needs_none() -> None:
         ("security.protocol=SSL\nssl.ca.location=/no/ca.pem", "/no/ca.pem: No such file"),
     ],
 )
-def test_what_cannot_be_used_is_told_in_a_line(tmp_path: Path, text: str, said: str) -> None:
+def test_unusable_login_is_a_one_line_error(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(UserError, match=said) as told:
         build_aiokafka_options(read_login_settings(written(tmp_path, text)))
     assert "\n" not in str(told.value)

@@ -40,7 +40,7 @@ def translated(error: Exception) -> BaseException:
         ConnectionAbortedError(),
     ],
 )
-def test_what_is_not_listed_is_unknown(error: Exception) -> None:
+def test_unlisted_error_is_indeterminate(error: Exception) -> None:
     """NOT_ENOUGH_REPLICAS too: an earlier attempt of the same batch may have been appended."""
     assert translated(error) is error
 
@@ -65,7 +65,7 @@ def test_a_refusal_before_any_effect_is_definite(error: Exception) -> None:
     assert isinstance(translated(error), DefiniteFailure)
 
 
-def test_what_ended_the_librarys_sender_counts_and_not_its_wrapping() -> None:
+def test_sender_error_is_unwrapped() -> None:
     wrapped = kafka.KafkaError("Unexpected error during batch delivery")
     wrapped.__cause__ = kafka.InvalidTxnState()
     assert isinstance(translated(wrapped), DefiniteFailure)
@@ -76,7 +76,7 @@ def test_an_assertion_of_the_library_is_not_ours() -> None:
     assert isinstance(translated(AssertionError("Invalid state transition")), ClientBroken)
 
 
-def test_what_was_never_handed_to_the_sender_is_definite() -> None:
+def test_unsent_request_is_a_definite_failure() -> None:
     assert isinstance(classify_error_before_send(kafka.KafkaTimeoutError()), DefiniteFailure)
     assert isinstance(classify_error_before_send(kafka.ProducerFenced()), Fenced)
 
@@ -107,11 +107,11 @@ def committed(*answers: Exception) -> BaseException:
     "first",
     [kafka.RequestTimedOutError(), kafka.KafkaConnectionError(), kafka.GroupCoordinatorNotAvailableError()],
 )
-def test_a_refusal_says_nothing_of_an_earlier_attempt_without_an_answer(first: Exception) -> None:
+def test_rejection_does_not_settle_an_earlier_attempt(first: Exception) -> None:
     assert isinstance(committed(first, kafka.IllegalGenerationError()), kafka.CommitFailedError)
 
 
-def test_a_refusal_is_definite_where_every_attempt_was_refused() -> None:
+def test_a_refusal_is_definite_where_every_attempt_was_rejected() -> None:
     assert isinstance(committed(kafka.IllegalGenerationError()), DefiniteFailure)
     assert isinstance(
         committed(kafka.GroupLoadInProgressError(), kafka.IllegalGenerationError()), DefiniteFailure

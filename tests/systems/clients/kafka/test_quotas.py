@@ -67,7 +67,7 @@ def throttled(running: Simulated) -> set[str]:
     return {event["client"] for event in running.events("client-throttled")}
 
 
-def test_nobody_is_limited_by_default() -> None:
+def test_no_limit_by_default() -> None:
     async def scenario(running: Simulated) -> float:
         return await produce(running, "k1")
 

@@ -218,7 +218,7 @@ def test_a_member_that_lost_its_partitions_cannot_commit_what_it_polled_before()
 
 @pytest.mark.long
 @VERSIONS
-def test_a_producer_that_is_silent_too_long_loses_its_transaction(version: int) -> None:
+def test_idle_producer_loses_its_transaction(version: int) -> None:
     async def work(sim: Simulated) -> list[str]:
         async def client() -> None:
             producer = sim.log().producer(transactional_id="t")
@@ -245,7 +245,7 @@ def test_a_producer_that_is_silent_too_long_loses_its_transaction(version: int) 
     assert values == ([] if version == 1 else ["y"])
 
 
-def test_a_refused_commit_is_definite() -> None:
+def test_a_rejected_commit_is_definite() -> None:
     """commit-retry-not-idempotent: the answer is lost, the retry is told that there was nothing to commit."""
 
     async def work(sim: Simulated) -> list[str]:

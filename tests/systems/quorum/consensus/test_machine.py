@@ -41,7 +41,7 @@ def test_stamps_decide_nothing_but_in_the_mistake(commands: tuple[Decide, ...], 
 
 
 @pytest.mark.parametrize("stamped", [False, True])
-def test_a_snapshot_says_all_that_the_log_said(stamped: bool) -> None:
+def test_snapshot_equals_the_log(stamped: bool) -> None:
     whole, taught = RangeMachine(stamped=stamped), RangeMachine(stamped=stamped)
     applied(whole, put(1, AHEAD))
     taught.restore(Snapshot(1, 1, whole.snapshot()))

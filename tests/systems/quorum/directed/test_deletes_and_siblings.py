@@ -117,7 +117,7 @@ async def written_between_purges(running: Simulated) -> Any:
 
 
 @pytest.mark.long
-def test_what_is_written_after_a_purge_is_later_than_a_tombstone_that_another_replica_still_has() -> None:
+def test_write_after_a_purge_is_newer_than_remaining_tombstones() -> None:
     assert simulate(written_between_purges, tombstone_gc="repair", **SHORT_GRACE) == "new"
 
 

@@ -21,7 +21,7 @@ CASES = [
 
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("entry", CASES)
-def test_the_mistake_is_named_and_its_absence_is_silent(entry: Entry) -> None:
+def test_bug_is_named_and_its_control_is_valid(entry: Entry) -> None:
     """What is under way when the schedule strikes differs from seed to seed: a few are tried."""
     for seed in range(SEEDS):
         wrong, right = (make_scripted_spec(entry, "quorum", seed, wrong=flag) for flag in (True, False))

@@ -60,7 +60,7 @@ async def refused(running: Simulated) -> list[bool | None]:
     return [(await running.change("leave", "n1")).verified]
 
 
-def test_nobody_leaves_where_every_node_is_needed() -> None:
+def test_needed_node_cannot_leave() -> None:
     assert simulate(refused, nodes=3) == [False]
 
 
@@ -147,7 +147,7 @@ async def behind(running: Simulated) -> tuple[list[Any], int]:
 
 
 @pytest.mark.long
-def test_whoever_is_behind_is_told_and_asks_again() -> None:
+def test_stale_node_is_redirected_and_retries() -> None:
     seen, _ = simulate(behind, spares=1)
     assert seen == KEYS
 
@@ -170,7 +170,7 @@ async def dies_while_it_joins(running: Simulated, *, wiped: bool) -> list[Any]:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3, first=1))
 @pytest.mark.parametrize("wiped", [False, True])
-def test_who_dies_while_it_joins_goes_on(wiped: bool, seed: int) -> None:
+def test_join_resumes_after_a_crash(wiped: bool, seed: int) -> None:
     assert simulate(lambda running: dies_while_it_joins(running, wiped=wiped), spares=1, seed=seed) == KEYS
 
 
@@ -218,5 +218,5 @@ async def left_and_another_lost(running: Simulated) -> list[Any]:
     return await found(running, "n1")
 
 
-def test_who_has_left_is_not_needed_for_consensus() -> None:
+def test_removed_node_is_not_needed_for_consensus() -> None:
     assert simulate(left_and_another_lost, profile="raft") == KEYS

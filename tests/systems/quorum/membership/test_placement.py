@@ -91,7 +91,7 @@ def test_at_most_one_owner_of_a_key_is_another_one(change: Change) -> None:
         assert len(set(after.get_read_replicas(key)) - set(before.get_read_replicas(key))) <= 1
 
 
-def test_who_takes_a_place_takes_its_keys_and_nothing_else() -> None:
+def test_replacement_takes_only_the_replaced_keys() -> None:
     before, _, _, after = (placed(state) for state in steps(5, Change("replace", "n9", "n2")))
     for key in KEYS:
         assert after.get_read_replicas(key) == tuple(
@@ -110,7 +110,7 @@ def test_a_lost_disk_does_not_count_until_it_was_handed_its_ranges() -> None:
     assert is_membership_change_applied(last, Change("rebuild", "n2"), 77)
 
 
-def test_a_change_taken_back_or_begun_anew_has_an_epoch_of_its_own() -> None:
+def test_a_change_taken_back_or_begun_again_has_an_epoch_of_its_own() -> None:
     first, second, *_ = steps(4, Change("join", "n9"))
     assert abort_membership_change(second).epoch == second.epoch + 1
     assert abort_membership_change(second).members == first.members
@@ -127,7 +127,7 @@ def test_a_change_taken_back_or_begun_anew_has_an_epoch_of_its_own() -> None:
         (Change("replace", "n1", "n2"), "already"),
     ],
 )
-def test_a_change_that_makes_no_sense_is_refused(change: Change, reason: str) -> None:
+def test_a_change_that_makes_no_sense_is_rejected(change: Change, reason: str) -> None:
     with pytest.raises(Refused, match=reason):
         begin_membership_change(create_initial_ring({"n1": 1.0, "n2": 1.0, "n3": 1.0}), change, 1, copies=N)
 

@@ -123,6 +123,6 @@ def test_empty_lines_and_empty_arrays_are_no_requests() -> None:
         (b"x" * (MAX_LINE + 1), "too big inline request"),
     ],
 )
-def test_what_cannot_be_followed_is_an_error_that_says_why(sent: bytes, said: str) -> None:
+def test_malformed_input_is_an_error_with_a_reason(sent: bytes, said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
         Parser().feed_requests(sent)

@@ -1,0 +1,27 @@
+"""A seed gives the same simulated run throughout a release series."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+import series
+
+ADVICE = "raise SERIES in src/version.py, reinstall, and run `python tests/compatibility/series.py record`"
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    "numbers",
+    [
+        pytest.param([0, 24], id="sample"),
+        pytest.param(range(len(series.RUNS)), id="all", marks=pytest.mark.long),
+    ],
+)
+def test_runs_are_unchanged(numbers):
+    recorded = json.loads(series.RECORD.read_text())
+    assert recorded["series"] == series.get_series(), ADVICE
+    if recorded["environment"] != series.get_environment():
+        pytest.skip(f"seeds give the recorded runs only with {recorded['environment']}")
+    output = subprocess.check_output([sys.executable, series.__file__, "print", *map(str, numbers)])
+    assert json.loads(output) == {series.RUNS[n]: recorded["runs"][series.RUNS[n]] for n in numbers}, ADVICE
