@@ -43,7 +43,7 @@ EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: U
     cls=SectionedCommand,
     sections={
         "Running cluster": "--bootstrap --login --snapshot",
-        "Files": "--dry-run --role --format --client --topic --brokers --kafka-version --service --profile --var --set --ignore",
+        "Files": "--dry-run --show-settings --role --format --client --topic --brokers --kafka-version --service --profile --var --set --ignore",
         "Experiments": "--tolerate --accept --only --no-fixes --system --on --seeds --seed --cores",
     },
 )
