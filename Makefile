@@ -57,11 +57,11 @@ check: $(VENV)/installed
 # One test at a time. Two clusters of Java or Erlang servers would starve each other into timeouts, and the
 # tests of Docker and of `chaos doctor --clean` would see or remove each other's resources.
 test-heavy: $(VENV)/installed
-	$(PYTEST) -m "real and heavy and not campaign"
+	$(PYTEST) --timeout 600 -m "real and heavy and not campaign"
 
 # The tests of a file stay in one worker, because they share its servers.
 test-real: $(VENV)/installed
-	$(PYTEST) -n 2 --dist loadfile -m "real and not heavy and not campaign"
+	$(PYTEST) -n 2 --dist loadfile --timeout 600 -m "real and not heavy and not campaign"
 
 # These tests only compute, so they get the CPU time that the real servers leave.
 test-long: $(VENV)/installed

@@ -42,7 +42,7 @@ def test_the_clock_of_an_external_program_jumps_and_is_set_right(tmp_path: Path,
         ],
         capture_output=True,
         text=True,
-        timeout=200,
+        timeout=500,  # the first run builds an image with PostgreSQL
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
