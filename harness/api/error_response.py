@@ -35,7 +35,7 @@ class Interceptor(Protocol):
 
 
 class ErrorInjector(Protocol):
-    """What a system knows about the errors of its protocol."""
+    """Describes the errors of a system's protocol."""
 
     def validate(self, request: str, error: str, when: str) -> None:
         """Raise `UserError` unless the server can give such a response."""

@@ -75,7 +75,7 @@ class Configuration:
 
 
 class Guarantees:
-    """What a configuration guarantees, and which anomalies it permits."""
+    """The guarantees of a configuration, and the anomalies that it permits."""
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         """Return a one-line description of what this configuration does and does not guarantee."""

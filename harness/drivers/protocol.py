@@ -53,7 +53,7 @@ class Event(msgspec.Struct, tag_field="event", kw_only=True):
 
 
 class Declaration(msgspec.Struct, frozen=True):
-    """What a driver supports. `library` and `version` name the library under test in reports."""
+    """The capabilities of a driver. `library` and `version` name the library under test in reports."""
 
     protocol: int
     capabilities: frozenset[str]

@@ -1,4 +1,4 @@
-"""What a Compose service's image, command and mounts imply for Kafka, besides its variables."""
+"""Reads the Kafka settings that a Compose service's image, command and mounts imply."""
 
 from __future__ import annotations
 

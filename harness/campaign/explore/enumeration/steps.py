@@ -77,7 +77,7 @@ Steps = tuple[Step, ...]
 
 
 class Repertoire(NamedTuple):
-    """What the search may do to one cluster."""
+    """The steps that the search may take on one cluster."""
 
     nodes: int
     primitives: tuple[Step, ...]
