@@ -181,8 +181,8 @@ def describe_verdict(result: AuditResult) -> str:
         answer = "; ".join(_list_doubts(result, tolerated))
     elif tolerated:
         answer = "no acknowledged data was lost under the failures that must be tolerated"
-        if result.configuration and not result.configuration.has_producer:
-            answer += f", if the producers use acks={result.configuration.chaos_settings['acks']}"
+        if result.configuration and result.configuration.conditions:
+            answer += f", if {' and '.join(result.configuration.conditions)}"
     else:
         answer = "no failure that must be tolerated was tested"
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:
@@ -267,7 +267,7 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
     for text in fix.requirements:
         # A risk that the result already describes is not described again.
         described = next((risk.problem for risk in result.risks if risk.problem in text), None)
-        facts.append(text.partition(described)[0].rstrip() if described else text)
+        facts.append(f"{text.partition(described)[0].rstrip(': ')} (see Risks)." if described else text)
     by_part: dict[str, list[str]] = {}
     for name, part in fix.parts.items():
         if part != fix.change:

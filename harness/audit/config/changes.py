@@ -16,11 +16,12 @@ from .defaults import (
     ELR,
     MIN_ISR,
     REPLICATION,
+    TRANSACTIONS_MIN_ISR,
     UNSUPPORTED,
     Rule,
     find_any_definition,
 )
-from .document import INTERNAL_TOPICS, Document, Entry, Level, Slot, component_of_role
+from .document import INTERNAL_TOPICS, TRANSACTIONS_TOPIC, Document, Entry, Level, Slot, component_of_role
 from .files import Files, read_and_parse_config_files
 from .model import Change, ReadOptions
 from .precedence import Precedence
@@ -129,6 +130,8 @@ def _change_setting_in_files(
     has_cluster_value = rule.name == MIN_ISR and not files.explain_missing_elr()
     if rule.name == REPLICATION or rule.name in _INTERNAL:
         notes.append(_REASSIGN)
+    elif rule.name == TRANSACTIONS_MIN_ISR:
+        commands.append(format_config_command("topics", [TRANSACTIONS_TOPIC], MIN_ISR, value))
     elif target and target.role == "topic":
         if form == "describe":
             commands.append(format_config_command("topics", topics, name, value))
@@ -153,6 +156,8 @@ def _advise_change(
     commands, notes = result.commands[report.path], result.notes[report.path]
     if rule.name in _INTERNAL:
         topics = [_INTERNAL[rule.name]] if _INTERNAL[rule.name] in report.partitions else []
+    elif rule.name == TRANSACTIONS_MIN_ISR:
+        topics = [TRANSACTIONS_TOPIC] if TRANSACTIONS_TOPIC in report.partitions else []
     if report.format == "log" or not topics:
         owner = (
             "every broker and controller, and restart them"
@@ -174,7 +179,8 @@ def _advise_change(
             else _REASSIGN
         )
     else:
-        commands.append(format_config_command("topics", topics, rule.topic_name or rule.name, value))
+        name = MIN_ISR if rule.name == TRANSACTIONS_MIN_ISR else rule.topic_name or rule.name
+        commands.append(format_config_command("topics", topics, name, value))
 
 
 def _choose_where_to_add_setting(

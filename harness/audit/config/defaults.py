@@ -62,6 +62,8 @@ AUTO_COMMIT, OFFSET_STORE, OFFSET_RESET = (
 OFFSETS_REPLICATION = "offsets.topic.replication.factor"
 TRANSACTIONS_REPLICATION = "transaction.state.log.replication.factor"
 RETENTION_MS, RETENTION_BYTES, LOG_DIRS = "log.retention.ms", "log.retention.bytes", "log.dirs"
+METADATA_DIR, DEFAULT_LOG_DIR = "metadata.log.dir", "/tmp/kafka-logs"
+VOTERS, TRANSACTIONS_MIN_ISR = "controller.quorum.voters", "transaction.state.log.min.isr"
 GROUP_TIMEOUTS_MS = {
     "session.timeout.ms": 1_500,
     "heartbeat.interval.ms": 300,
@@ -91,9 +93,10 @@ _RULES = (
     Rule("broker", RETENTION_BYTES, "-1", "context", minimum=-(2**63), topic_name="retention.bytes"),
     Rule("broker", "log.cleanup.policy", "delete", "context", minimum=None, topic_name="cleanup.policy"),
     Rule("broker", TRANSACTIONS_REPLICATION, "3", "context", minimum=1),
+    Rule("broker", TRANSACTIONS_MIN_ISR, "2", "context", minimum=1),
     Rule("broker", LOG_DIRS, "", "context", minimum=None),
     Rule("broker", "process.roles", "", "context", minimum=None),
-    Rule("broker", "controller.quorum.voters", "", "context", minimum=None),
+    Rule("broker", VOTERS, "", "context", minimum=None),
     Rule("producer", "acks", "all", "safety", ("0", "1", "all")),
     Rule("producer", "enable.idempotence", "true", "safety", BOOLEAN),
     Rule("producer", "retries", MAX_INT, "safety"),

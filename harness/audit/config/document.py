@@ -133,6 +133,25 @@ class Gap:
     only_weakens: bool = False
 
 
+class Mount(NamedTuple):
+    source: str
+    """Empty for an anonymous volume and for a tmpfs."""
+    target: str
+    origin: Origin
+    is_tmpfs: bool = False
+
+
+class Container(NamedTuple):
+    """A Kafka node in a Compose file."""
+
+    name: str
+    origin: Origin
+    default_directory: str
+    """The `log.dirs` that its image sets, if it sets any."""
+    mounts: Sequence[Mount]
+    entries: Sequence[Entry]
+
+
 @dataclass(frozen=True)
 class Controller:
     """The settings of a node that is only a controller."""
@@ -197,6 +216,7 @@ class Document:
     gaps: list[Gap] = field(default_factory=list)
     risks: list[Risk] = field(default_factory=list)
     controllers: list[Controller] = field(default_factory=list)
+    containers: list[Container] = field(default_factory=list)
     partitions: dict[str, list[PartitionState]] = field(default_factory=dict)
     clients: list[LoggedClient] = field(default_factory=list)
     sections: list[SpringSection] = field(default_factory=list)
@@ -217,7 +237,13 @@ class Document:
 
     def add_version_gap(self, origin: Origin, problem: str) -> None:
         self.gaps.append(
-            Gap(origin, problem, "pass --kafka-version X.Y", {"eligible.leader.replicas.version": ()})
+            Gap(
+                origin,
+                problem,
+                "pass --kafka-version X.Y",
+                {"eligible.leader.replicas.version": ()},
+                only_weakens=True,
+            )
         )
 
     @property

@@ -11,7 +11,7 @@ from .defaults import CLIENT_LABELS, ELR, find_any_definition
 from .document import Component, Document, Entry, Level, Slot, component_of_role
 from .effective import prefer_effective_settings
 from .formats.detection import load_input, read_detected_format
-from .formats.nodes import parse_kafka_version
+from .formats.nodes import is_apache_version, parse_kafka_version
 from .formats.spring_profiles import apply_profiles
 from .model import Client, Origin, ReadOptions, Role
 from .names import accepting_roles, list_setting_names_for_role, load_known_setting_names
@@ -51,25 +51,41 @@ class Files:
         return self.sources[path]
 
     def has_consumer(self) -> bool:
-        """Return True if an input configures a consumer, and not just a client in general."""
-        shared = list_setting_names_for_role("producer")
+        return self._has_client("consumer")
+
+    def has_producer(self) -> bool:
+        return self._has_client("producer")
+
+    def _has_client(self, role: Role) -> bool:
         return (
-            "consumer" in self.effective
-            or any(document.roles == ("consumer",) for document in self.documents)
-            or any(
-                entry.role == "consumer"
-                and not entry.ignored
-                and entry.name not in shared
-                and entry.name in list_setting_names_for_role("consumer")
+            role in self.effective
+            or any(document.roles == (role,) for document in self.documents)
+            or self.find_client_setting(role) is not None
+        )
+
+    def find_client_setting(self, role: Role) -> Entry | None:
+        """Return a setting that configures a producer or a consumer (`role`), and not just a client in general."""
+        shared = list_setting_names_for_role("producer" if role == "consumer" else "consumer")
+        dedicated = {document.path for document in self.documents if document.roles == (role,)}
+        return next(
+            (
+                entry
                 for entry in self.list_setting_assignments()
-            )
+                if entry.role == role
+                and not entry.ignored
+                and (entry.name not in shared or entry.origin.file in dedicated)
+                and entry.name in list_setting_names_for_role(role)
+            ),
+            None,
         )
 
     def find_version(self) -> tuple[tuple[int, int], Origin] | None:
         """Return the oldest version of Kafka that the inputs name, or the version that the user gave."""
         if (given := self.options.kafka_version) is not None:
-            if (version := parse_kafka_version(given)) is None:
-                raise UserError(f"--kafka-version {given}: expected a version of Apache Kafka, such as 3.9")
+            if (version := parse_kafka_version(given)) is None or not is_apache_version(version):
+                raise UserError(
+                    f"--kafka-version {given}: expected a version of Apache Kafka, such as 3.9 (which Confluent Platform 7.9 has)"
+                )
             return version, Origin(source="--kafka-version")
         found = [document.version for document in self.documents if document.version]
         # A protocol version is a lower bound, so it counts only if nothing names the release.
@@ -79,6 +95,7 @@ class Files:
             if entry.name in _OLD_VERSION_SETTINGS
             and not entry.ignored
             and (version := parse_kafka_version(entry.value.strip()))
+            and is_apache_version(version)
         ]
         return min(found or protocols, key=lambda pair: pair[0], default=None)
 
@@ -104,7 +121,8 @@ class Files:
         if ELR in self.options.overrides:
             return "--set turns them off" if self.options.overrides[ELR].strip() == "0" else None
         version = self.find_version()
-        for document in self.documents:
+        # A snapshot is more recent than any log.
+        for document in sorted(self.documents, key=lambda each: each.format != "snapshot"):
             if document.has_elr is not None:
                 release = f" on Kafka {version[0][0]}.{version[0][1]}" if version else ""
                 return None if document.has_elr else f"{document.path} reports the feature level 0{release}"

@@ -37,6 +37,7 @@ _CONTEXT_NOTES = {
     "log.dirs": "a temporary directory is the risk temporary-log-directory",
     "process.roles": "the audit uses this setting only to count the nodes",
     "controller.quorum.voters": "the audit uses this setting only to count the nodes",
+    "transaction.state.log.min.isr": "the value 1 is the risk transaction-log-replication",
     "transactional.id": "this setting turns on idempotence",
     "offsets.topic.replication.factor": "one replica is tested as the risk offsets-replication",
     "transaction.state.log.replication.factor": "one replica is tested as the risk transaction-log-replication",

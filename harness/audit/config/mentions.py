@@ -22,6 +22,7 @@ from .defaults import (
     RETENTION_BYTES,
     RETENTION_MS,
     RULES,
+    TRANSACTIONS_MIN_ISR,
     TRANSACTIONS_REPLICATION,
     UNCLEAN,
     find_any_definition,
@@ -36,11 +37,12 @@ from .source import Source
 from .values import parse_kafka_setting_value
 
 _WORDS = {
-    "acks": "acks?",
+    "acks": "ack(?:s|nowledge?ments?)?",
     OFFSETS_REPLICATION: "offsets topic replication factor",
     TRANSACTIONS_REPLICATION: "transaction state log replication factor",
-    MIN_ISR: "min(?:imum)? (?:in sync replicas?|isr)",
-    REPLICATION: r"replica(?:tion)? (?:factor|count|assignment)|(?<!auto.)create topics|(?<=[._-])replicas|^\s*factor",
+    TRANSACTIONS_MIN_ISR: "transaction state log min isr",
+    MIN_ISR: "min(?:imum)? (?:in sync(?: replicas?)?|isr)",
+    REPLICATION: r"replica(?:tion)? (?:factor|count|assignment)|(?<!auto.)create topics|(?<=[._-])replicas|^\s*factor|replication|rf",
     UNCLEAN: "unclean leader election(?: enabled?)?",
     FLUSH: "flush (?:interval )?messages",
     AUTO_COMMIT: "auto commit(?: enabled?| offsets?)?",
@@ -53,8 +55,13 @@ _WORDS = {
 """The words for each setting. A space stands for any separator, or for none."""
 _SETTINGS = list(_WORDS)
 _MENTION = re.compile(
-    rf"(?<![a-z0-9])(?:{'|'.join(f'({words})' for words in _WORDS.values()).replace(' ', '[._-]?')})(?![\w.-])"
+    rf"(?<![a-z0-9])(?:{'|'.join(f'({words})' for words in _WORDS.values()).replace(' ', '[._-]?')})"
+    r"(?:[._-](?:config|mode|level|value|default|policy|strategy|setting|num|number))?(?![\w.-])"
 )
+_AMBIGUOUS = re.compile(
+    r"(?:ack|acknowledg\w+|replication|rf)(?![._-]?(?:factor|count|assignment))(?:$|[._-])"
+)
+"""Words that also have other meanings, and that count only with a value that the setting can have."""
 _VALUE = re.compile(r"""["'\]]*(?:\s*[:=,]\s*|\s+)["']?([^\s"',;}\]\\]*)""")
 _NOT_SETTINGS = re.compile(r"^\s*[#!].*|\s#.*|synonyms=\{.*")
 _REFERENCE = re.compile(r"\$\{[^{}]*\}|\$\w+")
@@ -99,7 +106,7 @@ def _find_in_line(
         parsed = parse_kafka_setting_value(RULES[name], name, written, "java") if written.strip("$") else None
         key = _find_key(line, mention)
         is_default = name in (REPLICATION, OFFSETS_REPLICATION) and written == "-1"
-        if is_default or key in variables or (parsed is None and mention[0] == "ack"):
+        if is_default or key in variables or (parsed is None and _AMBIGUOUS.match(mention[0])):
             continue
         setting = RULES[name].setting_name_in_chaos or name
         shown = "VALUE" if parsed is None or name == LOG_DIRS else parsed

@@ -185,6 +185,8 @@ class Configuration(msgspec.Struct, frozen=True):
     """Whether the cluster has, or can enable, eligible leader replicas."""
     has_producer: bool = True
     """False if no input configures a producer, so that the client's defaults are assumed."""
+    conditions: tuple[str, ...] = ()
+    """What no input shows and a `valid` verdict depends on, as clauses such as "the producers use acks=all"."""
     unresolved: tuple[Unresolved, ...] = ()
     risks: tuple[Risk, ...] = ()
     topic_groups: tuple[tuple[str, ...], ...] = ()

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from ...api.errors import UserError, make_unknown_name_error
 from .defaults import (
@@ -166,8 +168,12 @@ class Precedence:
         if topic not in self._durability:
             resolution = Resolution(self.files, topic)
 
+            inherited = []
+
             def resolve(name: str) -> str:
-                return self._resolve_effective_value(RULES[name], resolution).text
+                value = self._resolve_effective_value(RULES[name], resolution)
+                inherited.append(value.entry is None or value.entry.level < Level.TOPIC)
+                return value.text
 
             replicas, min_isr, clean, flushes, *retains = (
                 rank(name, resolve(name))
@@ -188,13 +194,55 @@ class Precedence:
                 flushes,
                 keeps_records,
                 not is_shrunk,
+                # The first topic stands for its group, so the same settings must be open to doubt in all of them.
+                not any(gap.origin in self._list_topic_origins(topic) for gap in resolution.gaps),
+                *(not each for each in inherited[:3]),
             )
         return self._durability[topic]
+
+    def _list_topic_origins(self, topic: str) -> list[Origin]:
+        return [entry.origin for rule in RULES.values() for entry in self._entries.get((rule, topic), ())]
+
+    def _find_rival_assignments(self, resolution: Resolution) -> Iterator[Gap]:
+        """Yield a gap for each safety setting that only the order of the inputs overrides. Kafka does not merge files,
+        so two of them can just as well configure two brokers or two applications.
+        """
+        formats = {document.path: document.format for document in self.files.documents}
+        for name in (name for name in RULES if name in SCALES):
+            rule, winner = RULES[name], resolution.values[name].entry
+            if winner is None or winner.origin.file is None:
+                continue
+            for entry in self._entries.get((rule, winner.topic), ()):
+                paths = entry.origin.file or "", winner.origin.file
+                kinds = {formats.get(path, "compose") for path in paths}
+                is_layered = kinds == {"compose"} or (
+                    kinds == {"spring"} and Path(paths[0]).parent == Path(paths[1]).parent
+                )
+                if (
+                    paths[0] == paths[1]
+                    or is_layered
+                    or (entry.level, entry.node) != (winner.level, winner.node)
+                ):
+                    continue
+                text = expand_placeholders(entry.value, {**entry.variables, **self.files.options.variables})[
+                    0
+                ]
+                value = parse_kafka_setting_value(rule, entry.name, text, self.files.clients[rule.component])
+                yield Gap(
+                    entry.origin,
+                    f"{winner.origin} overrides {name} only because that file was passed later",
+                    "audit the files separately if they configure different programs",
+                    {name: (value,) if value else ()},
+                    is_beyond_broker=True,
+                    may_override_topic=True,
+                    only_weakens=True,
+                )
 
     def resolve(self, topic: str | None) -> Resolution:
         resolution = Resolution(self.files, topic)
         for name, rule in RULES.items():
             resolution.values[name] = self._resolve_effective_value(rule, resolution)
+        resolution.gaps += self._find_rival_assignments(resolution)
         return resolution
 
     def _resolve_effective_value(self, rule: Rule, resolution: Resolution) -> Value:
@@ -232,11 +280,16 @@ class Precedence:
             text = convert_spring_value(replace(entry, value=text))
         value = parse_kafka_setting_value(rule, entry.name, text, client)
         if value is not None:
-            if defaulted and rule.name in SCALES and entry.spelling.startswith("spring."):
-                # Spring's placeholders exist for the deployment to fill, whereas a Compose file is the deployment.
-                problem = f"the variable {defaulted[0]} can replace this default of {rule.name}"
-                option = f"pass --var {defaulted[0]}=VALUE, or the application's startup log"
-                resolution.gaps.append(Gap(entry.origin, problem, option, {rule.name: ()}, only_weakens=True))
+            # A placeholder inside a list of directories or voters changes neither their root nor their number.
+            is_open = (
+                bool(defaulted)
+                if rule.minimum is not None
+                else any(map(has_placeholder, (each.strip()[:2] for each in entry.value.split(","))))
+                and bool(defaulted or has_placeholder(text))
+            )
+            if is_open and rule.name in SCALES:
+                variable = defaulted[0] if defaulted else find_first_referenced_variable(text)
+                _add_placeholder_gap(resolution, rule, entry, variable)
             elif defaulted and rule.minimum is not None:
                 resolution.assumptions.append(
                     f"{defaulted[0]} is not set, so {rule.name} is {value}, the default in {entry.origin} (pass --var to set the variable)."
@@ -252,6 +305,8 @@ class Precedence:
             problem, fix = f"{entry.spelling} has an unresolved placeholder", f"pass {option}"
             if rule.use == "safety":
                 raise UserError(f"{entry.origin}: {problem}: {fix}")
+            if rule.name in SCALES:
+                _add_placeholder_gap(resolution, rule, entry, variable)
         elif is_untestable(rule, text):
             problem, fix = f"chaos does not model this value of {entry.spelling}", "choose another with --set"
         else:
@@ -263,3 +318,18 @@ class Precedence:
         resolution.unusable[entry] = problem
         resolution.warnings.append(f"{entry.origin}: {problem}, so the audit uses {default.text}: {fix}")
         return default
+
+
+def _add_placeholder_gap(resolution: Resolution, rule: Rule, entry: Entry, variable: str | None) -> None:
+    # A default that loses data is a loss in the file as it stands, so only weaker values count.
+    resolution.gaps.append(
+        Gap(
+            entry.origin,
+            f"{rule.name} depends on {f'the variable {variable}' if variable else 'a placeholder'}, which no input sets",
+            f"pass {f'--var {variable}' if variable else f'--set {rule.name}'}=VALUE, or a startup log",
+            {rule.name: ()},
+            is_beyond_broker=True,
+            may_override_topic=True,
+            only_weakens=True,
+        )
+    )

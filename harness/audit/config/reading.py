@@ -61,11 +61,26 @@ def build_configuration(files: Files) -> Configuration:
         consumer_client=consumer,
         kafka_version=".".join(map(str, version[0])) if version else None,
         supports_elr=cluster.supports_elr,
-        has_producer=any(entry.role == "producer" for entry in files.list_setting_assignments()),
+        has_producer=files.has_producer(),
+        conditions=tuple(_list_conditions(resolution, cluster)),
         unresolved=tuple(list_unresolved(resolution, current)),
         risks=tuple(list_risks(resolution, cluster, current)),
         topic_groups=tuple(map(tuple, precedence.group_topics(resolution.topic))),
     )
+
+
+def _list_conditions(resolution: Resolution, cluster: Cluster) -> Iterator[str]:
+    files = resolution.files
+    if not files.has_producer():
+        yield f"the producers use acks={resolution.values['acks'].text}"
+    if not any("topic" in document.roles for document in files.documents):
+        yield "the topics have no weaker settings of their own"
+    if not cluster.without_elr and _assumes_elr(files) and files.find_version():
+        yield "the cluster was not upgraded with eligible leader replicas left off"
+
+
+def _assumes_elr(files: Files) -> bool:
+    return ELR not in files.options.overrides and all(each.has_elr is None for each in files.documents)
 
 
 def _list_audit_assumptions(
@@ -83,7 +98,7 @@ def _list_audit_assumptions(
         )
     elif resolution.topic is not None:
         yield f"The table is for the topic {resolution.topic} (--topic selects another)."
-    if not any(entry.role == "producer" for entry in files.list_setting_assignments()):
+    if not files.has_producer():
         yield f"No input configures a producer, so it has the default acks={resolution.values['acks'].text} (pass its file or its startup log)."
     if not files.has_consumer():
         yield (
@@ -92,17 +107,16 @@ def _list_audit_assumptions(
         )
     if cluster.without_elr:
         yield f"Eligible leader replicas are off: {cluster.without_elr}. To test with them, pass --set {ELR}=1."
-    elif ELR not in files.options.overrides and "topic" not in files.effective:
-        version = files.find_version()
-        release = (
-            f"{version[0][0]}.{version[0][1]} ({version[1]})"
-            if version
-            else f"{KAFKA_VERSION} (for another version, pass --kafka-version)"
-        )
+    elif _assumes_elr(files) and (version := files.find_version()):
         yield (
-            f"The cluster was created with Kafka {release}, so eligible leader replicas are on. If it was upgraded from an "
-            f"older version and still has them off, pass --set {ELR}=0."
+            f"The cluster was created with Kafka {version[0][0]}.{version[0][1]} ({version[1]}), so eligible leader replicas "
+            f"are on. If it was upgraded from an older version and still has them off, pass --set {ELR}=0."
         )
+    elif _assumes_elr(files):
+        yield f"The table is for Kafka {KAFKA_VERSION} with eligible leader replicas (for another version, pass --kafka-version)."
+    has_disks = any(each.containers or each.format == "strimzi" for each in files.documents)
+    if not has_disks and "topic" not in files.effective:
+        yield "The inputs do not show the brokers' disks. The audit assumes persistent disks that fail independently."
     for document in files.documents:
         yield from document.assumptions
     yield from resolution.assumptions

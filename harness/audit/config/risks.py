@@ -17,13 +17,16 @@ from .defaults import (
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
+    TRANSACTIONS_MIN_ISR,
     TRANSACTIONS_REPLICATION,
     UNCLEAN,
+    VOTERS,
 )
 from .document import TRANSACTIONS_TOPIC
 from .model import Origin, Risk, RiskName
 from .precedence import Resolution
-from .strength import rank
+from .storage import find_storage_risks
+from .strength import SCALES, rank
 
 LAST_REPLICA_LIMIT = (
     "Without eligible leader replicas, even 3 replicas with min.insync.replicas=2 and acks=all have a known limit "
@@ -46,7 +49,11 @@ def list_risks(resolution: Resolution, cluster: Cluster, current: Mapping[str, s
         if name not in names:
             raise make_unknown_name_error("risk", name, names)
     found: dict[str, Risk] = {}
-    for risk in (*_find_in_documents(resolution), *_find_in_settings(resolution, cluster, current)):
+    for risk in (
+        *_find_in_documents(resolution),
+        *find_storage_risks(resolution),
+        *_find_in_settings(resolution, cluster, current),
+    ):
         found.setdefault(risk.name, replace(risk, accepted=risk.name in accepted))
     return list(found.values())
 
@@ -90,7 +97,18 @@ def _find_in_settings(resolution: Resolution, cluster: Cluster, current: Mapping
             values[TRANSACTIONS_REPLICATION].origin,
             "the transaction log has one replica, so one lost disk can leave a committed transaction unfinished",
             f"Give {TRANSACTIONS_TOPIC} {replicas} replicas",
-            {TRANSACTIONS_REPLICATION: replicas},
+            {
+                TRANSACTIONS_REPLICATION: replicas,
+                **({TRANSACTIONS_MIN_ISR: "2"} if is_weak(TRANSACTIONS_MIN_ISR) else {}),
+            },
+        )
+    if cluster.brokers > 1 and uses_transactions and is_weak(TRANSACTIONS_MIN_ISR):
+        yield Risk(
+            RiskName.TRANSACTION_LOG_REPLICATION,
+            values[TRANSACTIONS_MIN_ISR].origin,
+            "the transaction log accepts a commit on one replica, so one lost disk can leave a committed transaction unfinished",
+            f"Set {TRANSACTIONS_MIN_ISR}=2, and min.insync.replicas=2 on {TRANSACTIONS_TOPIC} if it exists",
+            {TRANSACTIONS_MIN_ISR: "2"},
         )
     if cluster.brokers > 1 and cluster.controllers == 1:
         yield Risk(
@@ -123,13 +141,6 @@ def _find_in_settings(resolution: Resolution, cluster: Cluster, current: Mapping
             f"Set {UNCLEAN}=false",
             {UNCLEAN: "false"},
         )
-    if is_weak(LOG_DIRS):
-        yield Risk(
-            RiskName.TEMPORARY_LOG_DIRECTORY,
-            values[LOG_DIRS].origin,
-            "the log is in a temporary directory, which a reboot, a cleanup job or a new container can erase",
-            "Move log.dirs to a persistent disk",
-        )
     for name, unit in ((RETENTION_MS, "ms"), (RETENTION_BYTES, "bytes per partition")):
         if is_weak(name):
             yield Risk(
@@ -145,6 +156,10 @@ def list_current_values(resolution: Resolution, cluster: Cluster) -> dict[str, s
     files = resolution.files
     current = {name: value.text for name, value in resolution.values.items()}
     current[ELR] = "0" if cluster.without_elr else "1"
+    # Whether a directory is safe depends on the mounts, so an unresolved one always counts.
+    current[LOG_DIRS] = ""
+    if 1 in (cluster.brokers, cluster.controllers):
+        current[VOTERS] = SCALES[VOTERS].weakest
     if not files.has_consumer():
         current[OFFSET_RESET] = "earliest"
     if "delete" not in current["log.cleanup.policy"]:

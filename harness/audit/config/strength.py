@@ -19,8 +19,10 @@ from .defaults import (
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
+    TRANSACTIONS_MIN_ISR,
     TRANSACTIONS_REPLICATION,
     UNCLEAN,
+    VOTERS,
 )
 
 SHORT_RETENTION_MS, SMALL_RETENTION_BYTES = 3_600_000, 100_000_000
@@ -49,6 +51,8 @@ SCALES: Mapping[str, Scale] = {
     OFFSET_RESET: Scale("latest", "earliest", lambda value: value != "latest"),
     OFFSETS_REPLICATION: Scale("1", "3", lambda value: int(value) > 1),
     TRANSACTIONS_REPLICATION: Scale("1", "3", lambda value: int(value) > 1),
+    TRANSACTIONS_MIN_ISR: Scale("1", "2", lambda value: int(value) > 1),
+    VOTERS: Scale("1@controller", "", lambda value: value.count("@") != 1),
     RETENTION_MS: Scale("0", "-1", lambda value: not 0 <= int(value) < SHORT_RETENTION_MS),
     RETENTION_BYTES: Scale("0", "-1", lambda value: not 0 <= int(value) < SMALL_RETENTION_BYTES),
     LOG_DIRS: Scale("/tmp", "", lambda value: not _TEMPORARY.search(value)),

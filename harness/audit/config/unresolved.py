@@ -2,17 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 
 from ...api.errors import UserError
-from .defaults import ELR, LOG_DIRS, MIN_ISR, OFFSET_RESET, REPLICATION, RULES, TRANSACTIONS_REPLICATION
+from .defaults import (
+    ELR,
+    LOG_DIRS,
+    OFFSET_RESET,
+    OFFSETS_REPLICATION,
+    RETENTION_BYTES,
+    RETENTION_MS,
+    RULES,
+    TRANSACTIONS_MIN_ISR,
+    TRANSACTIONS_REPLICATION,
+    VOTERS,
+)
 from .document import Gap, Level
 from .mentions import find_unread_mentions
-from .model import Origin, Unresolved
+from .missing_inputs import find_missing_inputs
+from .model import Origin, RiskName, Unresolved
 from .precedence import Resolution
 from .strength import SCALES, rank
+
+_RISKS = {
+    LOG_DIRS: RiskName.TEMPORARY_LOG_DIRECTORY,
+    OFFSET_RESET: RiskName.OFFSET_RESET,
+    OFFSETS_REPLICATION: RiskName.OFFSETS_REPLICATION,
+    RETENTION_BYTES: RiskName.SHORT_RETENTION,
+    RETENTION_MS: RiskName.SHORT_RETENTION,
+    TRANSACTIONS_MIN_ISR: RiskName.TRANSACTION_LOG_REPLICATION,
+    TRANSACTIONS_REPLICATION: RiskName.TRANSACTION_LOG_REPLICATION,
+    VOTERS: RiskName.SINGLE_CONTROLLER,
+}
+"""The settings that matter only for one risk, so that accepting the risk settles them."""
 
 
 def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[Unresolved]:
@@ -24,7 +48,7 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
         *(gap for document in files.documents for gap in document.gaps),
         *resolution.gaps,
         *find_unread_mentions(files),
-        *_find_missing_sources(resolution),
+        *find_missing_inputs(resolution),
     ]
     ignored = set()
     known = {
@@ -59,12 +83,13 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
 def _is_settled(name: str, gap: Gap, resolution: Resolution) -> bool:
     files = resolution.files
     if name == ELR:
-        return (
-            ELR in files.options.overrides
-            or files.find_version() is not None
-            or files.find_zookeeper() is not None
-        )
-    if name == TRANSACTIONS_REPLICATION and not resolution.values["transactional.id"].text:
+        return _is_elr_settled(gap, resolution)
+    if _RISKS.get(name) in files.options.accepted:
+        return True
+    if (
+        name in (TRANSACTIONS_REPLICATION, TRANSACTIONS_MIN_ISR)
+        and not resolution.values["transactional.id"].text
+    ):
         return True
     if name == OFFSET_RESET and not gap.may_override_topic and not files.has_consumer():
         return True
@@ -80,41 +105,12 @@ def _is_settled(name: str, gap: Gap, resolution: Resolution) -> bool:
     return "broker" in files.effective and not gap.is_beyond_broker
 
 
-def _find_missing_sources(resolution: Resolution) -> Iterator[Gap]:
+def _is_elr_settled(gap: Gap, resolution: Resolution) -> bool:
     files = resolution.files
-    documents = files.documents
-    # Unlike kafka-topics, kafka-configs can leave out the replication factor and the static settings.
-    if not any(
-        any(entry.name in (REPLICATION, "replication.factor") for entry in document.entries)
-        if document.format == "describe"
-        else "broker" in document.roles
-        for document in documents
-    ):
-        yield Gap(
-            Origin(source="no file"),
-            "no file configures the brokers, so the topic is assumed to have Kafka's defaults",
-            "pass --bootstrap HOST:PORT, the broker's file, or --set replication.factor=N --set min.insync.replicas=N",
-            {REPLICATION: (), MIN_ISR: ()},
-        )
-    if not any(group.is_pool for document in documents for group in document.node_groups):
-        for origin in filter(None, (document.needs_pools for document in documents)):
-            yield Gap(
-                origin,
-                "node pools declare the disks of this cluster, and none was passed",
-                "pass its KafkaNodePool resources",
-                {LOG_DIRS: ()},
-            )
-    roles = resolution.values["process.roles"]
-    has_controller = any(
-        document.controllers
-        or any(entry.name == "process.roles" and "controller" in entry.value for entry in document.entries)
-        for document in documents
+    if ELR in files.options.overrides or any(each.has_elr is not None for each in files.documents):
+        return True
+    # The version of one node does not show that of another node in the same file.
+    is_named = files.options.kafka_version or any(
+        each.version and each.path != gap.origin.file for each in files.documents
     )
-    if roles.text == "broker" and not has_controller:
-        yield Gap(
-            roles.origin,
-            "this node is only a broker, and the controller's settings decide the defaults of a topic",
-            "pass the controller's file or log, or --bootstrap HOST:PORT",
-            {REPLICATION: (), **({} if files.explain_missing_elr() else {MIN_ISR: ()})},
-            is_beyond_broker=True,
-        )
+    return bool(is_named) and not gap.is_beyond_broker

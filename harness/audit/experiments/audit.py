@@ -211,7 +211,7 @@ class Audit:
         names = [row.failure for row in assessment.rows]
         rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
         base = subject.list_prerequisites(
-            [risk.name for risk in assessment.risks if risk.state in ("found", "not-tested")]
+            [risk.name for risk in assessment.risks if risk.state in ("found", "inconclusive", "not-tested")]
         )
         fixes = FixSearch(subject, runner, rows, seeds).find_fixes(self._tolerated, base)
         # A change to a client or to the cluster is the same for every group of topics.

@@ -101,9 +101,8 @@ class KafkaSubject:
         """
         edits = self.list_edits()
         # Before Kafka 3.7, a min.insync.replicas above the replicas of the offsets topic makes every commit fail.
-        could_break_commits = (
-            not self.configuration.supports_elr and "min.insync.replicas" in edits and not self.topics
-        )
+        may_be_old = not self.configuration.supports_elr or self.configuration.kafka_version is None
+        could_break_commits = may_be_old and "min.insync.replicas" in edits and not self.topics
         return {
             key: value
             for risk in self.configuration.risks
@@ -174,18 +173,19 @@ class KafkaSubject:
         return format_changed_files_as_diffs(self._apply(change))
 
     def list_requirements(self, change: Change) -> tuple[str, ...]:
-        known = {risk.name for risk in self.configuration.risks}
+        after = build_configuration(self._apply(change).after)
         remaining = (
-            f"The risk {risk.name} remains, and was left out of the verification."
-            + (
-                ""
-                if risk.name in known
-                else f" {risk.problem}. {risk.advice}. To accept the risk, pass --accept {risk.name}."
-            )
-            for risk in build_configuration(self._apply(change).after).risks
+            f"The next audit passes only with --accept {risk.name}, because this change does not remove that risk: "
+            f"{risk.problem}. {risk.advice}."
+            for risk in after.risks
             if not risk.accepted and risk.name not in self._risks
         )
-        return (*(text for key, text in REQUIREMENTS.items() if key in change), *remaining)
+        unresolved = (
+            f"Still unresolved, so the next audit can be unknown: {f'{item.origin}: ' * bool(item.origin.file)}{item.problem}: {item.option}."
+            for item in after.unresolved
+            if item.weaker
+        )
+        return (*(text for key, text in REQUIREMENTS.items() if key in change), *remaining, *unresolved)
 
     def _apply(self, change: Change) -> ChangedFiles:
         return apply_to_copies(self._files, change, self.topics)

@@ -49,8 +49,8 @@ def runner(tmp_path_factory):
 
 @pytest.mark.campaign
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("name", READABLE)
-def test_verdict(case, runner):
+@pytest.mark.parametrize("name", CASES)
+def test_verdict(name, case, runner):
     def audit(**options):
         subject = KafkaSubject(
             msgspec.convert({"paths": case["paths"], **options}, ReadOptions), "broker", "sim", {}
@@ -58,6 +58,7 @@ def test_verdict(case, runner):
         names = [case.get("only", "lost-disk")]
         return assess(subject, runner, names, names, 1).verdict.value
 
-    assert audit() == case["verdict"]
-    if "route" in case:
+    if name in READABLE:
+        assert audit() == case["verdict"]
+    if case.get("verdict") in (None, "unknown"):
         assert audit(**case["route"]) == case["then"]

@@ -19,6 +19,7 @@ from ..strength import SCALES
 from .assignments import Assignment, parse_env_file
 from .containers import (
     find_override_files,
+    make_container,
     read_image,
     read_node_startup,
     read_tool_scripts,
@@ -36,6 +37,7 @@ from .nodes import (
     is_dedicated_controller,
 )
 from .roles import get_file_roles_from_command_line, infer_roles_from_setting_names
+from .spring_profiles import find_external_sources
 from .yaml_tree import Tree, parse_yaml
 
 _BROKER_IMAGE = re.compile(
@@ -56,7 +58,7 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
         services = root.find_node_at_path("services")
         for name, service in dict(services.list_key_value_pairs()).items() if services else ():
             variables = _service_variables(service, load)
-            image_name = expand_placeholders(service.find_text_at_path("image"), interpolation)[0]
+            image_name, defaulted = expand_placeholders(service.find_text_at_path("image"), interpolation)
             image = _BROKER_IMAGE.search(image_name)
             roles = infer_roles_from_setting_names(kafka_setting_names(variables))
             if (extends := service.find_node_at_path("extends")) is not None and (
@@ -73,7 +75,12 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
             if "broker" in roles:
                 _add_kafka_node_to_document(document, name, service, entries, interpolation)
                 read_image(document, service, image_name)
-                read_node_startup(document, service, entries, options)
+                if defaulted:
+                    origin = (service.find_node_at_path("image") or service).origin
+                    problem = f"the variable {defaulted[0]} can select another version of Kafka"
+                    document.add_version_gap(origin, problem)
+                read_node_startup(document, service, options)
+                document.containers.append(make_container(name, service, image_name, entries, interpolation))
                 _ignore_wrong_prefix(image_name, entries)
                 if starts_from_stock_file(image_name):
                     _add_stock_settings(document, name, service, entries)
@@ -81,6 +88,7 @@ def read_docker_compose_file(source: Source, options: ReadOptions, load: Callabl
                 document.environment += [
                     (each.key, expand_placeholders(each.value, interpolation)[0]) for each in variables
                 ]
+                document.gaps += find_external_sources((each.key, each.origin) for each in variables)
                 if image:
                     read_tool_scripts(document, service, load)
     document.gaps += find_override_files(document, options)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterator, Sequence
-from pathlib import Path, PurePosixPath
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
 
-from ..defaults import LOG_DIRS, MIN_ISR, REPLICATION
-from ..document import BROKER_ROUTE, BROKER_SETTINGS, Document, Entry, Gap
-from ..model import Origin, ReadOptions, Risk, RiskName
+from ..defaults import MIN_ISR, REPLICATION
+from ..document import BROKER_ROUTE, BROKER_SETTINGS, Container, Document, Entry, Gap, Mount
+from ..model import Origin, ReadOptions
+from ..placeholders import expand_placeholders
 from ..source import Source
-from .nodes import convert_confluent_version, parse_kafka_version
+from .nodes import convert_confluent_version, is_apache_version, parse_kafka_version
 from .yaml_tree import Tree
 
 _KNOWN_IMAGE = re.compile(
@@ -20,19 +20,19 @@ _KNOWN_IMAGE = re.compile(
     r"(?::(?P<tag>[^@]*))?(?P<digest>@.*)?$"
 )
 _LAST_WURSTMEISTER = (2, 8)
+_LOG_DIRECTORIES = {
+    "confluentinc": "/var/lib/kafka/data",
+    "bitnami": "/bitnami/kafka/data",
+    "wurstmeister": "/kafka/kafka-logs",
+}
+"""The `log.dirs` that each vendor's image sets. Apache's image leaves the log in /tmp."""
+_READ_BY_IMAGE = re.compile(r"^/mnt/shared/config|^/etc/kafka/docker/|bitnami/kafka/config")
 _CONFIGURATION = re.compile(
     r"\.(?:properties|sh|conf|env|template)$|/config(?:/|$)|^/etc/(?:kafka|confluent)(?:/|$)|initdb"
 )
 _NOT_KAFKA_SETTINGS = re.compile(
     r"log4j|jaas|jmx|secrets|certs|\.(?:jks|p12|pem|jar)$|(?:client|admin|command)[\w.-]*\.properties$"
 )
-
-
-class Mount(NamedTuple):
-    source: str
-    target: str
-    origin: Origin
-    is_tmpfs: bool = False
 
 
 def starts_from_stock_file(image: str) -> bool:
@@ -52,15 +52,13 @@ def read_image(document: Document, service: Tree, image: str) -> None:
     )
     version = parse_kafka_version(tag)
     vendor = known["vendor"] if known else ""
-    if version and known:
-        document.set_version(
-            convert_confluent_version(version) if vendor == "confluentinc" else version, origin
-        )
+    if version and vendor == "confluentinc":
+        document.set_version(convert_confluent_version(version), origin)
+    elif version and known and is_apache_version(version):
+        document.set_version(version, origin)
     elif vendor == "wurstmeister":
         document.set_version(_LAST_WURSTMEISTER, origin)
-    elif not (
-        known and vendor in ("apache", "confluentinc") and tag in ("", "latest") and not known["digest"]
-    ):
+    else:
         document.add_version_gap(origin, "the image does not show the version of Kafka")
     if (build := service.find_node_at_path("build")) or (image and not known):
         document.gaps.append(
@@ -73,10 +71,23 @@ def read_image(document: Document, service: Tree, image: str) -> None:
         )
 
 
-def read_node_startup(
-    document: Document, service: Tree, entries: Sequence[Entry], options: ReadOptions
-) -> None:
-    """Add a gap for each command and mount that can configure a Kafka node, and a risk if its log is on a tmpfs."""
+def make_container(
+    name: str, service: Tree, image: str, entries: Sequence[Entry], variables: Mapping[str, str]
+) -> Container:
+    """Describe where a Kafka node can store its log. `image` has its placeholders expanded."""
+    directory = next((path for vendor, path in _LOG_DIRECTORIES.items() if vendor in image), "")
+    # These images declare an anonymous volume, which hides a mount of its parent directory.
+    declared = (
+        [Mount("", "/var/lib/kafka/data", service.origin)]
+        if re.search("confluentinc/|apache/", image)
+        else []
+    )
+    mounts = [*declared, *_list_mounts(service, variables)]
+    return Container(name, service.origin, directory, mounts, entries)
+
+
+def read_node_startup(document: Document, service: Tree, options: ReadOptions) -> None:
+    """Add a gap for each command and mount that can configure a Kafka node."""
     for key in ("command", "entrypoint", "configs", "volumes_from"):
         if (node := service.find_node_at_path(key)) is not None and not node.is_null:
             document.gaps.append(
@@ -88,50 +99,28 @@ def read_node_startup(
                 )
             )
     passed = {Path(path).resolve() for path in options.paths}
-    directories = [entry for entry in entries if entry.name in (LOG_DIRS, "log.dir")]
-    if not any(_list_mounts(service)):
-        document.assumptions.append(
-            f"A Kafka node in {document.path} has no volume. The audit assumes that its container is restarted, but never replaced."
-        )
-    for mount in _list_mounts(service):
-        inside = [
-            entry
-            for entry in directories
-            if all(
-                PurePosixPath(each.strip()).is_relative_to(mount.target) for each in entry.value.split(",")
+    for mount in filter(_is_configuration, _list_mounts(service, options.variables)):
+        path = _locate(document, mount)
+        # An image can ignore or overwrite a file in any other place, so passing that file settles nothing.
+        is_read = _READ_BY_IMAGE.search(mount.target) is not None
+        if not (is_read and any(path.resolve() in (each, each.parent) for each in passed)):
+            document.gaps.append(
+                Gap(
+                    mount.origin,
+                    "this mount can contain settings that the audit has not read"
+                    if is_read
+                    else "this mount can change the settings of the node",
+                    f"pass {path} too, the broker's startup log, or --bootstrap HOST:PORT"
+                    if is_read and mount.target.endswith(".properties")
+                    else BROKER_ROUTE,
+                    BROKER_SETTINGS,
+                )
             )
-        ]
-        if mount.is_tmpfs:
-            if inside or (not directories and re.search(r"kafka|kraft|^/tmp/?$", mount.target)):
-                document.risks.append(
-                    Risk(
-                        RiskName.EPHEMERAL_STORAGE,
-                        mount.origin,
-                        "the log is on a tmpfs, so every restart of a container erases it",
-                        "Mount a volume",
-                    )
-                )
-        elif inside:
-            for entry in inside:
-                entry.ignored = "the directory is on a volume"
-        elif _is_configuration(mount):
-            path = _locate(document, mount)
-            if not any(each == path.resolve() or each.parent == path.resolve() for each in passed):
-                document.gaps.append(
-                    Gap(
-                        mount.origin,
-                        "this mount can contain settings that the audit has not read",
-                        f"pass {path} too, the broker's startup log, or --bootstrap HOST:PORT"
-                        if mount.target.endswith(".properties")
-                        else BROKER_ROUTE,
-                        BROKER_SETTINGS,
-                    )
-                )
 
 
 def read_tool_scripts(document: Document, service: Tree, load: Callable[[str], Source]) -> None:
     """Load the scripts that a container with Kafka's tools mounts, so that they are searched for settings."""
-    for mount in _list_mounts(service):
+    for mount in _list_mounts(service, {}):
         path = _locate(document, mount)
         if mount.source.endswith(".sh") and path.is_file():
             load(str(path))
@@ -165,7 +154,8 @@ def find_override_files(document: Document, options: ReadOptions) -> Iterator[Ga
 
 def _is_configuration(mount: Mount) -> bool:
     return (
-        _CONFIGURATION.search(mount.target) is not None
+        not mount.is_tmpfs
+        and _CONFIGURATION.search(mount.target) is not None
         and not _NOT_KAFKA_SETTINGS.search(mount.target)
         and "/data" not in mount.target
     )
@@ -175,14 +165,17 @@ def _locate(document: Document, mount: Mount) -> Path:
     return Path(os.path.normpath(Path(document.path).parent / mount.source))
 
 
-def _list_mounts(service: Tree) -> Iterator[Mount]:
+def _list_mounts(service: Tree, variables: Mapping[str, str]) -> Iterator[Mount]:
     volumes, tmpfs = service.find_node_at_path("volumes"), service.find_node_at_path("tmpfs")
     for item in volumes.list_sequence_items() if volumes else ():
         if item.is_mapping:
-            source, target, kind = (item.find_text_at_path(key) for key in ("source", "target", "type"))
+            source, target, kind = (
+                expand_placeholders(item.find_text_at_path(key), variables)[0]
+                for key in ("source", "target", "type")
+            )
             yield Mount(source, target, item.origin, kind == "tmpfs")
         else:
-            source, separator, target = item.text.rpartition(":/")
+            source, separator, target = expand_placeholders(item.text, variables)[0].rpartition(":/")
             yield Mount(source, f"{separator[1:]}{target}".partition(":")[0], item.origin)
     for item in (tmpfs.list_sequence_items() or [tmpfs]) if tmpfs else ():
         yield Mount("", item.text.partition(":")[0], item.origin, True)

@@ -18,8 +18,8 @@ _TOPIC = re.compile(
     r"\s*Topic:\s*(?P<topic>[\w.-]+)\s.*?ReplicationFactor:\s*(?P<factor>\S+)(?:\s+Configs:[ \t]*(?P<configs>\S*))?"
 )
 _PARTITION = re.compile(
-    r"\s*(?:Topic:\s*(?P<topic>[\w.-]+)\s+)?Partition:\s*(?P<number>\d+).*?Replicas:\s*(?P<replicas>[\d,]+)"
-    r"(?:\s+Isr:[ \t]*(?P<isr>[\d,]*))?"
+    r"\s*(?:Topic:\s*(?P<topic>[\w.-]+)\s+)?Partition:\s*(?P<number>\d+).*?Replicas:\s*(?P<replicas>\d+(?:, ?\d+)*)"
+    r"(?:\s+Isr:[ \t]*(?P<isr>(?:\d+(?:, ?\d+)*)?))?"
 )
 _PARTITION_WORDS = re.compile(r"\b(?:Replicas|Isr|ReplicationFactor):")
 _WRAPPED = re.compile(r"\s*(?:Configs:\s*)?,?(?P<configs>[a-z][\w.-]*=\S*)\s*$")
@@ -45,11 +45,12 @@ def is_kafka_describe_output(source: Source) -> bool:
 def read_kafka_describe_output(source: Source) -> Document:
     document = Document(source.path, "describe", "headings of --describe")
     entity: _Entity | None = None
-    first_topic: Origin | None = None
+    counts: dict[str, tuple[int, Origin]] = {}
     for start, line in _iter_lines_with_offsets(source):
         origin = Origin(source.path, source.find_line_number_at_offset(start))
         if found := _TOPIC.match(line):
-            first_topic = first_topic or origin
+            if partitions := re.search(r"PartitionCount:\s*(\d{1,9})", line):
+                counts[found["topic"]] = int(partitions[1]), origin
             entity = _Entity("topic", Level.TOPIC, found["topic"])
             factor = _assignment_from_match(source, start, "ReplicationFactor", found, "factor")
             _add_setting_to_document(document, entity, factor, "replication.factor")
@@ -65,18 +66,7 @@ def read_kafka_describe_output(source: Source) -> Document:
             )
         elif _PARTITION_WORDS.search(line):
             problem = "this line describes a topic in a layout that chaos does not read"
-            option = "pass --bootstrap HOST:PORT, or the unchanged output of kafka-topics --describe"
-            document.gaps.append(
-                Gap(
-                    origin,
-                    problem,
-                    option,
-                    {REPLICATION: ()},
-                    is_beyond_broker=True,
-                    may_override_topic=True,
-                    only_weakens=True,
-                )
-            )
+            document.gaps.append(_make_replicas_gap(origin, problem))
         elif found := _HEADING.match(line):
             entity = _identify_topic_or_broker(found["kind"], found["name"])
             if entity is not None and found["configs"]:
@@ -94,11 +84,10 @@ def read_kafka_describe_output(source: Source) -> Document:
                 found["key"],
             )
     apply_partition_states(document)
-    place = next((each[0].origin for each in document.partitions.values()), first_topic)
-    if place is not None and not re.search(r"Elr:(?![ \t]*N/A)", source.text):
-        document.add_version_gap(
-            place, "the output shows no eligible leader replicas (Elr), so Kafka may be older than 4.0"
-        )
+    for topic, (count, origin) in counts.items():
+        if (shown := len({each.number for each in document.partitions.get(topic, ())})) < count:
+            problem = f"the output shows {shown} of the {count} partitions of {topic}, and the others can have fewer replicas"
+            document.gaps.append(_make_replicas_gap(origin, problem))
     # Partition lines alone, as from --under-replicated-partitions, also name a topic.
     described = {slot.topic for slot in document.slots}
     for topic in document.partitions:
@@ -108,6 +97,18 @@ def read_kafka_describe_output(source: Source) -> Document:
             )
     document.broker_ids.update(slot.node.removeprefix("broker ") for slot in document.slots if slot.node)
     return document
+
+
+def _make_replicas_gap(origin: Origin, problem: str) -> Gap:
+    return Gap(
+        origin,
+        problem,
+        "pass --bootstrap HOST:PORT, or the unchanged output of kafka-topics --describe",
+        {REPLICATION: ()},
+        is_beyond_broker=True,
+        may_override_topic=True,
+        only_weakens=True,
+    )
 
 
 def _iter_lines_with_offsets(source: Source) -> Iterator[tuple[int, str]]:

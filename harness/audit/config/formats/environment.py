@@ -19,6 +19,7 @@ from .roles import (
     split_client_prefix,
 )
 from .spring_names import convert_property
+from .spring_profiles import find_external_sources
 
 AddVariable = Callable[[str, str], Edit]
 BITNAMI_PREFIX, SPRING_PREFIX = "KAFKA_CFG_", "SPRING_KAFKA_"
@@ -39,6 +40,7 @@ def read_env_file(source: Source, options: ReadOptions) -> Document:
     if any(each.key.startswith(SPRING_PREFIX) for each in variables):
         document.client = "java"
     document.environment = [(each.key, each.value) for each in variables]
+    document.gaps += find_external_sources((each.key, each.origin) for each in variables)
     restrict_to_node(document)
     return document
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ....api.errors import UserError
 from ....files.text import UTF_16
-from ..defaults import CLIENT_ALIASES, RULES, UNIT_ALIASES
+from ..defaults import CLIENT_ALIASES, ELR, METADATA_DIR, MIN_ISR, REPLICATION, RULES, UNCLEAN, UNIT_ALIASES
 from ..document import Component
 from ..model import Client
 from ..source import Source
@@ -24,7 +24,7 @@ _KEPT = {
     *UNIT_ALIASES,
     *CLIENT_ALIASES["librdkafka"],
     *("client.id", "group.id", "node.id", "broker.id", "log.dir", "zookeeper.connect", "replication.factor"),
-    *("value.serializer", "value.deserializer"),
+    *("value.serializer", "value.deserializer", METADATA_DIR, "controller.quorum.bootstrap.servers"),
 }
 """Other settings are dropped while the log is read, so that no secret is held."""
 _KINDS: dict[str, Component] = {"Producer": "producer", "Consumer": "consumer", "Kafka": "broker"}
@@ -37,6 +37,13 @@ _REQUIRED = {
 _HEADER = re.compile(r"(\w{1,60})Config values:")
 _KEY = re.compile(r"(?<![\w.-])([a-z][\w.-]{0,120}) = ?")
 _VERSION = re.compile(r"Kafka version ?: (\d[\w.-]{0,30})")
+_FEATURES = re.compile(r"Loaded new metadata \w*Features.*?finalizedFeatures=\{([^}]*)\}")
+_TOPIC_SETTINGS = {
+    REPLICATION: re.compile(r"\b[rR]eplicationFactor(?:=|: ?)([12])\b"),
+    MIN_ISR: re.compile(r"(?<![\w.])min\.insync\.replicas(?:=| -> |', value=')(1)\b"),
+    UNCLEAN: re.compile(r"(?<![\w.])unclean\.leader\.election\.enable(?:=| -> |', value=')(true)\b"),
+}
+"""The weak values in the lines that brokers and applications log when they create or load a topic."""
 _RDKAFKA_NAME = re.compile(r"[\w.-]{0,100}#(producer|consumer)-\d+")
 _RDKAFKA_TEXT = re.compile(r"\[thrd:\w+\]: (.*)")
 _TIMES = re.compile(r"(?:\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d[\d.,]*(?:Z|[+-]\d\d:?\d\d)?|\b\d{10,}(?:\.\d+)?")
@@ -67,6 +74,10 @@ class LogSource(Source):
     """The settings in a log, in the place of its text."""
 
     blocks: tuple[Block, ...] = ()
+    has_elr: bool | None = None
+    """Whether the last feature levels in the log include eligible leader replicas."""
+    topic_settings: tuple[tuple[str, str, int], ...] = ()
+    """The name, the value and the first line of each weak setting of a topic that the log mentions."""
 
 
 def scan_log(path: str) -> LogSource:
@@ -79,8 +90,11 @@ def scan_log(path: str) -> LogSource:
         while line := file.readline(MAX_LINE_CHARS):
             if " = " in line or "Config values:" in line or "[thrd:" in line or "Kafka version" in line:
                 scanner.read_line(line, number)
+            if "eplica" in line or "unclean" in line or "Features" in line:
+                scanner.read_event(line, number)
             number += line[-1] == "\n"
-    return LogSource(path, "", blocks=scanner.finish())
+    settings = tuple((name, value, first) for (name, value), first in scanner.topic_settings.items())
+    return LogSource(path, "", blocks=scanner.finish(), has_elr=scanner.has_elr, topic_settings=settings)
 
 
 class _Scanner:
@@ -91,6 +105,15 @@ class _Scanner:
         self._open: list[Block] = []
         self._closed: dict[object, Block] = {}
         self._last_rdkafka: re.Match[str] | None = None
+        self.has_elr: bool | None = None
+        self.topic_settings: dict[tuple[str, str], int] = {}
+
+    def read_event(self, line: str, number: int) -> None:
+        if features := _FEATURES.search(line):
+            self.has_elr = re.search(rf"{ELR}=[1-9]", features[1]) is not None
+        for name, pattern in _TOPIC_SETTINGS.items():
+            for found in pattern.finditer(line):
+                self.topic_settings.setdefault((name, found[1]), number)
 
     def read_line(self, line: str, number: int) -> None:
         is_json = '{"' in line or '": "' in line
@@ -168,7 +191,8 @@ class _Scanner:
     def _set_version(self, version: str | None, start: str) -> None:
         waiting = [block for block in self._open if block.client == "java" and not block.version]
         own = [block for block in waiting if block.header.startswith(start.partition("|")[0])]
-        for block in own or waiting:
+        # A prefix such as `app-1  |` shows that the line is not from any other process.
+        for block in own if own or "|" in start else waiting:
             block.version = version or ""
 
     def _add(self, block: Block) -> None:
@@ -181,7 +205,9 @@ class _Scanner:
             raise self._make_truncation_error(block.line, f"{block.kind}Config", missing[0])
         if block.component == "broker":
             # A broker logs its settings again after each dynamic change.
-            self._closed[block.get("node.id"), block.get("broker.id")] = block
+            key = block.get("node.id"), block.get("broker.id")
+            block.version = block.version or self._closed.get(key, block).version
+            self._closed[key] = block
         elif block.component is not None or block.kind == "Streams":
             values = {name: value for name, (value, _) in block.values.items()}
             # Applications can create clients without end, which differ only in their IDs.

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ..defaults import UNCLEAN
+from ..defaults import KAFKA_VERSION, UNCLEAN
 from ..document import Controller, Document, Entry, Level, Slot
 
 
@@ -53,6 +53,11 @@ def ignore_on_controller(entries: Sequence[Entry]) -> None:
 def parse_kafka_version(text: str) -> tuple[int, int] | None:
     found = re.match(r"(\d{1,3})\.(\d{1,3})", text)
     return (int(found[1]), int(found[2])) if found else None
+
+
+def is_apache_version(version: tuple[int, int]) -> bool:
+    """Return False for a number above Apache Kafka's releases, which is probably that of a vendor's distribution."""
+    return version[0] <= int(KAFKA_VERSION.partition(".")[0])
 
 
 def convert_confluent_version(version: tuple[int, int]) -> tuple[int, int]:

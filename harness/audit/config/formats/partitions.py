@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from ..document import INTERNAL_TOPICS, Document, Entry, Level
+from ..defaults import MIN_ISR, TRANSACTIONS_MIN_ISR
+from ..document import INTERNAL_TOPICS, TRANSACTIONS_TOPIC, Document, Entry, Level
 
 FACTOR = "replication.factor"
 
@@ -24,10 +25,14 @@ def apply_partition_states(document: Document) -> None:
                 "topic", FACTOR, "Replicas", count, weakest.origin, level=Level.TOPIC, topic=topic
             )
             document.entries.append(declared[topic])
-    for topic, name in INTERNAL_TOPICS.items():
-        if entry := declared.get(topic):
-            document.entries.append(
-                Entry(
-                    "broker", name, topic, entry.value, entry.origin, rewrite=entry.rewrite, level=Level.TOPIC
-                )
-            )
+    internal = {name: declared.get(topic) for topic, name in INTERNAL_TOPICS.items()}
+    internal[TRANSACTIONS_MIN_ISR] = next(
+        (each for each in document.entries if (each.topic, each.name) == (TRANSACTIONS_TOPIC, MIN_ISR)), None
+    )
+    document.entries += [
+        Entry(
+            "broker", name, each.topic or "", each.value, each.origin, rewrite=each.rewrite, level=Level.TOPIC
+        )
+        for name, each in internal.items()
+        if each
+    ]

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from functools import partial
 
-from ..defaults import find_any_definition
-from ..document import CLIENT_SETTINGS, Document, Gap, Level, Slot
+from ..defaults import DEFAULT_LOG_DIR, LOG_DIRS, find_any_definition
+from ..document import CLIENT_SETTINGS, Document, Entry, Gap, Level, Slot
 from ..model import ReadOptions
 from ..names import accepting_roles
 from ..source import Edit, Source
@@ -65,6 +65,13 @@ def read_properties(source: Source, options: ReadOptions) -> Document:
         )
         document.slots.append(
             Slot(role, partial(_build_edit_adding_property, source, assignments, prefix, is_python))
+        )
+    # A file with an ID is the whole configuration of a node, whereas any other can be an excerpt.
+    identity = next((each for each in assignments if each.key in ("node.id", "broker.id")), None)
+    if identity is not None and roles == ("broker",) and not {LOG_DIRS, "log.dir"} & set(keys):
+        note = "the file sets no directory, so Kafka's default applies"
+        document.entries.append(
+            Entry("broker", "log.dir", "log.dir", DEFAULT_LOG_DIR, identity.origin, layer=-1, note=note)
         )
     restrict_to_node(document)
     old = next(

@@ -6,7 +6,7 @@ The decision spans all files of an audit, because one file or a variable can act
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from ....api.errors import UserError
@@ -19,7 +19,11 @@ from ..values import parse_kafka_setting_value
 from .spring_names import convert_spring_value
 
 _FILE_PROFILE = re.compile(r"(?:application|bootstrap)-(.+)")
-_IMPORTS = ("spring.config.import", "spring.config.additional-location", "spring.cloud.config.uri")
+_IMPORTS = ("spring.config.import", "spring.config.additional-location")
+_EXTERNAL = re.compile(
+    r"spring\.(?:config\.(?:import|additional|location|name)|cloud\.(?:\w+\.)?(?:config|vault)\.)"
+)
+"""The properties and variables that make Spring load settings from another place."""
 _PLATFORM = "spring.config.activate.on-cloud-platform"
 _MAX_EXPRESSION_CHARS = 300
 LOG_ROUTE = "pass the application's startup log"
@@ -213,12 +217,21 @@ def _find_unread_sources(section: SpringSection, options: ReadOptions) -> Iterat
                 f"pass the imported file, or {LOG_ROUTE}",
                 CLIENT_SETTINGS,
             )
-    stream = next(
-        (each for key, each in section.properties.items() if key.startswith("spring.cloud.stream.")), None
+    yield from find_external_sources(
+        (key, each.origin)
+        for key, each in section.properties.items()
+        if key.partition("[")[0] not in _IMPORTS
     )
-    if stream is not None:
+
+
+def find_external_sources(keys: Iterable[tuple[str, Origin]]) -> Iterator[Gap]:
+    """Yield a gap if the given properties or variables make Spring configure its clients from somewhere else."""
+    dotted = [(key.lower().replace("_", "."), origin) for key, origin in keys]
+    if origin := next((origin for key, origin in dotted if _EXTERNAL.match(key)), None):
+        yield Gap(origin, "Spring loads settings that the audit has not read", LOG_ROUTE, CLIENT_SETTINGS)
+    if origin := next((origin for key, origin in dotted if key.startswith("spring.cloud.stream.")), None):
         yield Gap(
-            stream.origin,
+            origin,
             "Spring Cloud Stream configures its clients itself, with acks=1 by default",
             f"{LOG_ROUTE}, or --set acks=1 if you keep that default",
             CLIENT_SETTINGS,
@@ -228,17 +241,18 @@ def _find_unread_sources(section: SpringSection, options: ReadOptions) -> Iterat
 def _find_sibling_files(
     document: Document, profiles: Sequence[str] | None, options: ReadOptions
 ) -> Iterator[Gap]:
-    """Yield a gap for each file next to `document` that Spring could load, that mentions Kafka and that was not passed."""
+    """Yield a gap for each file next to `document` that Spring could load, that can concern Kafka and that was not passed."""
     if not Path(document.path).name.startswith("application"):
         return
     passed = {Path(path).resolve() for path in options.paths}
-    for path in sorted(Path(document.path).parent.glob("application*")):
-        found = re.fullmatch(r"application(?:-(.+))?\.(?:ya?ml|properties)", path.name)
+    folder = Path(document.path).parent
+    for path in sorted([*folder.glob("*.*"), *folder.glob("config/*.*")]):
+        found = re.fullmatch(r"(?:application|bootstrap)(?:-(.+))?\.(?:ya?ml|properties)", path.name)
         if (
             found
             and path.resolve() not in passed
             and (profiles is None or found[1] in (None, *profiles))
-            and _mentions_kafka(path)
+            and _can_concern_kafka(path)
         ):
             yield Gap(
                 Origin(str(path), 1),
@@ -248,9 +262,9 @@ def _find_sibling_files(
             )
 
 
-def _mentions_kafka(path: Path) -> bool:
+def _can_concern_kafka(path: Path) -> bool:
     try:
         with path.open("rb") as file:
-            return b"kafka" in file.read(1 << 20).lower()
+            return re.search(rb"kafka|stream|config|import", file.read(1 << 20).lower()) is not None
     except OSError:
         return True

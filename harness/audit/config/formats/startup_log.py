@@ -6,24 +6,34 @@ import re
 from dataclasses import replace
 
 from ....api.errors import UserError
-from ..defaults import REPLICATION, find_setting_definition
+from ..defaults import ELR, METADATA_DIR, REPLICATION, RULES, find_setting_definition
 from ..document import Document, Entry, Gap, Level, LoggedClient, Slot
 from ..model import Origin
 from ..source import Edit
 from .log_blocks import Block, LogSource
-from .nodes import convert_confluent_version, parse_kafka_version, restrict_to_node
+from .nodes import convert_confluent_version, is_apache_version, parse_kafka_version, restrict_to_node
 
-_OTHER_BROKER_SETTINGS = ("node.id", "zookeeper.connect", "broker.id")
-_FIRST_CONFLUENT_RELEASE = (5, 0)
+_OTHER_BROKER_SETTINGS = (
+    "node.id",
+    "zookeeper.connect",
+    "broker.id",
+    METADATA_DIR,
+    "controller.quorum.bootstrap.servers",
+)
+_BROKER_CLIENT = re.compile(r"__|_?confluent-|.*cruise.?control", re.IGNORECASE)
+"""The IDs of the clients that a broker runs for its metrics, licenses and tiered storage."""
 
 
 def read_log(source: LogSource) -> Document:
     document = Document(source.path, "log", "settings logged at startup")
+    has_broker = any(block.component == "broker" for block in source.blocks)
     for block in source.blocks:
         if block.component == "broker":
             _add_broker(document, block)
         elif block.component is None:
             _add_streams_topics(document, block)
+        elif has_broker and _BROKER_CLIENT.match(block.get("client.id")):
+            continue
         # A consumer without a group commits nothing. Kafka Streams restores its state with one.
         elif block.component == "producer" or block.get("group.id") not in ("", "null"):
             name = (
@@ -41,6 +51,30 @@ def read_log(source: LogSource) -> Document:
             f"{source.path}:1: no settings of a producer, a group consumer or a broker in this log: pass a log from the start of the "
             "process that has `ProducerConfig values:` (Java logs it at level INFO, often at the first send; librdkafka needs debug=conf)"
         )
+    document.has_elr = source.has_elr
+    if has_broker and source.has_elr is None:
+        document.gaps.append(
+            Gap(
+                Origin(source.path),
+                "the log does not show whether eligible leader replicas are on, and an upgrade leaves them off",
+                f"pass the whole log, --bootstrap HOST:PORT, or --set {ELR}=N as shown by kafka-features describe",
+                {ELR: ()},
+                only_weakens=True,
+                is_beyond_broker=True,
+            )
+        )
+    document.gaps += [
+        Gap(
+            Origin(source.path, line),
+            f"this line shows {RULES[name].topic_name}={value} for a topic or for the cluster",
+            "pass --bootstrap HOST:PORT to audit the topics that exist",
+            {name: (value,)},
+            may_override_topic=True,
+            is_beyond_broker=True,
+            only_weakens=True,
+        )
+        for name, value, line in source.topic_settings
+    ]
     return document
 
 
@@ -56,11 +90,11 @@ def _add_broker(document: Document, block: Block) -> None:
     if not node.controllers:
         document.effective.add("broker")
     origin = Origin(document.path, block.line)
-    if version := parse_kafka_version(block.version):
-        is_confluent = version >= _FIRST_CONFLUENT_RELEASE and block.version.endswith(("-ccs", "-ce"))
-        document.set_version(convert_confluent_version(version) if is_confluent else version, origin)
-    else:
-        document.add_version_gap(origin, "the log does not show the version of the broker")
+    version = parse_kafka_version(block.version)
+    if version and block.version.endswith(("-ccs", "-ce")):
+        document.set_version(convert_confluent_version(version), origin)
+    elif version and is_apache_version(version):
+        document.set_version(version, origin)
 
 
 def _add_streams_topics(document: Document, block: Block) -> None:

@@ -38,6 +38,16 @@ def read_strimzi_resources(source: Source, options: ReadOptions) -> Document:
                 if zookeeper := resource.find_node_at_path("spec", "zookeeper"):
                     document.zookeeper = zookeeper.origin
                     _read_storage(document, zookeeper)
+                    if zookeeper.find_text_at_path("replicas") == "1":
+                        problem = "one ZooKeeper server holds the only copy of the cluster's metadata"
+                        document.risks.append(
+                            Risk(RiskName.SINGLE_CONTROLLER, zookeeper.origin, problem, "Run three servers")
+                        )
+                if (
+                    resource.find_text_at_path("metadata", "annotations", "strimzi.io/node-pools")
+                    == "enabled"
+                ):
+                    document.needs_pools = spec.origin
             if kind == "KafkaTopic":
                 _read_topic_resource(document, spec.find_text_at_path("topicName") or name, spec)
             elif kind in ("Kafka", "KafkaNodePool"):
@@ -57,7 +67,7 @@ def _read_kafka_resource(document: Document, name: str, spec: Tree) -> None:
     for key in ("version", "metadataVersion"):
         if (node := spec.find_node_at_path(key)) and (version := parse_kafka_version(node.text)):
             document.set_version(version, node.origin)
-    if document.version is None:
+    if parse_kafka_version(spec.find_text_at_path("version")) is None:
         origin = (spec.find_node_at_path("version") or spec).origin
         document.add_version_gap(
             origin, "the resource does not name the version of Kafka, so it depends on the operator"
@@ -107,6 +117,9 @@ def _read_node_count_and_storage(
 def _read_storage(document: Document, spec: Tree) -> None:
     storage = spec.find_node_at_path("storage")
     if storage is None:
+        if spec.find_node_at_path("roles") is not None:
+            problem = "this node pool does not show its storage"
+            document.gaps.append(Gap(spec.origin, problem, "pass the complete resource", {LOG_DIRS: ()}))
         return
     volumes = storage.find_node_at_path("volumes")
     types = {

@@ -30,7 +30,7 @@ def prefix_lines(text, prefix):
     ],
 )
 def test_real_programs(write_files, name, client):
-    found = read_configuration(write_files({**SERVER, "out": LOGS[name]}))
+    found = read_configuration(write_files({**SERVER, "out": LOGS[name]}, kafka_version="4.1"))
     assert (found.chaos_settings["acks"], found.client, found.unresolved) == ("1", client, ())
 
 
@@ -69,7 +69,7 @@ def test_log_replaces_the_files_and_settles_them(write_files):
         "a.yml": "spring.cloud.stream.bindings.a.destination: a\nspring.kafka.producer.acks: 0",
         "out": SAFE_JAVA,
     }
-    found = read_configuration(write_files(files))
+    found = read_configuration(write_files(files, kafka_version="4.1"))
     assert (found.chaos_settings["acks"], found.unresolved) == ("all", ())
 
 
@@ -87,6 +87,41 @@ def test_fix_for_a_log_is_a_note(write_files):
 def test_broker(write_files):
     found = read_configuration(write_files({"out": LOGS["broker"]}))
     assert (found.kafka_version, found.brokers, found.replication_factor) == ("3.9", 3, 1)
+
+
+BROKER = (
+    LOGS["broker"]
+    .replace("3.9.1", "4.1.0")
+    .replace("min.insync.replicas = 1", "min.insync.replicas = 2")
+    .replace("default.replication.factor = 1", "default.replication.factor = 3")
+)
+FEATURES = (
+    "INFO Loaded new metadata FinalizedFeatures(finalizedFeatures={{{}metadata.version=27}}, epoch=9).\n"
+)
+WITH_ELR = FEATURES.format("eligible.leader.replicas.version=1, ")
+
+
+@pytest.mark.parametrize(
+    ("events", "elr", "weaker"),
+    [
+        ("", "1", [{"eligible.leader.replicas.version": "0"}]),
+        (FEATURES.format(""), "0", []),
+        (FEATURES.format("") + WITH_ELR, "1", []),
+        (WITH_ELR + "CreatableTopic(name='a', replicationFactor=1)", "1", [{"default.replication.factor": "1"}]),
+        (WITH_ELR + "Updating cluster configuration : min.insync.replicas -> 1", "1", [{"min.insync.replicas": "1"}]),
+    ],
+    ids=["cut", "upgraded", "enabled", "topic", "dynamic"],
+)  # fmt: skip
+def test_events_of_a_broker(write_files, events, elr, weaker):
+    found = read_configuration(write_files({"out": BROKER + events}))
+    assert found.chaos_settings["eligible.leader.replicas.version"] == elr
+    assert [item.weaker for item in found.unresolved] == weaker
+
+
+def test_client_of_a_broker_does_not_replace_the_application(write_files):
+    reporter = SAFE_JAVA.replace("careful", "confluent-metrics-reporter")
+    options = write_files({"out": BROKER + reporter, "producer.properties": "acks=1"})
+    assert read_configuration(options).chaos_settings["acks"] == "1"
 
 
 @pytest.mark.parametrize(

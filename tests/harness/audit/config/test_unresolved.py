@@ -11,7 +11,9 @@ SPRING = "spring.kafka.bootstrap-servers: k\n"
 NODE = "services:\n  k:\n    image: {}\n    scale: 3\n    environment: {{KAFKA_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_MIN_INSYNC_REPLICAS: 2{}}}\n"
 COMPOSE = NODE.format("apache/kafka:4.1.0", "")
 TOPIC = "Topic: t\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas=2\n"
-ELR = "eligible.leader.replicas.version"
+PARTITION = "\tPartition: 0\tLeader: 1\tReplicas: 1, 2, 3\tIsr: 1,2,3\tElr: "
+RESOURCE = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nspec: {{topicName: {}, replicas: {}, config: {{min.insync.replicas: 2{}}}}}\n"
+ELR, VOTERS = "eligible.leader.replicas.version", "controller.quorum.voters"
 
 
 def read_weaker(options):
@@ -35,13 +37,27 @@ def read_weaker(options):
         ("a.yml", SPRING + "---\nspring.config.activate.on-profile: fast\nspring.kafka.producer.acks: 1", {"acks": "1"}),
         ("a.yml", SPRING + "spring.profiles.active: prod\n---\nspring.profiles: fast\nspring.kafka.producer.acks: 1", {}),
         ("p.properties", "client.id=a\nproducer.override.acks=1", {"acks": "1"}),
-        ("t", TOPIC + "\tPartition: 0\tLeader: 1\tReplicas: 1,2,3\tIsr: 1,2,3", {ELR: "0"}),
-        ("t", TOPIC + "\tPartition: 0\tLeader: 1\tReplicas: 1,2,3\tIsr: 1,2,3\tElr: ", {}),
+        ("a.yml", SPRING + "app: {ACKS_CONFIG: 1, acknowledgement: manual, replication: async}", {"acks": "1"}),
+        ("a.yml", SPRING + "topic: {rf: 1, min-in-sync: 1}", {"default.replication.factor": "1", "min.insync.replicas": "1"}),
+        ("a.yml", SPRING + "spring.cloud.consul.config.enabled: true", {"acks": "0"}),
+        ("a.yml", "spring.kafka.producer.retries: 3", {"acks": "1"}),
+        ("a.yml", "spring.kafka.producer.properties.enable.idempotence: true", {}),
+        ("p.properties", "queue.buffering.max.ms=5", {}),
+        ("s.properties", "offsets.topic.replication.factor=${RF}", {"offsets.topic.replication.factor": "1"}),
+        ("s.properties", "log.retention.hours={{ hours }}", {"log.retention.ms": "0"}),
+        ("s.properties", "log.dirs=/a,${DIR}/b", {"log.dirs": "/tmp"}),
+        ("s.properties", "log.dirs=/data/${NAME}", {}),
+        ("s.properties", "controller.quorum.voters=${VOTERS}", {VOTERS: "1@controller"}),
+        ("s.properties", "zookeeper.connect=zk:2181", {VOTERS: "1@controller"}),
+        ("s.properties", "zookeeper.connect=a,b,c", {}),
+        ("t", TOPIC + PARTITION, {}),
+        ("t", TOPIC.replace("Count: 1", "Count: 2") + PARTITION, {"default.replication.factor": "1"}),
         ("t", TOPIC + "> Partition 0, Replicas: [1], Elr: ", {"default.replication.factor": "1"}),
-        ("k.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaNodePool\nspec: {replicas: 3, storage: {type: $TYPE}}", {"log.dirs": "/tmp"}),
+        ("k.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaNodePool\nspec: {replicas: 3, storage: {type: $TYPE}}", {"log.dirs": "/tmp", VOTERS: "1@controller"}),
         ("c.yml", COMPOSE, {}),
         ("c.yml", "x-n: &n 3\n" + COMPOSE.replace("FACTOR: 3", "FACTOR: *n"), {}),
-        ("c.yml", NODE.format("apache/kafka:${TAG}", ""), {ELR: "0"}),
+        ("c.yml", COMPOSE.replace("REPLICAS: 2", "REPLICAS: '${MIN:-2}'"), {"min.insync.replicas": "1"}),
+        ("c.yml", COMPOSE + "  app:\n    environment: [SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS=k]", {"acks": "0"}),
         ("c.yml", NODE.format("apache/kafka:4.1.0", ", KAFKA_CONFLUENT_LICENSE_TOPIC_REPLICATION_FACTOR: 1"), {}),
         ("c.yml", NODE.format("apache/kafka:4.1.0", ", KAFKA_CREATE_TOPICS: 'a:1:1'"), {"default.replication.factor": "1"}),
         ("c.yml", COMPOSE + "  app:\n    environment: [MP_MESSAGING_OUTGOING_A_ACKS=1]", {"acks": "1"}),
@@ -49,7 +65,49 @@ def read_weaker(options):
     ],
 )  # fmt: skip
 def test_weakest_plausible_values(write_files, name, text, weaker):
-    assert read_weaker(write_files({**SAFE, name: text})) == weaker
+    assert read_weaker(write_files({**SAFE, name: text}, kafka_version="4.1")) == weaker
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        SAFE["server.properties"],
+        TOPIC + PARTITION,
+        NODE.format("apache/kafka", ""),
+        NODE.format("apache/kafka:${TAG}", ""),
+        NODE.format("apache/kafka:${TAG:-4.1.0}", ""),
+        COMPOSE + "  old: {image: 'bitnami/kafka:latest', environment: {KAFKA_CFG_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_CFG_MIN_INSYNC_REPLICAS: 2}}",
+    ],
+)  # fmt: skip
+def test_version_is_never_assumed(write_files, text):
+    assert read_weaker(write_files({"f": text}))[ELR] == "0"
+    assert ELR not in read_weaker(write_files({"f": text}, kafka_version="4.1"))
+
+
+def test_later_file_does_not_hide_an_earlier_one(write_files):
+    files = {**SAFE, "a-producer": "acks=1", "b-producer": "acks=all"}
+    assert read_weaker(write_files(files, kafka_version="4.1")) == {"acks": "1"}
+
+
+def test_topic_resources_alone_leave_the_cluster_open(write_files):
+    text = RESOURCE.format("a", 3, ", unclean.leader.election.enable: false")
+    assert read_weaker(write_files({"t.yml": text}, kafka_version="4.1")).keys() == {
+        "offsets.topic.replication.factor",
+        "log.dirs",
+    }
+
+
+def test_topics_with_different_doubts_are_not_grouped(write_files):
+    topics = (
+        ("a", 3, ""),
+        ("b", "'${RF:-3}'", ""),
+        ("c", 3, ", unclean.leader.election.enable: false"),
+        ("d", 3, ""),
+    )
+    found = read_configuration(
+        write_files({"t.yml": "---\n".join(RESOURCE.format(*each) for each in topics)})
+    )
+    assert found.topic_groups == (("b",), ("a", "d"), ("c",))
 
 
 @pytest.mark.parametrize(
@@ -63,11 +121,12 @@ def test_weakest_plausible_values(write_files, name, text, weaker):
             SPRING + "---\nspring.profiles: fast\nspring.kafka.producer.acks: 1",
             {"profiles": ("default",)},
         ),
-        ("c.yml", NODE.format("apache/kafka:${TAG}", ""), {"kafka_version": "4.2"}),
+        ("a.yml", "spring.kafka.producer.retries: 3", {"client": "java"}),
+        ("s.properties", "zookeeper.connect=zk", {"accepted": ("single-controller",)}),
     ],
 )
 def test_option_settles(write_files, name, text, options):
-    plain = write_files({**SAFE, name: text})
+    plain = write_files({**SAFE, name: text}, kafka_version="4.1")
     assert read_weaker(plain)
     assert not read_weaker(replace(plain, **options))
 
@@ -89,7 +148,8 @@ def test_files_that_were_not_passed(write_files):
 
 
 @pytest.mark.parametrize(
-    "options", [{"ignored": ("other:1",)}, {"accepted": ("all",)}, {"kafka_version": "new"}]
+    "options",
+    [{"ignored": ("other:1",)}, {"accepted": ("all",)}, {"kafka_version": "new"}, {"kafka_version": "7.6"}],
 )
 def test_bad_option(write_files, options):
     with pytest.raises(UserError):
@@ -147,17 +207,48 @@ def test_controller_decides_and_gets_the_fix(write_files):
     )
 
 
+TEMPORARY = ["temporary-log-directory"]
+
+
 @pytest.mark.parametrize(
-    ("extra", "risks"),
+    ("image", "variables", "extra", "risks"),
     [
-        ("", ["temporary-log-directory"]),
-        ("    volumes: ['data:/tmp/logs']", []),
-        ("    tmpfs: /tmp", ["ephemeral-storage", "temporary-log-directory"]),
+        ("apache/kafka", ", KAFKA_LOG_DIRS: /tmp/logs", "", TEMPORARY),
+        ("apache/kafka", ", KAFKA_LOG_DIRS: /tmp/logs", "volumes: ['data:/tmp/logs']", []),
+        ("apache/kafka", ", KAFKA_LOG_DIRS: /tmp/logs", "tmpfs: /tmp", ["ephemeral-storage"]),
+        ("apache/kafka", ", KAFKA_LOG_DIRS: '/a,/b'", "volumes: ['data:/a']", TEMPORARY),
+        ("apache/kafka", ", KAFKA_LOG_DIRS: /a, KAFKA_METADATA_LOG_DIR: /b", "volumes: ['data:/a']", TEMPORARY),
+        ("apache/kafka", "", "volumes: ['data:/var/lib/kafka/data']", TEMPORARY),
+        ("confluentinc/cp-kafka", "", "volumes: ['data:/var/lib/kafka/data']", []),
+        ("confluentinc/cp-kafka", "", "volumes: ['data:/var/lib/kafka']", TEMPORARY),
+        ("confluentinc/cp-kafka", "", "volumes: ['/tmp/k:/var/lib/kafka/data']", TEMPORARY),
+        ("confluentinc/cp-kafka", "", "", TEMPORARY),
+    ],
+)  # fmt: skip
+def test_log_directory_in_a_container(write_files, image, variables, extra, risks):
+    compose = f"{NODE.format(image, variables)}    {extra}"
+    assert [risk.name for risk in read_configuration(write_files({"c.yml": compose})).risks] == risks
+
+
+@pytest.mark.parametrize(
+    ("text", "risks"),
+    [
+        ("node.id=1", TEMPORARY),
+        ("node.id=1\nlog.dirs=/data", []),
+        ("log.dirs=/data\nmetadata.log.dir=/tmp/m", TEMPORARY),
+        ("process.roles=controller\nlog.dirs=/tmp/c", TEMPORARY),
+        ("transaction.state.log.min.isr=1", ["transaction-log-replication"]),
     ],
 )
-def test_log_directory_in_a_container(write_files, extra, risks):
-    compose = NODE.format("apache/kafka", ", KAFKA_LOG_DIRS: /tmp/logs") + extra
-    assert [risk.name for risk in read_configuration(write_files({"c.yml": compose})).risks] == risks
+def test_risks_of_a_node(write_files, text, risks):
+    found = read_configuration(write_files({**SAFE, "s": text, "p": "transactional.id=a"}))
+    assert [risk.name for risk in found.risks] == risks
+
+
+def test_mounted_file_counts_only_where_the_image_reads_it(write_files):
+    for target, is_open in (("/mnt/shared/config", False), ("/etc/kafka", True)):
+        compose = f"{COMPOSE}    volumes: ['./server.properties:{target}/server.properties']"
+        assert bool(read_weaker(write_files({**SAFE, "c.yml": compose}))) == is_open
 
 
 def test_wrapped_configs_of_describe(write_files):
@@ -167,11 +258,12 @@ def test_wrapped_configs_of_describe(write_files):
 
 
 def test_mention_in_a_secret_is_not_shown(write_files):
-    (item,) = read_configuration(write_files({**SAFE, "a.yml": SPRING + "password: hunter2-acks"})).unresolved
+    options = write_files({**SAFE, "a.yml": SPRING + "password: hunter2-acks"}, kafka_version="4.1")
+    (item,) = read_configuration(options).unresolved
     assert "hunter2" not in item.problem + item.option
 
 
 def test_dynamic_settings_alone_leave_the_replicas_open(write_files):
     text = "Dynamic configs for topic t are:\n  min.insync.replicas=2 sensitive=false\n"
-    (item,) = read_configuration(write_files({"t": text})).unresolved
+    (item,) = read_configuration(write_files({"t": text}, kafka_version="4.1")).unresolved
     assert item.safer == {"default.replication.factor": "3"}

@@ -24,10 +24,15 @@ ELR = "eligible.leader.replicas.version"
 def loses_data(scenario, settings):
     if scenario.risk == "offsets-replication":
         return settings["offsets.topic.replication.factor"] == 1
+    if scenario.risk == "transaction-log-replication":
+        return settings["transaction.state.log.replication.factor"] == 1
     if scenario.risk and not scenario.in_sync:
         return True
     needs = ("min.insync.replicas", 2), (ELR, 1)
-    is_last_replica = scenario.in_sync and any(int(settings[name]) < least for name, least in needs)
+    forgets = any(fault.kind in ("wipe", "power") for fault in scenario.faults)
+    is_last_replica = (
+        forgets and scenario.in_sync and any(int(settings[name]) < least for name, least in needs)
+    )
     return settings["acks"] != "all" or int(settings["replication.factor"]) == 1 or is_last_replica
 
 
@@ -69,6 +74,9 @@ def audit(tmp_path, monkeypatch):
     [
         ({"s": SAFE, "a.properties": SPRING + "app.acks=1"}, {}, "unknown"),
         ({"s": SAFE, "a.properties": SPRING + "app.replication-factor=2"}, {}, "valid"),
+        ({"s": SAFE}, {"kafka_version": None}, "unknown"),
+        ({"s": SAFE}, {"kafka_version": None, "accepted": ("last-replica",)}, "valid"),
+        ({"s": SAFE}, {"kafka_version": None, "only": "isolated-leader"}, "valid"),
         ({"s": "min.insync.replicas=1", "a.properties": SPRING + "app.acks=1"}, {}, "invalid"),
         ({"producer.properties": "acks=all"}, {}, "unknown"),
         ({"producer.properties": "acks=1"}, {}, "invalid"),
@@ -88,7 +96,7 @@ def audit(tmp_path, monkeypatch):
     ],
 )
 def test_verdict(audit, files, options, verdict):
-    assert audit(files, **options).verdict.value == verdict
+    assert audit(files, **{"kafka_version": "4.1", **options}).verdict.value == verdict
 
 
 def test_fix_on_an_old_version_keeps_commits_working_and_names_its_limit(audit):
@@ -102,6 +110,31 @@ def test_fix_on_an_old_version_keeps_commits_working_and_names_its_limit(audit):
         "min.insync.replicas": "2",
     }
     assert "KIP-966" in fix.requirements[0] and "--accept last-replica" in fix.requirements[0]
+
+
+def test_printed_fix_names_what_the_next_audit_needs(audit):
+    files = {"s": SAFE, "producer.properties": "acks=1"}
+    for version, option in (
+        ("3.9", "passes only with --accept last-replica"),
+        (None, "pass --kafka-version"),
+    ):
+        text = format_audit_result_for_terminal(audit(files, kafka_version=version), Path("audit.html"))
+        assert option in " ".join(text.partition("\nFix for ")[2].partition("\n\n")[0].split())
+
+
+def test_fix_for_the_transaction_log_also_raises_its_minimum(audit):
+    weak = "transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n"
+    (fix,) = audit({"s": SAFE + weak, "p": "transactional.id=a"}).fixes
+    assert fix.change == {
+        "transaction.state.log.replication.factor": "3",
+        "transaction.state.log.min.isr": "2",
+    }
+    assert fix.patches[0].commands[0].endswith("__transaction_state --add-config min.insync.replicas=2")
+
+
+def test_valid_verdict_names_its_conditions(audit):
+    text = format_audit_result_for_terminal(audit({"s": SAFE}, kafka_version="4.1"), Path("audit.html"))
+    assert ", if the producers use acks=all and the topics have no weaker settings" in text.splitlines()[0]
 
 
 def test_fix_also_removes_a_risk_that_was_not_tested(audit):
