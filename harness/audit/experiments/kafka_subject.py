@@ -175,7 +175,7 @@ class KafkaSubject:
     def list_requirements(self, change: Change) -> tuple[str, ...]:
         after = build_configuration(self._apply(change).after)
         remaining = (
-            f"The next audit passes only with --accept {risk.name}, because this change does not remove that risk: "
+            f"The next audit passes only with --accept {risk.name}, because that risk remains and was left out of the verification: "
             f"{risk.problem}. {risk.advice}."
             for risk in after.risks
             if not risk.accepted and risk.name not in self._risks

@@ -54,6 +54,12 @@ def read_snapshot(source: SnapshotSource, options: ReadOptions) -> Document:
         if name in RULES or name in UNIT_ALIASES
     ]
     document.slots.append(Slot("broker", _reject_edit))
+    partitions = {
+        topic.name: [
+            PartitionState(each.number, each.replicas, each.isr, origin) for each in topic.partitions
+        ]
+        for topic in snapshot.topics
+    }
     for topic in snapshot.topics:
         if options.topic not in (None, topic.name) and not topic.name.startswith("__"):
             continue
@@ -65,10 +71,10 @@ def read_snapshot(source: SnapshotSource, options: ReadOptions) -> Document:
                 Entry("topic", name, name, value, origin, level=Level.TOPIC, topic=topic.name)
             )
         document.slots.append(Slot("topic", _reject_edit, topic=topic.name))
-        document.partitions[topic.name] = [
-            PartitionState(each.number, each.replicas, each.isr, origin) for each in topic.partitions
-        ]
+        document.partitions[topic.name] = partitions[topic.name]
     apply_partition_states(document)
+    # The fix for one topic also reassigns the other topics of its group.
+    document.partitions = partitions
     _add_nodes(document, snapshot, origin)
     _add_version(document, snapshot, defaults, origin)
     if MIN_ISR not in defaults and not any(MIN_ISR in topic.settings for topic in snapshot.topics):

@@ -182,9 +182,15 @@ def test_topics_are_grouped_and_each_group_gets_its_commands(audit):
     assert pair[0].startswith("for name in a b; do kafka-configs")
     first_line = format_audit_result_for_terminal(result, Path("audit.html")).splitlines()[0]
     assert first_line.startswith("invalid: ") and "topics at risk: lone, a, b " in first_line
-    assert "safe-99" in render_audit_html_page(result)
+    visible, _, folded = render_audit_html_page(result).partition("<details>")
+    assert "safe-99" in folded and "safe-99" not in visible
     stored = Path(result.dir, "cluster.json").read_text()
     assert audit({"cluster.json": stored}).topics == result.topics
+
+
+def test_reassignment_covers_the_whole_group(audit):
+    (fix,) = audit({}, snapshot=make_snapshot([("a", (1,), "1"), ("b", (2,), "1")])).fixes
+    assert all(f'"topic":"{name}"' in fix.patches[0].commands[0] for name in "ab")
 
 
 @pytest.mark.parametrize(
