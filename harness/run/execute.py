@@ -33,6 +33,7 @@ from ..api.spec import Spec
 from ..api.system import System
 from ..app.scenarios import list_scenarios
 from ..client_log import ClientLog, capture_client_log
+from ..explain.needed_steps import add_needed_steps
 from ..explain.timeline import add_server_events
 from ..faults.ticks import TickedInjector
 from ..faults.tolerance import blame_schedule
@@ -235,6 +236,7 @@ def check_and_explain(
     result.results = add_server_events(
         result.results, history, context, spec.concurrency, system.find_protocol_violations
     )
+    result.results = add_needed_steps(result.results, history, context)
     result.situations = system.count_situations(recording.events)
     result.promise = system.describe_guarantee(spec.config)
     result.guarantees_anything = system.guarantees_anything(spec.config)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ..api.settings import Scope, Setting
 from ..drivers.system import SETTINGS as DRIVER_SETTINGS
+from ..explain import needed_steps
 from ..faults import ticks
 from ..nodes import server_options
 from . import fault_frequency, high_load, overtime, replica_catch_up, replica_reads
@@ -52,6 +53,7 @@ SETTINGS: tuple[Setting, ...] = (
     replica_catch_up.SETTING,
     fault_frequency.SETTING,
     ticks.SETTING,
+    needed_steps.SETTING,
     overtime.OVERTIME,
     *server_options.SETTINGS,
     *high_load.SETTINGS,
