@@ -3,8 +3,8 @@
     python benchmarks/search.py --half held-out --cpu-seconds 600 --journals searches/
 
 Both methods get the workload, settings and cluster size of a bug's directed test, but not its schedule, rate or
-nemesis. Each stops at the first run with an anomaly. That run is repeated without the bug, and counts only if the
-repetition has no anomaly. With `--journals`, a later call with a larger budget continues where this one ended.
+nemesis. A run with an anomaly is repeated without the bug, and counts only if the repetition has no anomaly. If it
+does not count, the search goes on, and `--nemesis any` stops. With `--journals`, a later call with a larger budget continues where this one ended.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
 from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.runs import RunLine
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.random_settings import mark_random_settings
 
@@ -98,6 +99,14 @@ def build_test(name: str, seed: int, *, has_bug: bool) -> Spec:
 def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[Spec | None, float]:
     started = time.process_time()
     stored: list[Spec] = []
+    caused: list[Spec] = []
+    safe = build_test(name, asked.seed, has_bug=False)
+
+    def keep_finding(run_spec: Spec, run: RunLine) -> None:
+        if run.anomalies:
+            stored.append(run_spec)
+            if asked.control or not list_anomalies(remove_bug(run_spec, spec, safe)):
+                caused.append(run_spec)
 
     def count_cpu_seconds(exploration: Exploration) -> float:
         return exploration.cpu_seconds + time.process_time() - started
@@ -108,10 +117,10 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
         root=asked.journals,
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
-        on_stored=lambda run_spec, run: stored.append(run_spec) if run.anomalies else None,
-        observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(so_far.found),
+        on_stored=keep_finding,
+        observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(caused),
     )
-    return stored[0] if stored else None, count_cpu_seconds(exploration)
+    return next(iter(caused or stored), None), count_cpu_seconds(exploration)
 
 
 def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace) -> tuple[Spec | None, float]:

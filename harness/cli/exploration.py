@@ -10,7 +10,9 @@ import click
 import msgspec
 
 from ...reports.hooks import try_write_report
+from ...reports.terminal import format_anomaly
 from ..api import registry
+from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError
 from ..api.formatting import format_count, shorten_path
 from ..api.results import Verdict
@@ -20,6 +22,7 @@ from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
 from ..campaign.explore.search import Exploration, Step
+from ..explain import needed_steps
 from ..run.config_parsing import parse_duration_ms
 from ..run.execute import Outcome, load_stored_run_outcome
 from .progress import Progress
@@ -137,8 +140,12 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
         click.echo("never reached:")
     for name in never:
         click.echo(f"  {describe_how_to_reach(name, system, spec.workload, spec.nemesis)}")
-    for finding, folder in exploration.found:
+    explained: set[str] = set()
+    for finding, folder in sorted(exploration.found, key=lambda each: severity_sort_key(each[0].name)):
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
+        if exploration.strategy == "branch" and folder and folder not in explained:
+            explained.add(folder)
+            _print_needed_steps(finding.name, Path(folder))
         for reproduction in (each for each in exploration.reproductions if each.anomaly == finding.name):
             for line in reproduction.describe_steps():
                 click.echo(f"  steps  {line}")
@@ -147,6 +154,17 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
             path = shorten_path(folder)
             command = "chaos report --markdown" if exploration.reproductions else "chaos shrink"
             click.echo(f"  kept   {path}\n  next   {command} {shlex.quote(path)}")
+
+
+def _print_needed_steps(name: str, folder: Path) -> None:
+    """Print the timeline of an anomaly, if its run was reduced to the faults that it needs."""
+    outcome = load_stored_run_outcome(folder)
+    if outcome is None or not outcome.spec.settings.get(needed_steps.SETTING.name):
+        click.echo("  steps  not reduced completely, so some faults may be unnecessary")
+        return
+    for anomaly in [each for each in outcome.result.anomalies if each.name == name][:1]:
+        for line in format_anomaly(msgspec.to_builtins(anomaly))[1:]:
+            click.echo(line)
 
 
 def _downsample_coverage_curve(curve: list[Step]) -> list[Step]:

@@ -85,7 +85,7 @@ def command(
 
     In simulation, keep a checkpoint whenever a run reaches a new state, and try many short continuations from the
     rarest states. On a real cluster, try short sequences of steps, such as "isolate the leader, then kill the new
-    one", and reduce a finding to the steps that it needs.
+    one". Both searches reduce a finding to the steps that it needs.
 
     The nemesis limits the kinds of fault. Settings that you have not set are varied within the same guarantees. A
     test that allows neither search, such as a real cluster with --nemesis, --schedule or --time-limit, is searched by

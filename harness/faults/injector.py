@@ -83,6 +83,8 @@ def _look_up_fault_kind(fault: Fault) -> FaultKind:
 class Injector:
     """Injects and undoes the faults of one run."""
 
+    _always_observes = False
+
     def __init__(
         self,
         cluster: Cluster,
@@ -98,7 +100,7 @@ class Injector:
         config: Mapping[str, Any] | None = None,
     ) -> None:
         self._observer = None
-        if any(map(_needs_observer, schedule.faults)):
+        if self._always_observes or any(map(_needs_observer, schedule.faults)):
             declared = getattr(administered, "declared_events", ())
             self._observer = FaultObserver(
                 cluster,

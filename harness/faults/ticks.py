@@ -34,6 +34,8 @@ class TickedInjector(Injector):
     and change `end_ms`.
     """
 
+    _always_observes = True  # `on_tick` may aim a fault by the run's past
+
     def __init__(
         self,
         *arguments: Any,

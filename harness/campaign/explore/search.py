@@ -59,7 +59,9 @@ class Exploration(msgspec.Struct, kw_only=True):
     missed: list[str] = msgspec.field(default_factory=list)
     """The situations in `never` that the nemesis is expected to reach."""
     found: list[tuple[Finding, str | None]] = msgspec.field(default_factory=list)
-    """The first occurrence of each anomaly, with its run directory. All other run directories are deleted."""
+    """The first occurrence of each anomaly, with its run directory. All other run directories are deleted. With
+    `branch`, an anomaly is listed again when it is first blamed on the server.
+    """
     unknown: int = 0
     interrupted: bool = False
     strategy: str = "mutate"

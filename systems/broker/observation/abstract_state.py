@@ -5,7 +5,6 @@ stale their metadata is, how their logs relate, and which transactions are open.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import combinations
 from typing import Any, NamedTuple
 
 from ....harness.api.abstract_state import Feature, NodeState
@@ -139,15 +138,14 @@ class BrokerStateModel:
             yield Feature("risks", (topic, *risks), risk=len(risks))
         for replica in replicas:
             yield Feature("replica", (topic, *replica), replica.may_lose_records)
-        for first, second in combinations(replicas, 2):
-            yield Feature(
-                "replica pairs", (topic, *first, *second), first.may_lose_records or second.may_lose_records
-            )
-        yield Feature("partitions", (topic, *map(tuple, replicas)), is_suspicious)
+        # Combinations of whole replicas are so many that nearly every branch would show a new one.
+        outlines = sorted((each.membership, each.log.partition("-")[0]) for each in replicas)
+        has_leader = any(each.role == "leader" and each.status == "running" for each in replicas)
+        yield Feature("partitions", (topic, has_leader, *(each[0] for each in outlines)))
+        if is_suspicious:
+            yield Feature("partitions", (topic, has_leader, *outlines), suspicious=True)
         for state in sorted(set(self._transactions.values()) - SETTLED_TRANSACTION_STATES):
-            yield Feature(
-                "transactions", (state, topic, *((each.role, each.status, each.log) for each in replicas))
-            )
+            yield Feature("transactions", (state, topic, has_leader, *risks[:1]))
 
     def _describe_replica(self, name: str, broker: str, partition: Any, status: str) -> Replica:
         decided = self._decided[name]
@@ -197,9 +195,10 @@ class BrokerStateModel:
             if name in nodes
         )
         leader_terms = [core.term for core in cores.values() if core.is_leader]
-        yield Feature(
-            "controllers", tuple(controllers), suspicious=len(set(leader_terms)) < len(leader_terms)
-        )
+        for controller in controllers:
+            yield Feature("controllers", (len(leader_terms), *controller))
+        if len(set(leader_terms)) < len(leader_terms):
+            yield Feature("controllers", tuple(controllers), suspicious=True)
         images = [
             nodes[name].exposed.image
             for name in self._brokers.values()

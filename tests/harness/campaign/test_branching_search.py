@@ -26,7 +26,11 @@ from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkp
 from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
 from chaos_harness.harness.campaign.explore.branching.start import find_reason_against_branching
 from chaos_harness.harness.campaign.explore.branching.survey import Flow, Survey, survey_test
-from chaos_harness.harness.campaign.explore.branching.variants import choose_fault_kinds, choose_variant
+from chaos_harness.harness.campaign.explore.branching.variants import (
+    choose_fault_kinds,
+    choose_probabilities,
+    choose_variant,
+)
 from chaos_harness.harness.campaign.explore.branching.workers import open_job_executor, run_job_in_worker
 from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet, list_actions
 from chaos_harness.harness.faults.injector import validate_fault_schedule
@@ -101,6 +105,17 @@ def test_variants_differ_but_keep_what_the_user_set():
     assert len({plan.spec.config["replica.lag.time.max.ms"] for plan in plans}) > 1
 
 
+def test_the_workloads_probabilities_vary_unless_the_user_set_them():
+    spec = Spec(workload="compacted-kv", settings={"compacted-kv.transaction.share": 0.3})
+    drawn = [choose_probabilities(msgspec.structs.replace(spec, seed=seed)) for seed in range(12)]
+    assert {name for each in drawn for name in each} == {
+        "compacted-kv.abort.probability",
+        "compacted-kv.delete.share",
+    }
+    deletions = [each.get("compacted-kv.delete.share", 0.15) for each in drawn]
+    assert 0 < min(deletions) < 0.15 < max(deletions) < 1
+
+
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
@@ -131,6 +146,15 @@ def test_the_archive_prefers_rare_states_and_cuts_off_later_faults():
     assert all(checkpoint.faults == faults[:2] for checkpoint in checkpoints)
     times = {checkpoint.time_ms for checkpoint in checkpoints}
     assert 1_000 <= min(times) < max(times) == 3_000
+
+
+def test_a_state_is_continued_from_the_run_with_fewer_faults():
+    faults = tuple(Fault(at_ms=at_ms, kind="kill", selector="b1") for at_ms in (1_000, 2_000, 3_000))
+    archive = Archive()
+    found = Discovery(1, "roles", False, 5_000)
+    archive.add_branch(PRODUCE, Branch(faults=faults, end_ms=9_000, discoveries=(found,)))
+    archive.add_branch(PRODUCE, Branch(faults=faults[:1], end_ms=9_000, seen=((1, 6_000),)))
+    assert archive.choose_checkpoint(random.Random(0)).faults == faults[:1]
 
 
 def test_states_with_more_risks_are_chosen_more_often():
@@ -174,8 +198,20 @@ def test_a_broken_rule_is_continued_from_shortly_before_it_with_its_node_as_the_
     archive, rng = Archive(), random.Random(0)
     archive.add_branch(PRODUCE, Branch(faults=(), end_ms=9_000, discoveries=(found,), suspects={5_000: "b2"}))
     checkpoints = [archive.choose_checkpoint(rng) for _ in range(100)]
-    assert {checkpoint.suspect for checkpoint in checkpoints} == {"b2"}
-    assert sum(4_700 <= checkpoint.time_ms < 5_000 for checkpoint in checkpoints) > 50
+    aimed = [checkpoint for checkpoint in checkpoints if not checkpoint.suspicious_ms]
+    assert {checkpoint.suspect for checkpoint in aimed} == {"b2"}
+    assert sum(4_700 <= checkpoint.time_ms < 5_000 for checkpoint in aimed) > len(aimed) / 2 > 20
+
+
+def test_a_broken_rule_is_also_continued_from_the_faults_that_led_to_it():
+    fault = Fault(at_ms=2_000, kind="kill", selector="b1", duration_ms=1_000)
+    found = Discovery(1, "broken rules", True, 5_000)
+    archive, rng = Archive(), random.Random(0)
+    archive.add_branch(PRODUCE, Branch(faults=(fault,), end_ms=9_000, discoveries=(found,)))
+    checkpoints = [archive.choose_checkpoint(rng) for _ in range(50)]
+    early = [each for each in checkpoints if each.suspicious_ms]
+    assert {each.time_ms for each in early} == {2_020, 3_020}
+    assert all((each.suspicious_ms, each.faults) == (5_000, (fault,)) for each in early)
 
 
 def test_masking_nodes_are_killed_once_and_only_if_the_nemesis_allows_kills():

@@ -2,5 +2,6 @@
 
 `archive` keeps a checkpoint for every abstract state, and chooses the next one. A checkpoint is plain data: a
 seed, settings and the faults so far. `simulation` replays it once and forks many short branches, whose faults
-`branch` chooses and whose states `coverage` observes. `search` is the main loop, and `workers` runs its jobs.
+`branch` or `sequences` chooses and whose states `coverage` observes. `search` is the main loop, `workers` runs its
+jobs, and `reduction` removes the faults that a finding does not need.
 """

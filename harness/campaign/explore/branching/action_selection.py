@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from ....api.topology import PROGRAM, Topology
-from ....faults.actions import CLIENT, Action, group_hosts_by_role, list_actions
-from .delays import list_delay_actions
+from ....faults.actions import CLIENT, DURATION_MS, Action, group_hosts_by_role, list_actions
+from .delays import BRIEF_DURATION_MS, RARE_DELAY, list_delay_actions
 from .survey import Survey
 
 BACKGROUND_WEIGHT = 0.25
@@ -18,6 +18,9 @@ POWER_WEIGHT = 3.0
 LONG_DURATION_MS = (2_500, 15_000)
 LONG_SHARE = 0.8
 """The share of cuts, slow links and pauses that outlast the usual timeouts. Shorter ones rarely have an effect."""
+SPLIT, CLIENT_CUT = "split the network", "cut off clients"
+BACKGROUND_PROBABILITIES = {CLIENT_CUT: 0.35, RARE_DELAY: 0.35, "": 0.3, SPLIT: 0.15}
+"""How often a sequence runs with each kind of background fault. The empty name stands for all others."""
 
 
 def select_actions(topology: Topology, kinds: Collection[str], seed: int, survey: Survey) -> list[Action]:
@@ -36,6 +39,12 @@ def select_actions(topology: Topology, kinds: Collection[str], seed: int, survey
         actions.append(
             Action(f"kill several of {users}", "kill", 0.7, partial(_pick_several, names), (users,))
         )
+    actions += [
+        each
+        for action in _list_group_actions(topology)
+        if action.kind in kinds
+        for each in _split_by_duration(action)
+    ]
     selected = []
     for action in actions:
         roles = tuple(users if role == CLIENT else role for role in action.roles)
@@ -47,6 +56,58 @@ def select_actions(topology: Topology, kinds: Collection[str], seed: int, survey
         steps = survey.steps.get(roles[0], ()) if action.kind == "crash-at" else action.steps
         selected.append(action._replace(weight=weight, steps=steps))
     return selected
+
+
+def group_background_actions(actions: Sequence[Action]) -> dict[str, list[Action]]:
+    """Return the actions that can last for a whole sequence, because they leave every node running. They are
+    grouped by the names in `BACKGROUND_PROBABILITIES`.
+    """
+    groups: dict[str, list[Action]] = {}
+    for action in actions:
+        is_isolation = action.kind == "partition" and len(action.roles) == 1
+        is_brief = action.duration_ms in (DURATION_MS, BRIEF_DURATION_MS)
+        if action.kind in ("partition", "slow", "slow-disk") and not is_isolation and not is_brief:
+            groups.setdefault(action.name if action.name in BACKGROUND_PROBABILITIES else "", []).append(
+                action
+            )
+    return groups
+
+
+def _list_group_actions(topology: Topology) -> Iterator[Action]:
+    """Yield the actions that hit hosts of several roles, or all hosts of one."""
+    hosts = group_hosts_by_role(topology)
+    clients = hosts.pop(PROGRAM, None) or hosts.pop(CLIENT, [])
+    servers = [name for names in hosts.values() for name in names]
+    if len(servers) > 3:
+        yield Action(SPLIT, "partition", 1.0, partial(_build_split, list(hosts.values())), ())
+    if clients and servers:
+        yield Action(CLIENT_CUT, "partition", 1.0, partial(_build_client_cut, clients, servers), ())
+    if clients:
+        yield Action("idle", "pause", 0.3, partial(_pick_all, clients), ())
+    for role, names in hosts.items():
+        if len(names) > 1:
+            yield Action(f"kill all of {role}", "kill", 0.2, partial(_pick_all, names), (role,))
+
+
+def _build_split(groups: Sequence[Sequence[str]], rng: random.Random) -> tuple[str, dict[str, Any]]:
+    """Return a partition into two sides that divides every role with more than one node."""
+    side = [
+        name for names in groups for name in sorted(rng.sample(names, rng.randint(1, max(1, len(names) - 1))))
+    ]
+    return "+".join(side), {"shape": "halves", "how": rng.choice(("drop", "reject", "hold"))}
+
+
+def _build_client_cut(
+    clients: Sequence[str], servers: Sequence[str], rng: random.Random
+) -> tuple[str, dict[str, Any]]:
+    """Return a cut of some clients from all servers. Mostly, their requests arrive and the responses do not."""
+    chosen = sorted(rng.sample(clients, (len(clients) + 1) // 2))
+    direction = rng.choice(("in", "in", "in", "both"))
+    return "+".join(chosen), {"to": "+".join(servers), "direction": direction, "how": "drop"}
+
+
+def _pick_all(names: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:
+    return "+".join(names), {}
 
 
 def _pick_several(names: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:

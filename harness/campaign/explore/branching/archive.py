@@ -7,6 +7,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import NamedTuple
 
+import msgspec
+
 from ....api.schedule import Fault
 from ....api.spec import Spec
 from ....faults.actions import draw_log_uniform
@@ -26,12 +28,21 @@ TIME_SCALE_MS = 15_000
 """Replaying a checkpoint at this time costs as much as the rest of a job."""
 RATE_SCALE = 15.0
 """At this rate, the operations cost about as much CPU time as the idle cluster."""
+FAULT_SCALE = 3
+"""This many faults double the cost of a checkpoint. A pile of faults reaches new states easily, but most bugs
+need only a few, and a cluster that is down shows none.
+"""
 REPLACEMENT_COST_RATIO = 1.4
 REWIND_PROBABILITY = 0.3
 REWIND_MS = (100, 2_000)
 SUSPECT_REWIND_PROBABILITY = 0.7
 SUSPECT_REWIND_MS = (20, 300)
 """A fault this shortly before a broken rule rarely prevents it, but may prevent its repair."""
+AGGRAVATE_PROBABILITY = 0.4
+"""The share of jobs from a suspicious state that add a fault to those that led to it. A broken rule is often
+harmless only because some node was able to catch up in time.
+"""
+LEAD_UP_MS = 6_000
 ACTION_PRIOR = 8
 
 
@@ -46,13 +57,29 @@ class Arrival(NamedTuple):
 
     @property
     def cost(self) -> float:
-        """The relative CPU time of a job that starts here."""
-        return (1 + self.time_ms / TIME_SCALE_MS) * (1 + self.spec.rate / RATE_SCALE)
+        """The relative CPU time of a job that starts here, with a penalty for each fault on the way."""
+        faults = sum(fault.at_ms < self.time_ms for fault in self.faults)
+        return (
+            (1 + self.time_ms / TIME_SCALE_MS)
+            * (1 + self.spec.rate / RATE_SCALE)
+            * (1 + faults / FAULT_SCALE)
+        )
 
     def build_checkpoint(self, rewind_ms: int = 0) -> Checkpoint:
         """Return a checkpoint `rewind_ms` before the feature appears, with all faults that led to it."""
         faults = tuple(fault for fault in self.faults if fault.at_ms < self.time_ms)
         return Checkpoint(self.spec, max(WARM_UP_MS, self.time_ms - rewind_ms), faults, self.suspect)
+
+    def build_checkpoint_in_lead_up(self, rng: random.Random) -> Checkpoint:
+        """Return a checkpoint just after one of the last faults before the feature has started or ended."""
+        changes = [
+            ms for fault in self.faults for ms in (fault.at_ms, fault.at_ms + (fault.duration_ms or 0))
+        ]
+        rewinds = [self.time_ms - ms - TICK_MS for ms in changes if 0 < self.time_ms - ms <= LEAD_UP_MS]
+        rewind_ms = rng.choice(rewinds or [draw_log_uniform(rng, *REWIND_MS)]) // TICK_MS * TICK_MS
+        return msgspec.structs.replace(
+            self.build_checkpoint(rewind_ms), suspect="", suspicious_ms=self.time_ms
+        )
 
 
 @dataclass(slots=True)
@@ -130,6 +157,8 @@ class Archive:
         (entry,) = rng.choices(entries, [each.weight for each in entries])
         entry.times_chosen += 1
         entry.was_arrival_tried = True
+        if family in (SUSPICIOUS, BROKEN_RULES) and rng.random() < AGGRAVATE_PROBABILITY:
+            return entry.arrival.build_checkpoint_in_lead_up(rng)
         if entry.arrival.suspect and rng.random() < SUSPECT_REWIND_PROBABILITY:
             rewind_ms = draw_log_uniform(rng, *SUSPECT_REWIND_MS)
         else:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 from ....api.abstract_state import Feature
 from ....api.events import RuleBroken, get_event_kind
 from ....api.message_hold import HeldMessage, MessageHold
+from ....api.nemesis import get_failover_ms
 from ....api.node import NodeEvent
 from ....run.event_pairs import EventPairFinder
 from ....run.plan import Plan
@@ -31,9 +32,12 @@ class FeatureObserver:
     new, so that the search looks for a way to make the violation visible to clients.
     """
 
-    def __init__(self, plan: Plan, cluster: Any, tracer: JumpTracer) -> None:
-        self._tracer = tracer
+    def __init__(
+        self, plan: Plan, cluster: Any, tracer: JumpTracer, rare_kinds: Collection[str] = ()
+    ) -> None:
+        self._tracer, self._rare_kinds = tracer, rare_kinds
         self._cluster = cluster
+        self.failover_ms = get_failover_ms(plan.spec.config)
         self._model = plan.system.create_state_model(plan.topology)
         self._pairs = EventPairFinder(plan.system)
         self._events_read = 0
@@ -44,6 +48,8 @@ class FeatureObserver:
         self._suspicious_until_ms = -1
         self.event_nodes: list[str] = []
         """The nodes at which the last call of `collect_features` saw a delay or an event that is not `minor`."""
+        self.is_message_late = False
+        """True if the last call of `collect_features` saw a message being held, or a rare one delayed."""
         self._held: dict[HeldMessage, int] = {}
         """The number of ticks with an event at the sender or receiver of each message since it was held."""
         self._lost: set[MessageHold] = set()
@@ -76,7 +82,7 @@ class FeatureObserver:
 
     def collect_features(self, now_ms: int) -> list[Feature]:
         """Return the features since the previous call. Some may have been returned before."""
-        self.event_nodes, self.suspect = [], ""
+        self.event_nodes, self.suspect, self.is_message_late = [], "", False
         self.measure_load()
         self._track_delayed_messages()
         features = [
@@ -99,14 +105,14 @@ class FeatureObserver:
         return features
 
     def _combine_with_risks(self, features: Sequence[Feature]) -> Iterator[Feature]:
-        """Yield a feature for each late message and broken rule in each dangerous state. Most of them are
+        """Yield a feature for each late rare message and broken rule in each dangerous state. Most of them are
         harmless except in one particular state.
         """
         rules = [each for each in features if each.family == BROKEN_RULES]
         risky = [each for each in features if each.risk]
         for state in risky:
-            for kind in dict.fromkeys(kind for _, _, kind in self._in_flight):
-                yield Feature(state.family, (kind, state.value), state.suspicious, state.risk + 1)
+            for kind in dict.fromkeys(kind for _, _, kind in self._in_flight if kind in self._rare_kinds):
+                yield Feature(HELD_MESSAGES, (kind, state.value))
             for rule in rules:
                 yield Feature(BROKEN_RULES, (rule.value, state.value), True, state.risk)
         for message, events in self._held.items():
@@ -126,6 +132,7 @@ class FeatureObserver:
                 else:
                     self._held[hold.message] = 0
                     self.event_nodes.append(hold.message.source)
+                    self.is_message_late = True
 
     def _track_delayed_messages(self) -> None:
         now_ns = self._cluster.now_ns()
@@ -136,6 +143,7 @@ class FeatureObserver:
             if message[:3] not in self._in_flight and message.due_ns - now_ns >= MIN_DELAY_NS:
                 self._in_flight[message[:3]] = (message.due_ns, Counter())
                 self.event_nodes.append(message.source)
+                self.is_message_late |= message.kind in self._rare_kinds
 
     def _describe_overtaken_messages(self, event: NodeEvent) -> Iterator[Feature]:
         """Yield a feature for each delayed message whose sender or receiver has moved on since it was sent."""
@@ -155,7 +163,8 @@ class FeatureObserver:
                 yield Feature(BROKEN_RULES, tuple(event.fields["brings"]), suspicious=True)
             if pairs := self._pairs.find_pairs_ending_with(event):
                 self.event_nodes.append(event.node)
-                yield from (Feature("event pairs", pair) for pair in pairs)
+                # Most events are seconds apart in some run, so only races count.
+                yield from (Feature("event pairs", pair) for pair in pairs if pair.endswith("!"))
                 yield from self._describe_overtaken_messages(event)
             if self._model is not None:
                 yield from self._model.observe(event)

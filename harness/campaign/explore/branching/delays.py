@@ -15,15 +15,18 @@ from .survey import Flow
 FLOW_WEIGHT = 4.5
 """The total weight of the delays of single kinds of message. Killing a node of one role has 1.5."""
 UNSEEN_WEIGHT = 1.0
-"""The total weight of the kinds that the survey did not see, but that faults may cause."""
+"""The weight of the delay of several rare kinds, including those that only faults cause."""
 BRIEF_WEIGHT = 4.0
 """The weight of the delays of client traffic, which stand for all kinds of request."""
 HOLD_WEIGHT = 1.5
 HOLD_DURATION_MS = (10_000, 30_000)
 """A branch usually releases a held message earlier."""
 RARE_HOLD = "hold a rare message"
+RARE_DELAY = "delay rare messages"
 RARE_KIND_PROBABILITY = 0.3
 SHORT_LATENCY_MS, LONG_LATENCY_MS = (30, 1_000), (1_500, 9_000)
+RARE_LATENCY_MS = (2_500, 7_000)
+"""Long enough for a node to fail and return while the message is on its way."""
 BRIEF_DURATION_MS = (200, 1_500)
 FREQUENT_DURATION_MS, RARE_DURATION_MS = (1_000, 12_000), (5_000, 20_000)
 RARE_PER_SECOND = 2.0
@@ -66,15 +69,11 @@ def list_delay_actions(
             (flow.source_role, flow.target_role),
             HOLD_DURATION_MS,
         )
-    frequent = {flow.kind for flow, per_second in flows.items() if per_second >= RARE_PER_SECOND}
-    if rare := sorted({*topology.message_kinds} - frequent):
+    if rare := list_rare_kinds(topology, flows):
         build = partial(_build_rare_hold, rare)
         yield Action(RARE_HOLD, MESSAGE_HOLD, HOLD_WEIGHT / 3, build, (), HOLD_DURATION_MS)
-    nodes = _End([node.name for node in topology.founders], 0.2)
-    unseen = sorted({*topology.message_kinds} - {flow.kind for flow in flows})
-    for kind in unseen:
-        build = partial(_build_flow_delay, kind, nodes, nodes)
-        yield Action(f"delay {kind}", "slow", UNSEEN_WEIGHT / len(unseen), build, (), RARE_DURATION_MS)
+        build = partial(_build_rare_delay, rare)
+        yield Action(RARE_DELAY, "slow", UNSEEN_WEIGHT, build, (), RARE_DURATION_MS)
     clients = hosts.get(PROGRAM) or hosts.get(CLIENT, [])
     for role in hosts:
         if clients and role not in (PROGRAM, CLIENT):
@@ -87,6 +86,12 @@ def list_delay_actions(
                 (role, CLIENT),
                 BRIEF_DURATION_MS,
             )
+
+
+def list_rare_kinds(topology: Topology, flows: Mapping[Flow, float]) -> list[str]:
+    """Return the kinds of message that announce a change, as opposed to periodic ones such as heartbeats."""
+    frequent = {flow.kind for flow, per_second in flows.items() if per_second >= RARE_PER_SECOND}
+    return sorted({*topology.message_kinds} - frequent)
 
 
 def _build_flow_delay(
@@ -103,8 +108,16 @@ def _build_flow_hold(kind: str, sources: _End, rng: random.Random) -> tuple[str,
 
 
 def _build_rare_hold(kinds: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:
-    chosen = [kind for kind in kinds if rng.random() < RARE_KIND_PROBABILITY]
-    return "all", {"kinds": chosen or [rng.choice(kinds)], "direction": "out", "optional": True}
+    return "all", {"kinds": _sample_kinds(kinds, rng), "direction": "out", "optional": True}
+
+
+def _build_rare_delay(kinds: Sequence[str], rng: random.Random) -> tuple[str, dict[str, Any]]:
+    latency_ms = draw_log_uniform(rng, *RARE_LATENCY_MS)
+    return "all", {"latency_ms": latency_ms, "kinds": _sample_kinds(kinds, rng), "direction": "out"}
+
+
+def _sample_kinds(kinds: Sequence[str], rng: random.Random) -> list[str]:
+    return [kind for kind in kinds if rng.random() < RARE_KIND_PROBABILITY] or [rng.choice(kinds)]
 
 
 def _build_client_delay(

@@ -20,6 +20,8 @@ class Checkpoint(msgspec.Struct, frozen=True):
     faults: tuple[Fault, ...] = ()
     suspect: str = ""
     """A node that is about to break a rule. The first fault of each branch aims at it."""
+    suspicious_ms: int = 0
+    """If not 0, the later time at which the faults lead to a suspicious state. Branches add one fault before it."""
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,6 +67,8 @@ class Branch(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str = ""
     anomalies: tuple[str, ...] = ()
     situations: tuple[str, ...] = ()
+    server_anomalies: tuple[str, ...] = ()
+    """The `anomalies` that are blamed on the server."""
 
 
 class JobResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,6 +25,8 @@ class JobRecord(msgspec.Struct, frozen=True):
     variant: int
     branches: tuple[Branch, ...]
     cpu_seconds: float
+    probabilities: dict[str, float] = {}
+    """The workload's probabilities and shares that the search has changed in the variant."""
 
 
 class SearchJournal:

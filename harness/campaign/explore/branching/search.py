@@ -3,39 +3,47 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from functools import cache
 from pathlib import Path
 
 import msgspec
 
+from ....api.anomalies import severity_sort_key
 from ....api.errors import UserError
+from ....api.results import Blame
+from ....api.schedule import Fault, Schedule
 from ....api.spec import Spec
+from ....explain import needed_steps
 from ....run.plan import resolve_plan
 from ...engine import Budget, delete_run_directory
 from ...journal import hash_run_spec_and_chaos_version
-from ...runs import RunLine
+from ...runs import Finding, RunLine
 from ..search import Exploration, KeptRun, Step
 from .archive import Archive
 from .branch import HEALED_MS, LENGTHS_MS
 from .jobs import WARM_UP_MS, Branch, Checkpoint, Job, JobResult
 from .journal import JobRecord, SearchJournal
+from .reduction import reduce_faults
 from .simulation import build_run_spec
-from .variants import choose_fault_kinds, choose_variant
+from .variants import choose_fault_kinds, choose_probabilities, choose_variant
 from .workers import run_job_in_worker
 
-NEW_SIMULATION_PROBABILITY = 0.4
+NEW_SIMULATION_PROBABILITY = 0.55
 """The share of jobs that start a simulation with a new seed and new settings."""
 FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
 POLL_S = 0.5
+REDUCTION_GRACE_S = 15
+"""How long the reduction of a finding may take even if the budget is spent."""
 
 
 class BranchingSearch:
     """Searches for anomalies in variations of `spec` until the budget is spent.
 
     `store_run` executes and stores an ordinary run. An anomaly is reported only if such a run shows it.
+    `try_run` executes one without storing it, to reduce a finding. `on_kept` receives each run that is kept.
     `observe` is called after each job, and ends the search by returning True.
     """
 
@@ -47,7 +55,10 @@ class BranchingSearch:
         *,
         journal: Path | None = None,
         observe: Callable[[Exploration], bool | None] = lambda exploration: None,
+        try_run: Callable[[Spec], RunLine] | None = None,
+        on_kept: Callable[[Spec, RunLine], None] = lambda spec, run: None,
     ) -> None:
+        self._try_run, self._on_kept = try_run, on_kept
         self._spec, self._budget, self._store_run, self._observe = spec, budget, store_run, observe
         self._journal = SearchJournal(journal, hash_run_spec_and_chaos_version(spec))
         self._get_variant = cache(lambda number: choose_variant(spec, number))
@@ -84,10 +95,21 @@ class BranchingSearch:
                 result = msgspec.json.decode(future.result(), type=JobResult)
                 if result.error:
                     raise UserError(result.error)
-                variant = job.checkpoint.spec.seed - self._spec.seed
-                record = JobRecord(self._journal.search, number, variant, result.branches, result.cpu_seconds)
+                record = self._build_record(number, job.checkpoint.spec, result)
                 self._journal.append(record)
                 self._record_job(record)
+
+    def _build_record(self, number: int, spec: Spec, result: JobResult) -> JobRecord:
+        variant = spec.seed - self._spec.seed
+        added = spec.settings.keys() - self._get_variant(variant).settings.keys()
+        probabilities = {name: float(spec.settings[name]) for name in sorted(added)}
+        return JobRecord(
+            self._journal.search, number, variant, result.branches, result.cpu_seconds, probabilities
+        )
+
+    def _build_variant(self, number: int, probabilities: Mapping[str, float]) -> Spec:
+        variant = self._get_variant(number)
+        return msgspec.structs.replace(variant, settings={**variant.settings, **probabilities})
 
     def _create_job(self, running: int) -> Job | None:
         """Return the next job, or None if the running ones complete the maximum number of runs."""
@@ -97,9 +119,12 @@ class BranchingSearch:
         rng = random.Random(seed)
         is_new = self._next_job < FIRST_SIMULATIONS or rng.random() < NEW_SIMULATION_PROBABILITY
         checkpoint = None if is_new else self._archive.choose_checkpoint(rng)
+        if checkpoint is None:
+            probabilities = choose_probabilities(self._get_variant(self._next_job)) if self._next_job else {}
+            checkpoint = Checkpoint(self._build_variant(self._next_job, probabilities), WARM_UP_MS)
         return Job(
             seed=seed,
-            checkpoint=checkpoint or Checkpoint(self._get_variant(self._next_job), WARM_UP_MS),
+            checkpoint=checkpoint,
             surveyed=self._get_variant(0),
             fault_kinds=self._fault_kinds,
             action_weights=self._archive.compute_action_weights(),
@@ -107,7 +132,7 @@ class BranchingSearch:
         )
 
     def _record_job(self, record: JobRecord) -> None:
-        exploration, spec = self._exploration, self._get_variant(record.variant)
+        exploration, spec = self._exploration, self._build_variant(record.variant, record.probabilities)
         exploration.runs += 1
         for branch in record.branches:
             exploration.branches += 1
@@ -119,10 +144,12 @@ class BranchingSearch:
                 exploration.kept.append(
                     KeptRun(_build_spec_of_branch(spec, branch), tuple(families), exploration.runs)
                 )
-            if not {finding.name for finding, _ in exploration.found}.issuperset(branch.anomalies):
+            if any(self._is_new(name, name in branch.server_anomalies) for name in branch.anomalies):
                 self._confirm_anomalies(spec, branch)
             elif branch.verdict == "unknown" and exploration.inconclusive is None:
-                run = self._store_run(_build_spec_of_branch(spec, branch))
+                inconclusive = _build_spec_of_branch(spec, branch)
+                run = self._store_run(inconclusive)
+                self._on_kept(inconclusive, run)
                 exploration.inconclusive = (run.reason or branch.reason, run.dir)
         exploration.cpu_seconds = round(exploration.cpu_seconds + record.cpu_seconds, 2)
         exploration.seconds = round(self._budget.elapsed_seconds, 2)
@@ -130,21 +157,70 @@ class BranchingSearch:
             Step(exploration.runs, exploration.seconds, len(self._archive), len(exploration.reached))
         )
 
+    def _is_new(self, name: str, blames_server: bool) -> bool:
+        """Return True unless the anomaly is known. One that a setting explains must not hide a server's bug."""
+        return not any(
+            finding.name == name and (Blame.SERVER in finding.blame or not blames_server)
+            for finding, _ in self._exploration.found
+        )
+
+    def _list_new_findings(self, run: RunLine) -> list[Finding]:
+        return [each for each in run.anomalies if self._is_new(each.name, Blame.SERVER in each.blame)]
+
     def _confirm_anomalies(self, spec: Spec, branch: Branch) -> None:
-        """Repeat a branch as an ordinary run, and keep that run if it shows a new anomaly.
+        """Repeat a branch as an ordinary run. If that shows new anomalies, keep it with the faults that they need.
 
         A workload may plan by the time limit, so the original limit is tried if the shorter run differs.
         """
-        found = self._exploration.found
         short = _build_spec_of_branch(spec, branch)
         for candidate in (short, msgspec.structs.replace(short, time_limit_ms=spec.time_limit_ms)):
             run = self._store_run(candidate)
-            known = {finding.name for finding, _ in found}
-            if new := [(finding, run.dir) for finding in run.anomalies if finding.name not in known]:
-                found += new
+            if self._list_new_findings(run):
+                self._keep_reduced_runs(candidate, run)
                 return
             delete_run_directory(run)
         self._exploration.unconfirmed += 1
+
+    def _keep_reduced_runs(self, spec: Spec, run: RunLine) -> None:
+        """Keep a reduced run for each new anomaly. The original is kept for those that remain, as after Ctrl-C."""
+        try:
+            for finding in sorted(
+                self._list_new_findings(run), key=lambda each: severity_sort_key(each.name)
+            ):
+                if finding in self._list_new_findings(run) and (reduced := self._reduce(spec, finding)):
+                    self._keep_run(reduced, self._store_run(reduced))
+        finally:
+            self._keep_run(spec, run)
+
+    def _keep_run(self, spec: Spec, run: RunLine) -> None:
+        if new := self._list_new_findings(run):
+            self._exploration.found += [(finding, run.dir) for finding in new]
+            self._on_kept(spec, run)
+        else:
+            delete_run_directory(run)
+
+    def _reduce(self, spec: Spec, finding: Finding) -> Spec | None:
+        """Return the run with as few faults as still cause the finding, or None if nothing was gained."""
+        try_run, budget = self._try_run, self._budget
+        if try_run is None or spec.schedule is None:
+            return None
+        grace_until_s = budget.elapsed_seconds + REDUCTION_GRACE_S
+
+        def shows_finding(faults: tuple[Fault, ...]) -> bool:
+            # A server's bug must not be replaced by the same anomaly with a setting as its cause.
+            needed = {Blame.SERVER} & {*finding.blame}
+            found = try_run(msgspec.structs.replace(spec, schedule=Schedule(faults))).anomalies
+            return any(each.name == finding.name and needed <= {*each.blame} for each in found)
+
+        faults, is_minimal = reduce_faults(
+            spec.schedule.faults,
+            shows_finding,
+            lambda: not budget.is_out_of_time or budget.elapsed_seconds < grace_until_s,
+        )
+        if not is_minimal and faults == spec.schedule.faults:
+            return None
+        settings = {**spec.settings, needed_steps.SETTING.name: True} if is_minimal else spec.settings
+        return msgspec.structs.replace(spec, schedule=Schedule(faults), settings=settings)
 
 
 def _build_spec_of_branch(spec: Spec, branch: Branch) -> Spec:

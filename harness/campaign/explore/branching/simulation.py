@@ -13,16 +13,19 @@ from typing import NoReturn
 import msgspec
 
 from ....api.errors import UserError
+from ....api.results import Blame
 from ....api.schedule import Schedule
 from ....api.spec import Spec
 from ....faults.ticks import TickedInjector
 from ....run.execute import execute_and_check_planned_run
 from ....run.plan import resolve_plan
 from ....sim.forking import CAN_FORK, fork_simulation
+from ....sim.stdlib_patches import keep_stdlib_patches_installed
 from .action_selection import select_actions
 from .branch import BranchDriver
 from .code_coverage import JumpTracer
 from .coverage import FeatureObserver
+from .delays import list_rare_kinds
 from .jobs import Branch, Checkpoint, Job, JobResult
 from .survey import Survey, survey_test
 
@@ -41,7 +44,9 @@ def run_job(job: Job) -> JobResult:
     started = sum(os.times()[:4])
     try:
         survey = survey_test(job.surveyed)
-        result = (_ForkingJob if job.can_fork and CAN_FORK else _ReplayingJob)(job, survey).run()
+        # Otherwise every checked branch would scan all modules to remove the patches.
+        with keep_stdlib_patches_installed():
+            result = (_ForkingJob if job.can_fork and CAN_FORK else _ReplayingJob)(job, survey).run()
     except UserError as error:
         result = JobResult(error=str(error))
     return msgspec.structs.replace(result, cpu_seconds=round(sum(os.times()[:4]) - started, 2))
@@ -73,13 +78,14 @@ class _JobRunner:
         job, plan = self._job, resolve_plan(build_run_spec(self._job.checkpoint))
         actions = select_actions(plan.topology, job.fault_kinds, plan.spec.seed, self._survey)
         tracer = JumpTracer(plan.system.list_user_packages(plan.spec.config))
+        rare_kinds = list_rare_kinds(plan.topology, self._survey.flows)
         observer: FeatureObserver | None = None
         driver: BranchDriver | None = None
         branch: Branch | None = None
 
         def on_tick(injector: TickedInjector) -> None:
             nonlocal observer, driver, branch
-            observer = observer or FeatureObserver(plan, injector.site.cluster, tracer)
+            observer = observer or FeatureObserver(plan, injector.site.cluster, tracer, rare_kinds)
             if injector.now_ms < job.checkpoint.time_ms:
                 observer.collect_features(injector.now_ms)
                 return
@@ -102,6 +108,9 @@ class _JobRunner:
             verdict=str(result.verdict),
             reason=result.reason or "",
             anomalies=tuple(dict.fromkeys(anomaly.name for anomaly in result.anomalies)),
+            server_anomalies=tuple(
+                dict.fromkeys(anomaly.name for anomaly in result.anomalies if anomaly.blame is Blame.SERVER)
+            ),
             situations=tuple(name for name, count in result.situations.items() if count),
         )
 

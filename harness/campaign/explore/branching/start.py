@@ -49,9 +49,13 @@ def run_branching_search(
 
         def store_run(found: Spec) -> RunLine:
             ((_, run),) = pool.run([(None, found)], root, after, orderly=False)
-            on_stored(found, run)
             return run
 
-        return BranchingSearch(spec, budget, store_run, journal=journal, observe=observe).run(
-            jobs, parallelism
+        def try_run(candidate: Spec) -> RunLine:
+            ((_, run),) = pool.run([(None, candidate)], orderly=False)
+            return run
+
+        search = BranchingSearch(
+            spec, budget, store_run, journal=journal, observe=observe, try_run=try_run, on_kept=on_stored
         )
+        return search.run(jobs, parallelism)

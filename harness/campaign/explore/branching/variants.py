@@ -27,6 +27,8 @@ DURATION_RANGES_MS = {
 """A slower network or disk widens the windows of races. A slower network also saves most of the CPU time during
 a fault, when some clients ask for metadata again as soon as they get a response.
 """
+PROBABILITY_FACTORS = {"probability": ((0, 0, 1, 1, 3, 8), 0.5), "share": ((0.25, 1, 1, 3), 0.8)}
+"""By the last word of a workload's setting: the multiples of its default that are tried, and the largest value."""
 
 
 def list_requested_kinds(nemesis: str) -> frozenset[str]:
@@ -70,6 +72,24 @@ def choose_variant(spec: Spec, number: int) -> Spec:
         if name not in fixed and plan.spec.config.get(name, value) != value:
             fresh = _add_setting_if_safe(fresh, plan, name, value)
     return fresh
+
+
+def choose_probabilities(variant: Spec) -> dict[str, float]:
+    """Return other values for the probabilities and shares of the workload that the user has left open, such as
+    those of aborts, crashes and deletions. A default of 0 is kept, because such behaviour is opt-in.
+    """
+    rng, plan = random.Random(f"{variant.seed}:probabilities"), resolve_plan(variant)
+    fixed = merge_profile_with_user_settings(
+        variant.profile, variant.settings, variant.system, plan.system, plan.workload
+    )
+    varied = variant
+    for setting in plan.workload.settings:
+        factors, limit = PROBABILITY_FACTORS.get(setting.name.rpartition(".")[2], ((1,), 0))
+        if limit and setting.name not in fixed and (default := plan.spec.config[setting.name]):
+            value = round(min(default * rng.choice(factors), max(default, limit)), 4)
+            if value != default:
+                varied = _add_setting_if_safe(varied, plan, setting.name, value)
+    return {name: float(value) for name, value in varied.settings.items() if name not in variant.settings}
 
 
 def _add_setting_if_safe(spec: Spec, original: Plan, name: str, value: Any) -> Spec:

@@ -1,0 +1,102 @@
+"""Tests of how the branching search confirms, reduces and keeps its findings."""
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chaos_harness.harness.api.results import Blame, Verdict
+from chaos_harness.harness.api.schedule import Fault
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.engine import Budget
+from chaos_harness.harness.campaign.explore.branching.jobs import Branch
+from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
+from chaos_harness.harness.campaign.explore.branching.reduction import reduce_faults
+from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
+from chaos_harness.harness.campaign.journal import hash_run_spec_and_chaos_version
+from chaos_harness.harness.campaign.runs import Finding, RunLine
+from tests.seeds import examples
+
+SPEC = Spec(workload="txn", nemesis="any")
+FAULTS = tuple(Fault(at_ms=1_000 * number, kind="kill", selector="b1") for number in range(1, 7))
+
+
+@examples(400)
+@given(st.sets(st.frozensets(st.sampled_from(range(6)))))
+def test_no_fault_of_a_reduced_run_can_be_removed(failing):
+    """A fault changes the timing of a run, so any subsets may be the failing ones."""
+
+    def fails(faults):
+        return faults == FAULTS or frozenset(map(FAULTS.index, faults)) in failing
+
+    kept, is_minimal = reduce_faults(FAULTS, fails, lambda: True)
+    assert is_minimal and fails(kept)
+    assert not any(fails(kept[:number] + kept[number + 1 :]) for number in range(len(kept)))
+
+
+def test_a_reduction_that_runs_out_of_time_does_not_claim_to_be_minimal():
+    permits = iter((True, True, False))
+    assert reduce_faults(FAULTS, lambda faults: FAULTS[0] in faults, lambda: next(permits)) == (
+        FAULTS[:3],
+        False,
+    )
+
+
+def run_with_two_causes(spec):
+    """A setting explains the loss after the first fault. A bug causes it after the third and the fifth."""
+    faults = spec.schedule.faults
+    blame = (Blame.CONFIGURATION,) * (FAULTS[0] in faults)
+    blame += (Blame.SERVER,) * (FAULTS[2] in faults and FAULTS[4] in faults)
+    return RunLine(
+        seed=spec.seed,
+        verdict=Verdict.INVALID if blame else Verdict.VALID,
+        reason=None,
+        anomalies=(Finding("lost-write", 1, "", blame=blame),) if blame else (),
+        ops={},
+        situations={},
+        sim_seconds=0.0,
+        wall_seconds=0.0,
+        dir=None,
+    )
+
+
+def resume(folder, branches, try_run=run_with_two_causes, **record):
+    """Return the result and the kept runs of a search whose journal holds the given branches."""
+    journal, kept = SearchJournal(folder / "journal", hash_run_spec_and_chaos_version(SPEC)), []
+    journal.append(JobRecord(journal.search, 0, 0, tuple(branches), 1.0, **record))
+    search = BranchingSearch(
+        SPEC,
+        Budget(runs=1),
+        run_with_two_causes,
+        journal=folder / "journal",
+        try_run=try_run,
+        on_kept=lambda spec, run: kept.append(spec),
+    )
+    return search.run(None, 1), kept
+
+
+BY_SETTING = Branch(faults=FAULTS[:2], end_ms=9_000, verdict="invalid", anomalies=("lost-write",))
+BY_BOTH = msgspec.structs.replace(BY_SETTING, faults=FAULTS, server_anomalies=("lost-write",))
+
+
+def test_an_anomaly_that_a_setting_explains_does_not_hide_a_bug(tmp_path):
+    exploration, kept = resume(tmp_path, [BY_SETTING, BY_SETTING, BY_BOTH, BY_BOTH, BY_SETTING])
+    assert [finding.blame for finding, _ in exploration.found] == [(Blame.CONFIGURATION,), (Blame.SERVER,)]
+    assert [spec.schedule.faults for spec in kept] == [FAULTS[:1], (FAULTS[2], FAULTS[4])]
+    assert all(spec.settings["explain.all.faults"] for spec in kept)
+
+
+def test_a_finding_survives_ctrl_c_during_its_reduction(tmp_path):
+    def interrupt(spec):
+        raise KeyboardInterrupt
+
+    exploration, (spec,) = resume(tmp_path, [BY_BOTH], interrupt)
+    assert exploration.interrupted and len(exploration.found) == 1
+    assert spec.schedule.faults == FAULTS and "explain.all.faults" not in spec.settings
+
+
+@pytest.mark.parametrize("record", [{}, {"probabilities": {"txn.abort.probability": 0.3}}])
+def test_a_journal_determines_the_probabilities_of_its_runs(tmp_path, record):
+    _, (spec,) = resume(tmp_path, [BY_BOTH], **record)
+    probabilities = {name: value for name, value in spec.settings.items() if name.endswith(".probability")}
+    assert probabilities == record.get("probabilities", {})
