@@ -131,6 +131,8 @@ class Gap:
     may_override_topic: bool = False
     """Whether it can concern another topic than those that the files describe."""
     only_weakens: bool = False
+    may_be_unreported: bool = False
+    """Whether it can concern a topic or a program that no log or snapshot shows, such as one that does not exist yet."""
 
 
 class Mount(NamedTuple):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from .defaults import (
@@ -10,12 +11,13 @@ from .defaults import (
     OFFSET_RESET,
     OFFSET_STORE,
     RULES,
+    find_any_definition,
     find_setting_definition,
     get_setting_default,
 )
-from .document import Component, Document, Level, LoggedClient
+from .document import Component, Document, Entry, Gap, Level, LoggedClient, component_of_role
 from .model import Role
-from .strength import rank
+from .strength import SCALES, rank
 from .values import parse_kafka_setting_value
 
 if TYPE_CHECKING:
@@ -80,21 +82,49 @@ def _rank_client(client: LoggedClient) -> tuple[int, ...]:
     return commits_late, rank_setting(OFFSET_RESET)
 
 
+def _list_contradictions(files: Files, entries: Sequence[Entry], source: Document) -> Iterator[Gap]:
+    """Yield a gap for each literal value of a safety setting. It counts only if it is weaker than the reported one."""
+    for entry in entries:
+        client = files.clients.get(component_of_role(entry.role), "java")
+        rule = find_setting_definition(entry.role, entry.name, client) or find_any_definition(entry.name)
+        if (
+            rule is not None
+            and rule.name in SCALES
+            and rule.minimum is not None
+            and (value := parse_kafka_setting_value(rule, entry.name, entry.value, client))
+        ):
+            yield Gap(
+                entry.origin,
+                f"{source.path} shows a safer value of {rule.name}, so this line may configure another {entry.role}",
+                "audit this file separately",
+                {rule.name: (value,)},
+                may_override_topic=entry.role != "broker",
+                only_weakens=True,
+                may_be_unreported=True,
+            )
+
+
 def _supersede(files: Files, document: Document, role: Role, source: Document) -> None:
     # A broker's log does not show the controller's settings, or dynamic changes after the log ended.
     keeps_dynamic = source.format == "log" and role == "broker"
     if keeps_dynamic and document.format == "describe":
         return
+    # A snapshot says nothing about a topic that the files have yet to create.
+    future = {slot.topic for slot in document.slots if slot.topic and slot.topic not in source.partitions}
     entries = [
         entry
         for entry in document.entries
         if entry.role == role
         and not entry.ignored
+        and entry.topic not in future
         and not (keeps_dynamic and entry.level >= Level.CONTROLLER)
     ]
     for entry in entries:
         entry.ignored, entry.is_mistake = f"replaced by the effective settings in {source.path}", False
-    document.slots = [slot for slot in document.slots if slot.role != role]
+    document.slots = [slot for slot in document.slots if slot.role != role or slot.topic in future]
+    # Nothing ties a log to a file, whereas a snapshot covers all brokers and names its topics.
+    if source.format == "log" or role == "topic":
+        document.gaps += _list_contradictions(files, [entry for entry in entries if not entry.topic], source)
     if role == "broker" and not keeps_dynamic:
         document.node_groups, document.controllers, document.broker_ids = [], [], set()
         document.version = None

@@ -118,6 +118,10 @@ def _find_in_line(
             may_override_topic=True,
             is_beyond_broker=True,
             only_weakens=is_misplaced,
+            # A client's log shows what a placeholder became, but cannot explain a value that differs from its own.
+            may_be_unreported=bool(RULES[name].topic_name)
+            if RULES[name].component == "broker"
+            else parsed is not None,
         )
 
 

@@ -236,6 +236,7 @@ class Precedence:
                     is_beyond_broker=True,
                     may_override_topic=True,
                     only_weakens=True,
+                    may_be_unreported=True,
                 )
 
     def resolve(self, topic: str | None) -> Resolution:
@@ -331,5 +332,6 @@ def _add_placeholder_gap(resolution: Resolution, rule: Rule, entry: Entry, varia
             is_beyond_broker=True,
             may_override_topic=True,
             only_weakens=True,
+            may_be_unreported=True,
         )
     )

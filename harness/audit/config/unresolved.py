@@ -67,10 +67,12 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
         safer: dict[str, str] = {}
         for name, values in gap.values.items():
             if not _is_settled(name, gap, resolution):
+                # A loss that a running program shows stands, whatever else the files may configure.
+                only_weakens = gap.only_weakens or (gap.may_be_unreported and _is_reported(name, resolution))
                 plausible = sorted(values or SCALES[name][:2], key=partial(rank, name))
                 if rank(name, plausible[0]) < rank(name, current[name]):
                     weaker[name] = plausible[0]
-                if rank(name, plausible[-1]) > rank(name, current[name]) and not gap.only_weakens:
+                if rank(name, plausible[-1]) > rank(name, current[name]) and not only_weakens:
                     safer[name] = plausible[-1]
         if (weaker or safer) and gap.origin not in ignored:
             ignore = f" (--ignore {gap.origin} skips this line)" if gap.origin.line else ""
@@ -98,11 +100,18 @@ def _is_settled(name: str, gap: Gap, resolution: Resolution) -> bool:
         Level.OPTION if gap.may_override_topic else Level.CLUSTER_DEFAULT
     ):
         return True
+    if gap.may_be_unreported:
+        return False
     if component != "broker":
         return component in files.effective
     if snapshot := files.effective.get("topic"):
         return gap.origin.file != snapshot.path
     return "broker" in files.effective and not gap.is_beyond_broker
+
+
+def _is_reported(name: str, resolution: Resolution) -> bool:
+    component = RULES[name].component
+    return ("topic" if component == "broker" else component) in resolution.files.effective
 
 
 def _is_elr_settled(gap: Gap, resolution: Resolution) -> bool:

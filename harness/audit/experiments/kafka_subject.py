@@ -17,7 +17,7 @@ from ...api.spec import Spec
 from ...run.plan import resolve_plan
 from ..config import Change, Configuration, Patch, ReadOptions, RiskName
 from ..config.changes import ChangedFiles, apply_to_copies
-from ..config.defaults import AUTO_COMMIT, ELR, OFFSET_STORE, OFFSETS_REPLICATION
+from ..config.defaults import AUTO_COMMIT, ELR, OFFSET_RESET, OFFSET_STORE, OFFSETS_REPLICATION
 from ..config.diffs import format_changed_files_as_diffs
 from ..config.files import read_and_parse_config_files
 from ..config.reading import build_configuration
@@ -185,10 +185,19 @@ class KafkaSubject:
             for item in after.unresolved
             if item.weaker
         )
-        return (*(text for key, text in REQUIREMENTS.items() if key in change), *remaining, *unresolved)
+        return (
+            *(text for key, text in REQUIREMENTS.items() if key in self._complete(change)),
+            *remaining,
+            *unresolved,
+        )
 
     def _apply(self, change: Change) -> ChangedFiles:
-        return apply_to_copies(self._files, change, self.topics)
+        return apply_to_copies(self._files, self._complete(change), self.topics)
+
+    def _complete(self, change: Change) -> Change:
+        """Add the start offset that the runs assume, if `change` is the first thing to configure a consumer."""
+        is_first = change.keys() & {AUTO_COMMIT, OFFSET_STORE} and not self._files.has_consumer()
+        return {**change, OFFSET_RESET: "earliest"} if is_first else change
 
     def _add_risks(self, failures: tuple[Failure, ...], configuration: Configuration) -> tuple[Failure, ...]:
         """Add the scenarios of the risks that are tested, and remove those of the others."""

@@ -66,11 +66,20 @@ def test_interleaved_clients(write_files, service, acks):
 def test_log_replaces_the_files_and_settles_them(write_files):
     files = {
         **SERVER,
-        "a.yml": "spring.cloud.stream.bindings.a.destination: a\nspring.kafka.producer.acks: 0",
+        "a.yml": "spring.cloud.stream.bindings.a.destination: a\nspring.kafka.producer.acks: ${ACKS:0}",
         "out": SAFE_JAVA,
     }
     found = read_configuration(write_files(files, kafka_version="4.1"))
     assert (found.chaos_settings["acks"], found.unresolved) == ("all", ())
+
+
+@pytest.mark.parametrize("text", ["spring.kafka.producer.acks: 0", "spring.kafka.client-id: a\napp.acks: 0"])
+def test_log_does_not_settle_a_value_that_contradicts_it(write_files, text):
+    found = read_configuration(write_files({**SERVER, "a.yml": text, "out": SAFE_JAVA}, kafka_version="4.1"))
+    assert (found.chaos_settings["acks"], [item.weaker for item in found.unresolved]) == (
+        "all",
+        [{"acks": "0"}],
+    )
 
 
 def test_librdkafka_messages_without_a_prefix(write_files):

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from chaos_harness.harness.audit.config import ReadOptions
 from chaos_harness.harness.audit.config.snapshot import Broker, Partition, Snapshot, Topic
 from chaos_harness.harness.audit.experiments.audit import Audit, AuditRequest, AuditResult
+from chaos_harness.harness.audit.experiments.kafka_subject import KafkaSubject
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.runner import Runner
 from chaos_harness.harness.cli.group import chaos
@@ -186,6 +187,29 @@ def test_topics_are_grouped_and_each_group_gets_its_commands(audit):
     assert "safe-99" in folded and "safe-99" not in visible
     stored = Path(result.dir, "cluster.json").read_text()
     assert audit({"cluster.json": stored}).topics == result.topics
+
+
+RESOURCE = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nspec: {{topicName: {}, replicas: 1}}"
+
+
+@pytest.mark.parametrize(
+    ("files", "verdict"),
+    [
+        ({"a.properties": SPRING + "app.topic.replication-factor=1"}, "unknown"),
+        ({"a.properties": SPRING + "app.topic.replication-factor=3"}, "valid"),
+        ({"topic.properties": "replication.factor=1"}, "unknown"),
+        ({"t.yml": RESOURCE.format("future")}, "invalid"),
+        ({"t.yml": RESOURCE.format("existing")}, "valid"),
+    ],
+)
+def test_snapshot_settles_only_the_topics_that_exist(audit, files, verdict):
+    assert audit(files, snapshot=make_snapshot([("existing", (1, 2, 3), "2")])).verdict.value == verdict
+
+
+def test_fix_that_adds_a_consumer_file_adds_no_risk(audit):
+    subject = KafkaSubject(ReadOptions((), client="librdkafka"), "broker", "sim", {})
+    (patch,) = subject.build_patches({"enable.auto.offset.store": "false"})
+    assert "+auto.offset.reset=earliest" in patch.diff
 
 
 def test_reassignment_covers_the_whole_group(audit):
