@@ -117,8 +117,9 @@ def test_faulty_program_is_diagnosed_and_correct_one_is_valid(
     example: str, code: int, cause: str | None, tmp_path: Path
 ) -> None:
     """Both are killed when an offset has been committed, and before they hear of it."""
-    fault = {"at_ms": 4_000, "kind": "kill", "selector": "programs", "duration_ms": 500}
-    faults = [fault | {"params": {"step": "program.offsets.committed"}}]
+    fault = {"at_ms": 1_000, "kind": "kill", "selector": "programs", "duration_ms": 500}
+    # Without `wait_ms`, the kill waits for its step for only 125 ms, and can then fall between two batches.
+    faults = [fault | {"params": {"step": "program.offsets.committed", "wait_ms": 60_000}}]
     (tmp_path / "faults.json").write_text(json.dumps({"faults": faults}))
     told = app(
         shlex.join([sys.executable, str(EXAMPLES / f"{example}.py")]),
