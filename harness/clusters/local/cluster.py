@@ -12,6 +12,7 @@ import msgspec
 
 from ...api.cluster import CutMode, Evidence
 from ...api.data_files import CORRUPTION_KINDS, DataFiles
+from ...api.disk_stall import DISK_STALL
 from ...api.error_response import ERROR_RESPONSE, ErrorInjector, ErrorOrder, Interceptor
 from ...api.errors import UserError
 from ...api.node_process import Port
@@ -26,6 +27,7 @@ from ..handle import NodeHandle
 from ..links.namespace import can_create_namespaces
 from ..real import RealCluster
 from ..run_id import RUN_ID_VARIABLE
+from .disk_stall import DiskStall
 from .external_node import ExternalNode
 from .host_network import HostNetwork
 from .netns import NamespaceNetwork
@@ -41,18 +43,21 @@ CAPABILITIES = frozenset(
         *CORRUPTION_KINDS,
         REQUEST_DELAY,
         ERROR_RESPONSE,
+        DISK_STALL,
         *("join", "leave", "replace"),
     }
 )
 INSTRUMENTED_FAULTS = (THROUGH_ENVIRONMENT - {"power"}) | {"disk-full"}
 """Fault kinds that only work on nodes that use `NodeEnvironment`, whose disk the harness controls."""
-LINUX_ONLY_FAULTS = frozenset({"clock"})
-"""Fault kinds that work on third-party servers only on Linux, because they preload a library."""
+LINUX_ONLY_FAULTS = frozenset({"clock", DISK_STALL})
+"""Fault kinds that work on third-party servers only on Linux, because they preload a library or trace
+system calls.
+"""
 
 
 def get_supported_faults(system: System) -> frozenset[str]:
     if system.programs is None:
-        return CAPABILITIES
+        return CAPABILITIES - {DISK_STALL}
     return CAPABILITIES - INSTRUMENTED_FAULTS - (frozenset() if is_linux() else LINUX_ONLY_FAULTS)
 
 
@@ -98,6 +103,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         """The nodes that the harness starts itself, as opposed to external servers."""
         self._undoing = UndoWatchdog()
         self._error_orders: dict[tuple[str, str], ErrorOrder | None] = {}
+        self._stalls: dict[str, DiskStall] = {}
 
     async def _create_nodes_and_links(self) -> None:
         self._undoing.set_undo_module(self.run_id, stray_processes.__name__, RUN_ID_VARIABLE, self.run_id)
@@ -138,6 +144,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         """Kill all nodes, restore external servers and release proxies and ports. Safe to call however the
         run ends.
         """
+        self._end_stalls()
         for node in self._own.values():
             node.program.kill_and_release_resources()
         stray_processes.kill_marked_processes(RUN_ID_VARIABLE, self.run_id)
@@ -147,13 +154,37 @@ class LocalCluster(RealCluster[NodeHandle]):
         self._network.close()
         self._ports.close()
 
+    def _end_stalls(self) -> None:
+        for stall in self._stalls.values():
+            stall.end()
+
+    async def stop(self) -> None:
+        self._end_stalls()
+        await super().stop()
+
+    async def kill(self, node: str) -> Evidence:
+        if node in self._stalls and self._stalls[node].is_active and self.running(node):
+            self._stalls[node].kill_server()
+        return await super().kill(node)
+
     async def leave(self, node: str, *, patience_ms: float) -> Evidence:
         if node not in self._own:
             return await self.kill(node)
+        if node in self._stalls:
+            self._stalls[node].end()  # an orderly shutdown needs the disk
         self._news.set_expected_running(node, up=False)
         began = time.monotonic()
         await self._own[node].stop_gracefully(patience_ms / 1000)
         return Evidence(not self.running(node), f"{node} ended after {time.monotonic() - began:.1f} s")
+
+    async def stall_disk(self, node: str, *, stalled: bool) -> Evidence:
+        if not stalled:
+            return self._stalls.pop(node).end() if node in self._stalls else Evidence(True, felt=False)
+        if node not in self._own or not self.running(node):
+            return Evidence(False, f"{node} is not a running process that chaos has started")
+        if node not in self._stalls or not self._stalls[node].is_active:
+            self._stalls[node] = DiskStall(node, self.get_node_pid(node), {RUN_ID_VARIABLE: self.run_id})
+        return await self._stalls[node].wait_until_attached()
 
     def get_data_files(self, node: str) -> DataFiles:
         if node not in self._own:

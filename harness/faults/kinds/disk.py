@@ -1,13 +1,15 @@
-"""Disk faults: a full disk and slow fsync."""
+"""Disk faults: a full disk, slow fsync and blocked fsync."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
 
 from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
+from ...api.disk_stall import DISK_STALL, StallsDisks, check_disk_stall_support
 from ...api.fault_kind import FaultKind, Parameter
+from ...api.system import System
 
 
 class DiskFull(FaultKind):
@@ -43,3 +45,18 @@ class SlowDisk(FaultKind):
             latency_ms=sum(slow["latency_ms"] for slow in wanted),
             jitter_ms=sum(slow["jitter_ms"] for slow in wanted),
         )
+
+
+class StallDisk(FaultKind):
+    name = DISK_STALL
+    description = "block every fsync of a third-party server, which otherwise keeps running"
+    state = "blocked on its disk"
+    begins = "the disk of {who} stalls"
+    befell = "the disk of {who} stalled"
+    ends = "the disk of {who} works again"
+
+    def prepare(self, system: System, params: Mapping[str, Any], config: Mapping[str, Any]) -> None:
+        check_disk_stall_support()
+
+    async def apply(self, fault: ActiveFault, place: Place, wanted: Sequence[Any]) -> Evidence:
+        return await cast(StallsDisks, fault.cluster).stall_disk(place, stalled=bool(wanted))
