@@ -65,6 +65,12 @@ class Configuration:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
         return {}
 
+    def estimate_failover_ms(self, config: Mapping[str, Any]) -> int | None:
+        """Return how long it takes to replace an unresponsive leader, which sets the pace of `chaos explore` on a
+        real cluster. None means the setting `failover.ms`, or its default.
+        """
+        return None
+
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         """Validate the configuration. Raises `UserError` if it is contradictory."""
         return
@@ -76,6 +82,11 @@ class Configuration:
 
 class Guarantees:
     """The guarantees of a configuration, and the anomalies that it permits."""
+
+    syncs_writes: bool = False
+    """True if an external server fsyncs each write before it acknowledges it, unless `get_permitted_anomalies`
+    says otherwise. `chaos explore` then also cuts the power of several nodes, or of the only one.
+    """
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         """Return a one-line description of what this configuration does and does not guarantee."""

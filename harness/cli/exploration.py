@@ -141,12 +141,13 @@ def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
     for name in never:
         click.echo(f"  {describe_how_to_reach(name, system, spec.workload, spec.nemesis)}")
     explained: set[str] = set()
-    for finding, folder in sorted(exploration.found, key=lambda each: severity_sort_key(each[0].name)):
+    numbered = sorted(enumerate(exploration.found), key=lambda each: severity_sort_key(each[1][0].name))
+    for number, (finding, folder) in numbered:
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
         if exploration.strategy == "branch" and folder and folder not in explained:
             explained.add(folder)
             _print_needed_steps(finding.name, Path(folder))
-        for reproduction in (each for each in exploration.reproductions if each.anomaly == finding.name):
+        for reproduction in exploration.reproductions[number : number + 1]:
             for line in reproduction.describe_steps():
                 click.echo(f"  steps  {line}")
             click.echo(f"  hits   {reproduction.describe_hit_rate()}")

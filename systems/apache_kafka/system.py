@@ -30,8 +30,8 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     programs, jars = JAVA, JARS
     settings = SETTINGS
     explored_settings: Mapping[str, Sequence[Value]] = {
-        "process.roles": ("broker,controller", "broker"),
-        "replica.lag.time.max.ms": (2_000, 1_000, 6_000),
+        "process.roles": ("broker,controller", "broker", "broker"),
+        "replica.lag.time.max.ms": (2_000, 1_000, 1_000, 6_000),
     }
     declared_events: Sequence[type[Event]] = (Leads,)
     changes = frozenset({"hand-over"})

@@ -16,6 +16,18 @@ CATCH_UP_ENTRIES = Scope("member")(
     "this setting requires etcd 3.6 or a recent release of 3.5",
     minimum=1,
 )
+COMPACTION_BATCH = Scope("member")(
+    "compaction-batch-limit",
+    0,
+    "Revisions that a compaction deletes in one batch. 0 is etcd's default",
+    minimum=0,
+)
+BACKEND_BATCH = Scope("member")(
+    "backend-batch-limit",
+    0,
+    "Changes after which the database file is committed. 0 is etcd's default",
+    minimum=0,
+)
 
 
 def format_http_url(address: tuple[str, int]) -> str:

@@ -34,7 +34,7 @@ class EtcdClient:
         self._timeout_s = int(config["etcd.timeout.ms"]) / 1000
         self._serializable = config["etcd.reads"] == "serializable"
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
-        self._config = config
+        self._config, self._requests = config, 0
         self._gateway: Gateway | None = None
         self._members, self._gateway_node = tuple(cluster.members), ""
         self.node: str | None = None
@@ -59,11 +59,18 @@ class EtcdClient:
     async def _move_on_after_failure(self, call: Awaitable[Any]) -> Any:
         """Return the result of a call. If the call fails, the next one goes to the next member."""
         try:
-            return await call
+            result = await call
         except (DefiniteFailure, OSError):
-            await self.close()
-            self._at += 1
+            await self._move_on()
             raise
+        self._requests += 1
+        if self._requests == self._config.get("etcd.requests.per.member"):
+            await self._move_on()
+        return result
+
+    async def _move_on(self) -> None:
+        await self.close()
+        self._at, self._requests = self._at + 1, 0
 
     async def read_key_range(self, key: str, **more: Any) -> list[Any]:
         answer = await self.call("kv/range", key=encode_base64(key), serializable=self._serializable, **more)

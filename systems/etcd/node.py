@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -12,7 +12,7 @@ from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.distributions.distribution import parse_version
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
-from . import CATCH_UP_ENTRIES, PEER, format_http_url, join
+from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, format_http_url, join
 from .distribution import ETCD
 from .events import State
 from .gateway import Gateway, encode_base64
@@ -59,18 +59,18 @@ class EtcdMember:
             *("--heartbeat-interval", str(config["heartbeat-interval"])),
             *("--election-timeout", str(config["election-timeout"])),
             *("--snapshot-count", str(config["snapshot-count"])),
-            *self._build_catch_up_flags(),
+            *self._build_tuning_flags(),
             *("--logger", "zap"),
             *("--log-outputs", "stderr"),
         )
 
-    def _build_catch_up_flags(self) -> Sequence[str]:
-        """Return no flags for the default, because older releases do not have the flag."""
-        entries = self._file.config.get(CATCH_UP_ENTRIES.name, CATCH_UP_ENTRIES.default)
-        if entries == CATCH_UP_ENTRIES.default:
-            return ()
-        prefix = "experimental-" if parse_version(self.version or "0") < (3, 6) else ""
-        return (f"--{prefix}{CATCH_UP_ENTRIES.name}", str(entries))
+    def _build_tuning_flags(self) -> Iterator[str]:
+        """Yield no flag for a default, because older releases do not have all of them."""
+        is_old = parse_version(self.version or "0") < (3, 6)
+        for setting in (CATCH_UP_ENTRIES, COMPACTION_BATCH, BACKEND_BATCH):
+            if (value := self._file.config.get(setting.name, setting.default)) != setting.default:
+                prefix = "experimental-" if is_old and setting is not BACKEND_BATCH else ""
+                yield from (f"--{prefix}{setting.name}", str(value))
 
     async def look(self) -> State | None:
         """Return the member's role and term, or None if it cannot confirm that it leads in that term.

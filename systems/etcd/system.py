@@ -14,7 +14,7 @@ from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
-from . import CATCH_UP_ENTRIES, PEER, ROLE
+from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, ROLE
 from .distribution import ETCD
 from .events import State
 
@@ -38,6 +38,8 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     member("snapshot-count", 100_000, "Log entries after which a member writes a snapshot", minimum=1),
     CATCH_UP_ENTRIES,
+    COMPACTION_BATCH,
+    BACKEND_BATCH,
     client(
         "etcd.reads",
         "linearizable",
@@ -45,6 +47,13 @@ SETTINGS: tuple[Setting, ...] = (
         choices=("linearizable", "serializable"),
     ),
     client("etcd.timeout.ms", 3_000, "How long a client waits for a response", minimum=1),
+    client(
+        "etcd.requests.per.member",
+        0,
+        "Requests after which a client moves to the next member, so that one that has recovered is used again. "
+        "With 0, a client moves only after a failure",
+        minimum=0,
+    ),
     client(
         "etcd.fencing",
         True,
@@ -68,13 +77,18 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     distribution = ETCD
     settings = (ETCD.setting, *SETTINGS, FAKETIME)
     explored_settings: Mapping[str, Sequence[Value]] = {
+        "heartbeat-interval": (50,),
+        "election-timeout": (500,),
         "snapshot-count": (100_000, 100, 10),
+        COMPACTION_BATCH.name: (0, 10, 10),
+        BACKEND_BATCH.name: (0, 5),
         CATCH_UP_ENTRIES.name: (5_000, 10, 10),
         "etcd.timeout.ms": (3_000, 8_000),
+        "etcd.requests.per.member": (0, 10, 10),
     }
     declared_events = (State,)
     changes = frozenset({"hand-over", "join", "leave", "replace"})
-    exits_when_removed = True
+    exits_when_removed = syncs_writes = True
     admin_actions: Mapping[str, str] = {
         "compact": "discards all revisions before the member's current one, on every member",
         "defragment": "rewrites the member's database file",
@@ -92,6 +106,10 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
                 f"election-timeout={config['election-timeout']}: etcd requires at least five heartbeat intervals "
                 f"({5 * config['heartbeat-interval']} ms)"
             )
+
+    def estimate_failover_ms(self, config: Mapping[str, Any]) -> int:
+        """Return twice the election timeout, which is the most that a follower waits."""
+        return 2 * int(config["election-timeout"])
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         from .administration import is_cluster_healthy

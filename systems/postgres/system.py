@@ -37,6 +37,7 @@ class PostgresSystem(ExternalSystem):
     unprivileged = True
     distribution = POSTGRES
     settings = (POSTGRES.setting, *SETTINGS, FAKETIME, AUTH)
+    syncs_writes = True
     declared_events = (State,)
     situations: Mapping[str, str] = {"failed-over": "a standby became the primary"}
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 from ...harness.adapters.single_leader import Role, SingleLeaderSystem
 from ...harness.api.cluster import Cluster
@@ -22,6 +23,7 @@ JARS = Jars(
     "3.9.6",
     ("org.apache.zookeeper:zookeeper:{}", *EXTRA_DEPENDENCIES, *LOGGING),
 )
+ELECTION_MS = 600
 SERVER_SETTINGS = (
     server("tickTime", 500, "Length of a tick, ZooKeeper's unit of time, in milliseconds", minimum=10),
     server(
@@ -51,11 +53,15 @@ class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
     programs, jars = JAVA, JARS
     settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS)
     explored_settings: Mapping[str, Sequence[Value]] = {
-        "tickTime": (500, 200),
+        "tickTime": (200,),
         ENVIRONMENT.name: ("", "JAVA_TOOL_OPTIONS=-Dzookeeper.snapCount=100"),
     }
     declared_events = (State,)
+    syncs_writes = True
     node = NodeInfo("z", "server", 0, 2181, ports={"quorum": 2888, "election": 3888})
+
+    def estimate_failover_ms(self, config: Mapping[str, Any]) -> int:
+        return int(config["tickTime"] * config["syncLimit"]) + ELECTION_MS
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if every server reports that it is a leader, a follower or standalone."""

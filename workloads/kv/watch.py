@@ -14,7 +14,7 @@ Watchers in even slots keep their stream for as long as it works. The others als
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -22,7 +22,7 @@ import msgspec
 from ...harness.api.capabilities import Compacted, Watches
 from ...harness.api.errors import UserError
 from ...harness.api.generators import Context, Generator, Rate, Repeat, Wait
-from ...harness.api.settings import Scope, Setting
+from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.topology import Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, ok
 from ..store_client import StoreClient
@@ -49,6 +49,10 @@ class WatchWorkload(Workload):
         "writes keys and watches the changes: does every watcher get every change once and in order?"
     )
     requires = frozenset({"watches"})
+    explored_settings: Mapping[str, Sequence[Value]] = {
+        "watch.keys": (10, 100, 500),
+        "watch.delete.share": (0.3, 0.5),
+    }
     settings: tuple[Setting, ...] = (
         workload("watch.keys", 10, "Number of keys that are written", minimum=1),
         workload("watch.watchers", 4, "Number of clients that watch. The other clients write", minimum=1),

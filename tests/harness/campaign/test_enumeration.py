@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+from itertools import pairwise
 
 import pytest
 from click.testing import CliRunner
@@ -17,9 +18,14 @@ from chaos_harness.harness.campaign.explore.enumeration.steps import (
     PRIMITIVES,
     Repertoire,
     Step,
+    group_active,
+    has_majority,
     list_extensions,
+    list_heals,
+    list_next_steps,
 )
 from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, find_repertoire
+from chaos_harness.harness.campaign.explore.enumeration.walks import draw_walks
 from chaos_harness.harness.cli.explore import _choose_strategy
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.plan import resolve_plan
@@ -63,23 +69,67 @@ def test_isolation_outlasts_the_timeouts_even_if_writes_succeed():
     assert cut.duration_ms >= TIMING.failover_ms
 
 
-def test_frontier_tries_singles_first_and_never_repeats():
-    frontier, rng, tried = Frontier(), random.Random(0), []
-    for _ in range(6):
-        for steps in frontier.choose(REPERTOIRE, 10, rng):
-            frontier.add(3, steps, [1])
-            tried.append(steps)
-    singles = list_extensions((), REPERTOIRE)
-    assert tried[: len(singles)] == singles
-    assert len(set(tried)) == 60
+def test_heal_undoes_all_faults_of_one_node():
+    steps = (Step("slow-in", "leader"), Step("cut-out", "previous"), PAUSE)
+    assert group_active(steps) == [[0, 1], [2]]
+    assert group_active((*steps, Step("heal"))) == [[2]]
+    assert group_active((*steps, Step("heal", "newest"))) == [[0, 1]]
+    assert (has_majority(steps, 3), has_majority(steps, 5)) == (False, True)
 
 
-def test_frontier_prefers_rare_features():
-    frontier, rare = Frontier(), (Step("pause", "leader"),)
-    for steps in list_extensions((), REPERTOIRE):
-        frontier.add(3, steps, range(50) if steps == rare else [0])
-    parents = [steps[:1] for steps in frontier.choose(REPERTOIRE, 40, random.Random(0))]
-    assert max(parents, key=parents.count) == rare
+def test_no_wait_for_writes_without_a_majority():
+    *_, last = build_batch(
+        [(ISOLATE, PAUSE, Step("kill", "follower"))], REPERTOIRE, TIMING, 0
+    ).schedule.faults
+    assert last.start_conditions == ()
+
+
+def test_power_losses_are_repeated_only_on_a_durable_cluster():
+    def list_losses(repertoire):
+        return {s for s in list_extensions((Step("power", "leader"),), repertoire) if s[-1].name == "power"}
+
+    assert not list_losses(REPERTOIRE)
+    assert (Step("power", "leader"), Step("power", "all")) in list_losses(
+        REPERTOIRE._replace(is_durable=True)
+    )
+
+
+def test_frontier_starts_with_pairs_at_the_leader():
+    tried = Frontier().choose(REPERTOIRE, TIMING, 1_200, random.Random(0))
+    pairs = {
+        steps
+        for first in list_extensions((), REPERTOIRE)
+        for steps in list_extensions(first, REPERTOIRE)
+        if [step.target for step in steps] == ["leader", "previous"] and steps[1].name in ("power", "cut-out")
+    }
+    pairs = {steps for steps in pairs if PRIMITIVES[steps[0].name].lasts or steps[1].name == "power"}
+    assert len(pairs) > 10
+    assert pairs <= set(tried)
+    assert len(set(tried)) > 0.7 * len(tried)
+    assert 1_200 <= sum(map(TIMING.estimate_s, tried)) < 1_230
+
+
+def test_frontier_extends_rare_features():
+    def count_extensions(features):
+        frontier, parent = Frontier(), (Step("cut-in", "leader"), Step("cut-out", "previous"))
+        frontier.add(3, parent, features)
+        frontier.add(3, (Step("cut-out", "leader"), Step("cut-in", "previous")), range(100, 110))
+        chosen = frontier.choose(REPERTOIRE, TIMING, 1_500, random.Random(0))
+        return sum(steps[:2] == parent and len(steps) > 2 for steps in chosen)
+
+    assert count_extensions(range(50)) > count_extensions([])
+
+
+@pytest.mark.parametrize("nodes", [1, 3, 5])
+def test_walks_are_long_legal_and_use_few_primitives(nodes):
+    repertoire = REPERTOIRE._replace(nodes=nodes, is_durable=True)
+    for steps in draw_walks(repertoire, TIMING, 300, random.Random(0)):
+        assert len(steps) > 10
+        assert len({step.name for step in steps} - {"heal"}) <= 3
+        for position, step in enumerate(steps):
+            assert step in (*list_heals(steps[:position]), *list_next_steps(steps[:position], repertoire))
+        faults = build_batch([steps], repertoire, TIMING, 0).schedule.faults
+        assert all(fault.duration_ms > 0 for fault in faults)
 
 
 @pytest.mark.parametrize("suspects", [[1], [0], []])
@@ -102,7 +152,28 @@ def test_removed_step_passes_its_target_on():
 
 def test_anomaly_that_never_recurs_keeps_its_batch():
     batch = [(PAUSE,), (ISOLATE,)]
-    assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (tuple(batch), 1, 0)
+    assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (tuple(batch), 2, 0)
+
+
+def test_reduction_keeps_what_an_earlier_sequence_left_behind():
+    def shows_anomaly(sequences):
+        return any(PAUSE in first and ISOLATE in second for first, second in pairwise(sequences))
+
+    batch = [(KILL,), (KILL,), (KILL, PAUSE), (ISOLATE, KILL), (KILL,)]
+    assert reduction.reduce_batch(batch, [3], shows_anomaly).sequences == ((PAUSE,), (ISOLATE,))
+
+
+@pytest.mark.parametrize(
+    ("steps", "hits", "avoided"),
+    [
+        ((ISOLATE, KILL), 1, {"kill", "power"}),
+        ((KILL, ISOLATE), 1, {"isolate", "cut-peers", "cut-in", "cut-out"}),
+        ((ISOLATE, KILL), 0, set()),
+        ((), 3, set()),
+    ],
+)
+def test_search_avoids_what_a_finding_needs(steps, hits, avoided):
+    assert set(reduction.list_avoided(reduction.Reduced((steps,), 3, hits))) == avoided
 
 
 def test_log_lines_that_differ_only_in_values_are_one_feature():
@@ -123,12 +194,12 @@ def test_rejected_setting_is_dropped(rejected):
     assert 1 <= failures <= 2
 
 
-def test_repertoire_stays_within_the_guarantees():
-    def list_names(**settings):
-        plan = resolve_plan(Spec(system="quorum", workload="register", settings=settings))
-        return {step.name for step in find_repertoire(plan, "any").primitives}
-
-    assert list_names() - list_names(**{"commitlog.sync": "periodic"}) == {"power"}
+@pytest.mark.parametrize(("sync", "is_durable"), [("batch", True), ("periodic", False)])
+def test_repertoire_stays_within_the_guarantees(sync, is_durable):
+    plan = resolve_plan(Spec(system="quorum", workload="register", settings={"commitlog.sync": sync}))
+    singles = list_extensions((), find_repertoire(plan, "any"))
+    assert (Step("power", "any"),) in singles
+    assert ((Step("power", "all"),) in singles) == is_durable
 
 
 @pytest.mark.parametrize(

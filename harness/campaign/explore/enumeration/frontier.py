@@ -1,71 +1,125 @@
-"""Chooses the sequences to try next: all single steps first, then extensions of those with rare features."""
+"""Chooses the short sequences to try next, in the order of their chance of finding a bug per second."""
 
 from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
-from .steps import Repertoire, Steps, list_extensions
+from .schedules import Timing
+from .steps import HEAL, PRIMITIVES, Repertoire, Steps, has_race, list_extensions
 
-FAVOURED_TARGETS = {"leader": 3.0, "previous": 3.0}
-"""Most published failures involve the leader, and need faults at only one node."""
+MAX_STEPS = 6
+PARENTS = 12
+"""The number of tried sequences with the rarest features, whose extensions are candidates."""
+FIRST_TARGETS = {"follower": 0.5}
+LATER_TARGETS = {"previous": 1.0, "healed": 0.5}
+OTHER_TARGET = 0.3
+"""Most published failures involve the leader, and need faults at only one node. These weights say so."""
+PRIMITIVE_WEIGHTS = {"power": 2.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
+"""A power loss includes a kill, and a shutdown is its mildest form."""
+APART = 0.3
+DEPTH = 0.6
+"""The factor by which each further step lowers the weight of a sequence."""
+
+_Key = tuple[bool, Steps]
+"""Whether the cluster had a single node, and a sequence."""
 
 
 class Frontier:
-    """The sequences that were tried on clusters of each size, with their features."""
+    """The sequences that were tried, with their features."""
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
         """The number of sequences that showed each feature."""
-        self._tried: dict[int, dict[Steps, Sequence[int]]] = {}
-        self._pairs: Counter[tuple[str, ...]] = Counter()
+        self._features: dict[_Key, Sequence[int]] = {}
+        self._tries: Counter[_Key] = Counter()
+        """How often a sequence was tried, by itself or as the beginning of another."""
 
     def add(self, nodes: int, steps: Steps, features: Sequence[int]) -> int:
         """Record a tried sequence, and return the number of its features that are new."""
         new = sum(feature not in self.counts for feature in features)
-        self._tried.setdefault(nodes, {})[steps] = features
-        self._pairs[_get_last_pair(steps)] += 1
+        self._tries.update((nodes == 1, prefix) for prefix in _list_prefixes(steps))
+        if len(steps) < MAX_STEPS:
+            self._features[nodes == 1, steps] = features
         self.counts.update(features)
         return new
 
-    def choose(self, repertoire: Repertoire, count: int, rng: random.Random) -> list[Steps]:
-        """Return up to `count` sequences that were not tried on a cluster of this size. If all were, return
-        tried ones, since other settings and timings may still make a difference.
+    def choose(
+        self, repertoire: Repertoire, timing: Timing, seconds: float, rng: random.Random
+    ) -> list[Steps]:
+        """Return the most promising sequences that together take about `seconds`.
+
+        A sequence that was tried can be chosen again, since other settings and timings may make a difference.
         """
-        tried = self._tried.get(repertoire.nodes, {})
-        singles = list_extensions((), repertoire)
-        chosen = [steps for steps in singles if not self._pairs[_get_last_pair(steps)]][:count]
-        # A sequence that was tried on a cluster of another size can be extended without repeating it.
-        parents = {
-            steps: features
-            for sequences in self._tried.values()
-            for steps, features in sequences.items()
-            if steps in tried or steps in singles
+        is_single = repertoire.nodes == 1
+        tries = Counter(
+            {steps: count for (single, steps), count in self._tries.items() if single == is_single}
+        )
+        # Dividing by the whole duration would leave out the slow steps altogether.
+        factors = {
+            steps: boost * rng.uniform(0.8, 1.25) / timing.estimate_s(steps) ** 0.5
+            for steps, boost in self._list_candidates(repertoire).items()
         }
-        weights = self._weigh_extensions(parents, repertoire, {*tried, *chosen})
-        while weights and len(chosen) < count:
-            (steps,) = rng.choices(list(weights), list(weights.values()))
-            chosen.append(steps)
-            del weights[steps]
-        return chosen or rng.sample(list(tried), min(count, len(tried)))
+        gains = {steps: _compute_gain(steps, tries) for steps in factors}
+        chosen: list[Steps] = []
+        while gains and seconds > 0:
+            best = max(gains, key=lambda steps: gains[steps] * factors[steps])
+            chosen.append(best)
+            seconds -= timing.estimate_s(best)
+            tries.update(_list_prefixes(best))
+            gains |= {steps: _compute_gain(steps, tries) for steps in gains if steps[0] == best[0]}
+        return chosen
 
-    def _weigh_extensions(
-        self, parents: dict[Steps, Sequence[int]], repertoire: Repertoire, excluded: Collection[Steps]
-    ) -> dict[Steps, float]:
-        weights: dict[Steps, float] = {}
-        for parent, features in parents.items():
-            # As in AFLFast (Böhme et al., 2016), a feature is worth less the more sequences have shown it. The
-            # root keeps one sequence with many log lines from getting all the time.
-            rarity = (0.1 + sum(1 / self.counts[feature] for feature in features)) ** 0.5
-            rarity *= FAVOURED_TARGETS.get(parent[0].target, 1.0)
-            for steps in list_extensions(parent, repertoire):
-                if steps not in excluded:
-                    repeats = self._pairs[_get_last_pair(steps)]
-                    favour = FAVOURED_TARGETS.get(steps[-1].target, 1.0)
-                    weights[steps] = rarity * favour / (1 + 4 * repeats) / len(steps) ** 2
-        return weights
+    def _list_candidates(self, repertoire: Repertoire) -> dict[Steps, float]:
+        """Return all sequences of one or two primitives and the extensions of rare ones, with a factor for
+        the rarity of what they extend.
+        """
+        singles = list_extensions((), repertoire)
+        supported = {(step.name, step.action) for step in repertoire.primitives}
+        # As in AFLFast (Böhme et al., 2016), a feature is worth less the more sequences have shown it.
+        rarities = {
+            steps: sum(1 / self.counts[feature] for feature in features)
+            for (single, steps), features in self._features.items()
+            if single == (repertoire.nodes == 1)
+            and steps[:1] in singles
+            and all(
+                (step.name, step.action) in supported for step in steps if step.name != HEAL and step.target
+            )
+        }
+        rare = sorted(rarities, key=lambda steps: -rarities[steps])[:PARENTS]
+        candidates = dict.fromkeys(singles, 1.0)
+        for parent in (*singles, *rare):
+            rarity = rarities[parent] / rarities[rare[0]] if parent in rare and rarities[parent] else 0.0
+            candidates |= dict.fromkeys(list_extensions(parent, repertoire), 1 + rarity / 2)
+        return candidates
 
 
-def _get_last_pair(steps: Steps) -> tuple[str, ...]:
-    return tuple(word for step in steps[-2:] for word in step)
+def _weigh_last_step(steps: Steps) -> float:
+    """Return how likely it is that a bug needs the last step, relative to a fault at the leader."""
+    step = steps[-1]
+    weight = PRIMITIVE_WEIGHTS.get(step.name, 1.0)
+    if step.name == HEAL:
+        return weight
+    if len(steps) == 1:
+        return weight * FIRST_TARGETS.get(step.target, 1.0)
+    # A step that leaves no fault behind hardly interacts with its neighbours, unless a crash interrupts it.
+    is_apart = any(each.name in PRIMITIVES and not PRIMITIVES[each.name].lasts for each in steps[-2:])
+    weight *= APART if is_apart and not has_race(steps[-2:]) else 1
+    return weight * LATER_TARGETS.get(step.target, OTHER_TARGET)
+
+
+def _compute_gain(steps: Steps, tries: Counter[Steps]) -> float:
+    """Return the value of trying a sequence, which also tries each of its beginnings."""
+    gain, weight = 0.0, 1.0
+    for prefix in _list_prefixes(steps):
+        weight *= _weigh_last_step(prefix)
+        if prefix[-1].name != HEAL:
+            # A race turns out differently each time, so its repetition is worth more than that of other steps.
+            gain += weight / (1 + tries[prefix]) ** (1 if has_race(prefix[-2:]) else 2)
+            weight = min(weight, 1.0) * DEPTH
+    return gain
+
+
+def _list_prefixes(steps: Steps) -> list[Steps]:
+    return [steps[:length] for length in range(1, len(steps) + 1)]

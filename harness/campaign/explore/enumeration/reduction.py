@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from ....api.history.history import History
 from ....api.results import Anomaly
-from .steps import HEAL, PRIMITIVES, Steps, list_active
+from .frontier import MAX_STEPS
+from .steps import HEAL, PRIMITIVES, Steps, group_active, has_race
 
-REPEATS = 3
-"""How often a run repeats a suspected sequence. A race may need several attempts, and a start is expensive."""
+REPEATS, RACE_REPEATS = 4, 12
+"""How often a run repeats a short sequence. It may need several attempts, and a start is expensive."""
 CONFIRMATIONS = 3
 MAX_SUSPECTS = 2
-MAX_RUNS = 14
+MAX_RUNS = 20
+CRASHES = ("stop", "kill", "power")
+"""Each of these fault kinds does what the ones before it do, and more."""
 
 
 class Reduced(NamedTuple):
@@ -36,24 +40,31 @@ def list_suspects(anomaly: Anomaly, history: History, times: Sequence[int], end_
 
 
 def reduce_batch(
-    batch: Sequence[Steps], suspects: Sequence[int], shows_anomaly: Callable[[Sequence[Steps]], bool]
+    batch: Sequence[Steps],
+    suspects: Sequence[int],
+    shows_anomaly: Callable[[Sequence[Steps]], bool],
+    has_time: Callable[[], bool] = lambda: True,
 ) -> Reduced:
     """Return the smallest part of a batch that shows an anomaly, within `MAX_RUNS` calls of `shows_anomaly`,
     which runs sequences on a fresh cluster. If nothing shows it again, return the whole batch without hits.
+    Once `has_time` returns False, only the hit rate is still measured.
     """
     results: dict[tuple[Steps, ...], list[bool]] = {}
 
     def run(sequences: tuple[Steps, ...]) -> bool:
-        repeated = sequences * REPEATS if len(sequences) == 1 else sequences
+        repeated = sequences * _count_repeats(sequences)
         results.setdefault(sequences, []).append(shows_anomaly(repeated))
         return results[sequences][-1]
 
     def has_runs_left() -> bool:
-        return sum(map(len, results.values())) < MAX_RUNS - (CONFIRMATIONS - 1)
+        return has_time() and sum(map(len, results.values())) < MAX_RUNS - (CONFIRMATIONS - 1)
 
     best = tuple(batch)
-    candidates = dict.fromkeys([*((batch[number],) for number in suspects), best])
-    if (confirmed := next(filter(run, candidates), None)) is not None:
+    # What one sequence leaves behind, such as a node that has just caught up, may be what the next one needs.
+    with_neighbours = (best[max(0, number - 2) : number + 1] for number in suspects[:1])
+    candidates = dict.fromkeys([*((batch[number],) for number in suspects), *with_neighbours, best])
+    second_round = (each for each in candidates if has_runs_left())
+    if (confirmed := next(filter(run, chain(candidates, second_round)), None)) is not None:
         while confirmed is not None:
             best = confirmed
             smaller = (each for each in _list_smaller(best) if each not in results and has_runs_left())
@@ -63,16 +74,41 @@ def reduce_batch(
     return Reduced(best, len(results[best]), sum(results[best]))
 
 
+def list_avoided(reduced: Reduced) -> list[str]:
+    """Return the primitives without which a finding should not recur: its last one, and those of the same sort.
+    An anomaly in a run without them is then another finding, even if it has the same name.
+    """
+    steps = [
+        PRIMITIVES[step.name] for steps in reduced.sequences for step in steps if step.name in PRIMITIVES
+    ]
+    if not reduced.hits or not steps or len(reduced.sequences) > 2:
+        return []
+    kinds = CRASHES[CRASHES.index(steps[-1].kind) :] if steps[-1].kind in CRASHES else (steps[-1].kind,)
+    return [name for name, primitive in PRIMITIVES.items() if primitive.kind in kinds]
+
+
+def _count_repeats(sequences: tuple[Steps, ...]) -> int:
+    if sum(map(len, sequences)) > MAX_STEPS:
+        return 1
+    is_race = len(sequences) == 1 and has_race(sequences[0])
+    return RACE_REPEATS if is_race else REPEATS
+
+
 def _list_smaller(sequences: tuple[Steps, ...]) -> Iterator[tuple[Steps, ...]]:
-    """Yield each half of several sequences and then all but one, or a single sequence without one step."""
+    """Yield each half of several sequences and all but one, and then the sequences without some steps."""
     if len(sequences) > 1:
         middle = len(sequences) // 2
         yield from (sequences[middle:], sequences[:middle])
         yield from (sequences[:number] + sequences[number + 1 :] for number in range(len(sequences)))
-        return
-    for steps in sequences:
-        for number in reversed(range(len(steps))):
-            yield (_remove_step(steps, number),)
+    for position, steps in enumerate(sequences):
+        # As in delta debugging, large parts are removed before small ones.
+        for size in dict.fromkeys(max(1, len(steps) // parts) for parts in (2, 4, len(steps) or 1)):
+            for end in range(len(steps), 0, -size):
+                smaller = steps
+                for number in reversed(range(max(0, end - size), end)):
+                    smaller = _remove_step(smaller, number) if number < len(smaller) else smaller
+                if smaller or len(sequences) == 1:
+                    yield (*sequences[:position], smaller, *sequences[position + 1 :])
 
 
 def _remove_step(steps: Steps, number: int) -> Steps:
@@ -84,7 +120,7 @@ def _remove_step(steps: Steps, number: int) -> Steps:
             refers_back = step.target == "previous" or (step.target == "healed" and not kept)
             kept.append(step._replace(target=inherited) if refers_back and inherited else step)
             inherited = ""
-        elif list_active(tuple(kept)):
+        elif group_active(tuple(kept)):
             kept.append(step)
     while kept and kept[-1].name == HEAL:
         kept.pop()

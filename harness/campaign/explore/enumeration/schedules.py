@@ -4,19 +4,35 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 import msgspec
 
 from ....api.schedule import Condition, Fault, Schedule
-from .steps import ADMIN, HEAL, PRIMITIVES, WRITE, Repertoire, Step, Steps, replaces_leader
+from ....faults.actions import draw_log_uniform
+from .steps import (
+    HEAL,
+    PRIMITIVES,
+    WRITE,
+    Repertoire,
+    Step,
+    Steps,
+    group_active,
+    has_majority,
+    is_interruption,
+    replaces_leader,
+)
 
-GAP_MS = 200
-WRITES = 20
+GAP_MS = 100
+WRITES = 12
 """The writes that must be acknowledged after each step, so that the replicas differ."""
 BURST_S = 5
-RAMP_STEPS = 5
-"""Latency grows to the failover time in this many steps, each too small to look like a failure."""
+RAMP_STEPS = 7
+RAMP_FAILOVERS = 2
+"""Latency grows to this multiple of the failover time, in steps that are too small to look like a failure."""
+INTERRUPTION_MS = (5, 500)
+"""The range of the time after which a crash interrupts an activity of unknown length."""
 
 
 class Timing(NamedTuple):
@@ -25,6 +41,18 @@ class Timing(NamedTuple):
     failover_ms: int
     recovery_ms: int
     rate: float
+    restart_ms: int = 0
+
+    def estimate_s(self, steps: Steps) -> float:
+        """Return roughly how long a sequence takes, including the recovery from it."""
+        total_ms = float(self.failover_ms)
+        for step, following in pairwise((*steps, Step(HEAL))):
+            if step.name in PRIMITIVES and not is_interruption(step, following):
+                primitive = PRIMITIVES[step.name]
+                failovers = 2.5 if primitive.kind == "slow" else 1 if primitive.disables else 0.3
+                total_ms += failovers * self.failover_ms + primitive.restarts * self.restart_ms
+            total_ms += 1000 * BURST_S * (step.name == WRITE)
+        return total_ms / 1000
 
 
 class Batch(NamedTuple):
@@ -41,7 +69,7 @@ def build_batch(sequences: Sequence[Steps], repertoire: Repertoire, timing: Timi
     for steps in sequences:
         starts.append(len(builder.faults))
         builder.add_sequence(steps)
-    return Batch(Schedule(tuple(builder.faults)), tuple(starts), builder.now_ms + timing.failover_ms)
+    return Batch(Schedule(tuple(builder.faults)), tuple(starts), builder.now_ms + 2 * timing.failover_ms)
 
 
 class _Builder:
@@ -49,59 +77,73 @@ class _Builder:
         self.faults: list[Fault] = []
         self.now_ms = 1_000
         self._repertoire, self._timing, self._rng = repertoire, timing, rng
-        self._active: list[range] = []
-        """The positions of the faults of each step that has not been healed."""
+        self._active: dict[int, range] = {}
+        """The positions of the faults of each step that has not been healed, by the step's position."""
         self._pending: list[Condition] = []
         """The conditions for the next start or end of a fault."""
 
     def add_sequence(self, steps: Steps) -> None:
         healthy = Condition("healthy", timeout_ms=self._timing.recovery_ms, otherwise="stop")
         self._pending = [healthy, self._expect("writes", 2, count=WRITES)]
-        for step, following in zip(steps, (*steps[1:], None), strict=False):
+        for position, step in enumerate(steps):
+            done = steps[: position + 1]
             if step.name == HEAL:
-                self._heal_oldest()
-                self.now_ms += self._timing.failover_ms // 3
-                self._pending = [self._expect("writes", 1, count=WRITES)]
+                self._heal_except([each for group in group_active(done) for each in group])
+                self._wait_for_repair(done, steps[position + 1 :])
             elif step.name == WRITE:
                 self.now_ms += GAP_MS
-                count = max(WRITES, int(min(self._timing.rate, 2_000) * BURST_S))
-                self._pending.append(self._expect("writes", 5, count=count))
+                count = max(WRITES, int(min(self._timing.rate, 2_000) * BURST_S / 2))
+                self._pending.append(Condition("writes", "", count, "", 2_000 * BURST_S, "continue"))
             else:
-                self._add_primitive(step, following)
-        while self._active:
-            self._heal_oldest()
+                self._add_primitive(step, position)
+                self._wait_for_effect(done, steps[position + 1 :])
+        self._heal_except([])
         self.now_ms += GAP_MS
 
-    def _add_primitive(self, step: Step, following: Step | None) -> None:
+    def _add_primitive(self, step: Step, position: int) -> None:
         primitive, first = PRIMITIVES[step.name], len(self.faults)
-        if step.target == "healed":
-            self._pending.append(self._expect("caught-up", 2))
-        if step.name == "power":
+        if step.name == "power" and not self._repertoire.is_durable:
             self._pending.append(Condition("restored", timeout_ms=self._timing.recovery_ms))
         params = dict(primitive.params) | ({"action": step.action} if step.action else {})
         if primitive.kind == "slow":
-            params["latency_ms"] = self._timing.failover_ms // RAMP_STEPS
+            params["latency_ms"] = latency_ms = int(RAMP_FAILOVERS * self._timing.failover_ms / RAMP_STEPS)
             for number in range(RAMP_STEPS):
                 self._add_fault(primitive.kind, "previous" if number else self._select(step.target), params)
-                self.now_ms += self._timing.failover_ms // 3
+                self.now_ms += latency_ms + GAP_MS
         else:
             self._add_fault(primitive.kind, self._select(step.target), params)
         if primitive.lasts:
-            self._active.append(range(first, len(self.faults)))
-        if step.name == ADMIN and following is not None and following.name in PRIMITIVES:
-            # The next fault should interrupt the action, at a point that varies with the seed.
-            self.now_ms += self._rng.choice((1, 3, 10, 30))
-            return
-        # A node that is unreachable, but running, shows what it does alone only after its timeouts have expired.
-        self.now_ms += self._timing.failover_ms if primitive.kind in ("partition", "pause") else GAP_MS
-        if replaces_leader(step) or (step.target == "previous" and primitive.disables and self._has_leaders):
-            self._pending.append(self._expect("leader-changed", 2 if replaces_leader(step) else 1))
-        if step.target != "all" or not primitive.stops:
-            self._pending.append(self._expect("writes", 1.5, count=WRITES))
+            self._active[position] = range(first, len(self.faults))
 
-    @property
-    def _has_leaders(self) -> bool:
-        return self._repertoire.subject is not None and self._repertoire.nodes > 1
+    def _wait_for_repair(self, done: Steps, rest: Steps) -> None:
+        recovery = 2 + 2 * self._timing.restart_ms / self._timing.failover_ms
+        self._pending = []
+        if rest and is_interruption(done[-1], rest[0]):
+            # The crash strikes as soon as the node has caught up or, if the deadline is short, before that.
+            self.now_ms += GAP_MS
+            self._pending.append(self._expect("caught-up", recovery * min(1, self._rng.uniform(0, 2))))
+            return
+        self.now_ms += self._timing.failover_ms // 2
+        if rest and rest[0].target == "healed":
+            self._pending.append(self._expect("caught-up", recovery))
+        self._expect_writes(done, 1 if has_majority(done[:-1], self._repertoire.nodes) else 1 + recovery)
+
+    def _wait_for_effect(self, done: Steps, rest: Steps) -> None:
+        step, primitive = done[-1], PRIMITIVES[done[-1].name]
+        if rest and is_interruption(step, rest[0]):
+            self.now_ms += draw_log_uniform(self._rng, *INTERRUPTION_MS)
+            return
+        # A node that is running, but cannot make progress, reacts only after its timeouts have expired.
+        is_stuck = primitive.disables and not primitive.restarts
+        self.now_ms += self._timing.failover_ms if is_stuck else GAP_MS
+        if replaces_leader(step) and has_majority(done, self._repertoire.nodes):
+            self._pending.append(self._expect("leader-changed", 0.5 if is_stuck else 2))
+        self._expect_writes(done, 1 if is_stuck else 1.5)
+
+    def _expect_writes(self, done: Steps, failovers: float) -> None:
+        """Wait for writes, unless most nodes are disabled and the wait could only time out."""
+        if has_majority(done, self._repertoire.nodes):
+            self._pending.append(self._expect("writes", failovers, count=WRITES))
 
     def _add_fault(self, kind: str, selector: str, params: dict[str, Any]) -> None:
         conditions, self._pending = tuple(self._pending) or msgspec.UNSET, []
@@ -116,13 +158,14 @@ class _Builder:
             )
         )
 
-    def _heal_oldest(self) -> None:
-        for position in self._active.pop(0) if self._active else ():
-            fault = self.faults[position]
-            conditions, self._pending = tuple(self._pending) or msgspec.UNSET, []
-            self.faults[position] = msgspec.structs.replace(
-                fault, duration_ms=self.now_ms - fault.at_ms, end_when=conditions
-            )
+    def _heal_except(self, kept: Sequence[int]) -> None:
+        for step in [each for each in self._active if each not in kept]:
+            for position in self._active.pop(step):
+                fault = self.faults[position]
+                conditions, self._pending = tuple(self._pending) or msgspec.UNSET, []
+                self.faults[position] = msgspec.structs.replace(
+                    fault, duration_ms=self.now_ms - fault.at_ms, end_when=conditions
+                )
 
     def _expect(self, name: str, failovers: float, count: int = 1) -> Condition:
         """Return a condition that a correct cluster may never meet, so the sequence continues without it."""

@@ -24,16 +24,20 @@ from ..search import Exploration, KeptRun
 from ..search import Step as Sample
 from .features import collect_features, find_start_times
 from .frontier import Frontier
-from .reduction import list_suspects, reduce_batch
-from .schedules import build_batch
-from .steps import Repertoire, Steps
-from .variants import Variants, find_repertoire, get_timing
+from .reduction import Reduced, list_avoided, list_suspects, reduce_batch
+from .schedules import Timing, build_batch
+from .steps import Repertoire, Steps, list_extensions
+from .variants import SIZES, Variants, find_repertoire, get_timing
+from .walks import draw_walks
 
-FIRST_BATCH, MAX_BATCH = 6, 20
-MIN_BATCH_S = 45
+MIN_BATCH_S = 30
 OVERHEAD_FACTOR = 4
 """A batch lasts this many times as long as it takes to start the cluster and read its data back."""
+WALK_INTERVAL = 5
+"""Every fifth run takes long walks. The sizes of the clusters repeat so that these have five nodes."""
 MAX_OVERTIME_MS = 900_000
+REDUCTION_S = 300
+"""The time after which the reduction of a finding on a real cluster stops."""
 
 
 class BatchRecord(msgspec.Struct, frozen=True):
@@ -50,6 +54,11 @@ class BatchRecord(msgspec.Struct, frozen=True):
     unknown: tuple[str, str | None] | None = None
     """The reason and the run directory, if the run was inconclusive."""
     found: list[tuple[Finding, str | None, Reproduction]] = []
+    start_s: float = 0.0
+    estimate_s: float = 0.0
+    """How long the sequences that started were expected to take."""
+    avoided: list[str] = []
+    """The primitives that later runs leave out, because the run's finding needs them."""
 
 
 class EnumeratingSearch:
@@ -77,7 +86,13 @@ class EnumeratingSearch:
         self._journal = SearchJournal(journal, hash_run_spec_and_chaos_version(spec))
         self._frontier = Frontier()
         self._exploration = Exploration(strategy="enumerate")
-        self._next_batch, self._batch_size = 0, FIRST_BATCH
+        self._next_batch, self._skipped, self._restart_ms = 0, 0, 2_000
+        self._avoided: set[tuple[bool, str]] = set()
+        """The primitives that are left out, each with whether that applies to a single node or to several."""
+        self._ignored: set[str] = set()
+        """The anomalies that were found and cannot be avoided."""
+        self._batch_s = float(MIN_BATCH_S)
+        """The length of the next batch, in the seconds of `Timing.estimate_s`."""
 
     def run(self) -> Exploration:
         """Run the search, after resuming from its journal. Raises `UserError` if the cluster cannot start."""
@@ -85,7 +100,8 @@ class EnumeratingSearch:
         for record in self._journal.read_records_of(BatchRecord):
             self._record(record)
         try:
-            while not (exploration.interrupted or budget.is_out_of_time):
+            # Runs are skipped for as long as every step is avoided, or the cluster's size permits none.
+            while not (exploration.interrupted or budget.is_out_of_time or self._skipped > len(SIZES)):
                 if budget.max_runs is not None and exploration.runs >= budget.max_runs:
                     break
                 self._observe(exploration)
@@ -100,9 +116,10 @@ class EnumeratingSearch:
     def _run_batch(self) -> None:
         number, self._next_batch = self._next_batch, self._next_batch + 1
         variant, unproven = self._variants.choose(number)
-        repertoire = find_repertoire(resolve_plan(variant), self._spec.nemesis)
-        rng = random.Random(f"{self._spec.seed}:batch:{number}")
-        batch = self._frontier.choose(repertoire, self._batch_size, rng)
+        plan = resolve_plan(variant)
+        repertoire, timing = find_repertoire(plan, self._spec.nemesis), get_timing(plan, self._restart_ms)
+        batch = self._choose_batch(number, repertoire, timing)
+        self._skipped = 0 if batch else self._skipped + 1
         if not batch:
             return
         folders: list[Path] = []
@@ -122,7 +139,7 @@ class EnumeratingSearch:
         assert history is not None and folder is not None and result.phases is not None
         start_ns, end_ns = result.phases.main_ns or 0, result.phases.main_end_ns or 0
         features = collect_features(history, folder, times, result.phases.final_ns or end_ns)
-        found = [
+        confirmed = [
             self._confirm(anomaly, outcome, variant, repertoire, batch[: len(times) or 1], times)
             for anomaly in self._list_new_anomalies(outcome)
         ]
@@ -138,12 +155,27 @@ class EnumeratingSearch:
             overhead_s=result.sim_seconds - (end_ns - start_ns) / 1e9,
             situations=[name for name, count in result.situations.items() if count],
             unknown=(result.reason or "; ".join(result.remarks), str(folder)) if is_unknown else None,
-            found=found,
+            found=[found for found, _ in confirmed],
+            avoided=[name for _, reduced in confirmed for name in list_avoided(reduced)],
+            start_s=start_ns / 1e9,
+            estimate_s=sum(map(timing.estimate_s, batch[: len(times)])),
         )
         self._journal.append(record)
         if self._record(record):
             self._exploration.kept.append(KeptRun(outcome.spec, (), self._exploration.runs))
         self._delete_unless_reported(outcome)
+
+    def _choose_batch(self, number: int, repertoire: Repertoire, timing: Timing) -> list[Steps]:
+        kept = (
+            step for step in repertoire.primitives if (repertoire.nodes == 1, step.name) not in self._avoided
+        )
+        repertoire = repertoire._replace(primitives=tuple(kept))
+        if not list_extensions((), repertoire):
+            return []
+        rng = random.Random(f"{self._spec.seed}:batch:{number}")
+        if number % WALK_INTERVAL == WALK_INTERVAL - 1:
+            return draw_walks(repertoire, timing, self._batch_s, rng)
+        return self._frontier.choose(repertoire, timing, self._batch_s, rng)
 
     def _get_overtime_ms(self) -> int:
         """Return how long the next run may wait for conditions. A real run must end with the budget."""
@@ -160,7 +192,8 @@ class EnumeratingSearch:
         begun: Callable[[Path], None] | None = None,
     ) -> tuple[Outcome, list[int]]:
         """Run sequences on a fresh cluster. Return the outcome, and the start time of each that started."""
-        batch = build_batch(sequences, repertoire, get_timing(resolve_plan(variant)), variant.seed)
+        timing = get_timing(resolve_plan(variant), self._restart_ms)
+        batch = build_batch(sequences, repertoire, timing, variant.seed)
         spec = msgspec.structs.replace(
             variant,
             schedule=batch.schedule,
@@ -173,13 +206,12 @@ class EnumeratingSearch:
         return outcome, find_start_times(outcome.history, batch.starts)
 
     def _list_new_anomalies(self, outcome: Outcome) -> list[Anomaly]:
-        """Return the run's most severe anomaly that has not been reported. Others are often its consequences,
-        and are reported if they occur in a later run.
+        """Return the run's most severe anomaly that cannot be an earlier finding. Others are often its
+        consequences, and are reported if they occur in a later run.
         """
-        known = {finding.name for finding, _ in self._exploration.found}
         anomalies = {a.name: a for a in reversed(outcome.result.anomalies) if a.blame is not Blame.HARNESS}
         names = [finding.name for finding in summarize_run(outcome).anomalies]
-        return [anomalies[name] for name in names if name in anomalies and name not in known][:1]
+        return [anomalies[name] for name in names if name in anomalies and name not in self._ignored][:1]
 
     def _confirm(
         self,
@@ -189,7 +221,7 @@ class EnumeratingSearch:
         repertoire: Repertoire,
         batch: Sequence[Steps],
         times: Sequence[int],
-    ) -> tuple[Finding, str | None, Reproduction]:
+    ) -> tuple[tuple[Finding, str | None, Reproduction], Reduced]:
         """Reduce the batch that showed an anomaly. The history proves the anomaly, so the original run is
         reported even if no fresh cluster shows it again.
         """
@@ -212,20 +244,24 @@ class EnumeratingSearch:
                 self._delete_unless_reported(worse)
             return is_hit
 
+        def has_time() -> bool:
+            return self._spec.backend == "sim" or self._budget.elapsed_seconds < deadline_s
+
+        deadline_s = self._budget.elapsed_seconds + REDUCTION_S
         assert original.history is not None and original.result.phases is not None
         suspects = list_suspects(anomaly, original.history, times, original.result.phases.main_end_ns or 0)
         try:
-            sequences, runs, hits = reduce_batch(batch, suspects, shows_anomaly)
+            reduced = reduce_batch(batch, suspects, shows_anomaly, has_time)
         except (KeyboardInterrupt, UserError) as error:
             # Neither Ctrl-C nor a cluster that fails to start may lose the finding.
             self._exploration.interrupted |= isinstance(error, KeyboardInterrupt)
-            best, sequences, runs, hits = original, tuple(batch), 0, 0
-        steps = [[step.describe() for step in sequence] for sequence in sequences]
-        reproduction = Reproduction(anomaly.name, steps, runs, hits)
+            best, reduced = original, Reduced(tuple(batch), 0, 0)
+        steps = [[step.describe() for step in sequence] for sequence in reduced.sequences]
+        reproduction = Reproduction(anomaly.name, steps, reduced.runs, reduced.hits)
         assert best.folder is not None
         write_reproduction(best.folder, reproduction)
         finding = next(each for each in summarize_run(best).anomalies if each.name == anomaly.name)
-        return finding, str(best.folder), reproduction
+        return (finding, str(best.folder), reproduction), reduced
 
     def _delete_unless_reported(self, outcome: Outcome) -> None:
         exploration = self._exploration
@@ -250,13 +286,18 @@ class EnumeratingSearch:
         for finding, folder, reproduction in record.found:
             exploration.found.append((finding, folder))
             exploration.reproductions.append(reproduction)
+            self._ignored.update([] if record.avoided else [finding.name])
+        self._avoided.update((record.nodes == 1, name) for name in record.avoided)
         exploration.seconds = round(self._budget.elapsed_seconds, 2)
         exploration.curve.append(
             Sample(
                 exploration.runs, exploration.seconds, len(self._frontier.counts), len(exploration.reached)
             )
         )
-        if record.sequences and record.main_s:
+        self._restart_ms = int(
+            1000 * record.start_s / 2
+        )  # the first start also installs and forms the cluster
+        if record.estimate_s and record.main_s:
             wanted_s = max(MIN_BATCH_S, OVERHEAD_FACTOR * record.overhead_s)
-            self._batch_size = max(2, min(MAX_BATCH, round(wanted_s * len(record.sequences) / record.main_s)))
+            self._batch_s = wanted_s * min(2, max(0.5, record.estimate_s / record.main_s))
         return bool(new)

@@ -6,10 +6,12 @@ Targets are roles instead of node names, so sequences that differ only in node n
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import pairwise
 from typing import Any, NamedTuple
 
-MAX_STEPS = 8
 HEAL, WRITE, ADMIN = "heal", "write", "admin"
+NEWEST = "newest"
+"""The target with which `heal` repairs the node that was hit last, instead of first."""
 
 
 class Primitive(NamedTuple):
@@ -24,6 +26,10 @@ class Primitive(NamedTuple):
     """True if the node's process does nothing until the step is healed."""
     lasts: bool = True
     """False if there is nothing to heal."""
+
+    @property
+    def restarts(self) -> bool:
+        return self.stops and self.kind != "pause"
 
 
 def _cut(direction: str, text: str) -> Primitive:
@@ -40,6 +46,7 @@ PRIMITIVES: Mapping[str, Primitive] = {
     "cut-in": _cut("in", "drop the messages from the other nodes to {}"),
     "slow-in": Primitive("slow", "gradually delay the messages to {}", {"direction": "in", "to": "all"}),
     "slow-out": Primitive("slow", "gradually delay the messages from {}", {"direction": "out", "to": "all"}),
+    "stall-disk": Primitive("stall-disk", "stall the disk of {}", disables=True),
     "stop": Primitive("stop", "shut down {}", disables=True, stops=True),
     "clock": Primitive("clock", "move the clock of {} a minute ahead", {"offset_ms": 60_000}),
     "hand-over": Primitive("hand-over", "transfer the leadership of {}", lasts=False),
@@ -58,7 +65,7 @@ TARGETS: Mapping[str, str] = {
 
 
 class Step(NamedTuple):
-    """A primitive at a target, `heal`, which undoes the oldest active step, or `write`, a burst of writes."""
+    """A primitive at a target, `heal`, which undoes the faults of one node, or `write`, a burst of writes."""
 
     name: str
     target: str = ""
@@ -67,7 +74,7 @@ class Step(NamedTuple):
 
     def describe(self) -> str:
         if self.name == HEAL:
-            return "undo the oldest active fault"
+            return f"repair the node that was hit {'last' if self.target == NEWEST else 'first'}"
         if self.name == WRITE:
             return "wait for many writes"
         return PRIMITIVES[self.name].text.format(TARGETS[self.target], action=self.action)
@@ -84,17 +91,38 @@ class Repertoire(NamedTuple):
     """The steps that the test supports, without targets."""
     subject: str | None
     """The partition or group whose leader is targeted, or None if the system reports no leaders."""
+    is_durable: bool = False
+    """True if the cluster must survive any number of power losses."""
 
 
-def list_active(steps: Steps) -> list[Step]:
-    """Return the steps whose faults are still active after the last step, oldest first."""
-    active: list[Step] = []
-    for step in steps:
+def group_active(steps: Steps) -> list[list[int]]:
+    """Return the positions of the steps whose faults are active after the last step, with one list for each
+    node, in the order in which the nodes were hit.
+    """
+    groups: list[list[int]] = []
+    latest: list[int] = []
+    for position, step in enumerate(steps):
         if step.name == HEAL:
-            del active[:1]
-        elif step.name != WRITE and PRIMITIVES[step.name].lasts:
-            active.append(step)
-    return active
+            groups = groups[:-1] if step.target == NEWEST else groups[1:]
+            latest = []
+        elif step.name != WRITE:
+            latest = latest if step.target == "previous" else []
+            if PRIMITIVES[step.name].lasts:
+                groups += [] if latest else [latest]
+                latest.append(position)
+    return groups
+
+
+def has_majority(steps: Steps, nodes: int) -> bool:
+    """Return True if most nodes can take part in a quorum after the last step."""
+    disabled = [
+        group for group in group_active(steps) if any(PRIMITIVES[steps[i].name].disables for i in group)
+    ]
+    return 2 * len(disabled) < nodes and all(steps[group[0]].target != "all" for group in disabled)
+
+
+def list_heals(steps: Steps) -> list[Step]:
+    return [Step(HEAL), Step(HEAL, NEWEST)][: len(group_active(steps))]
 
 
 def list_extensions(steps: Steps, repertoire: Repertoire) -> list[Steps]:
@@ -102,19 +130,15 @@ def list_extensions(steps: Steps, repertoire: Repertoire) -> list[Steps]:
 
     No sequence ends with `heal`, because every sequence is followed by the healing of all its faults.
     """
-    active = list_active(steps)
-    if len(steps) >= MAX_STEPS:
-        return []
-    extensions: list[Steps] = [(*steps, Step(WRITE))] if active and steps[-1].name != WRITE else []
-    for start in [steps, (*steps, Step(HEAL))] if active else [steps]:
-        extensions += [(*start, step) for step in _list_next_steps(start, repertoire)]
-    return [each for each in extensions if len(each) <= MAX_STEPS]
+    starts = [steps, *((*steps, heal) for heal in list_heals(steps))]
+    return [(*start, step) for start in starts for step in list_next_steps(start, repertoire)]
 
 
-def _list_next_steps(steps: Steps, repertoire: Repertoire) -> Iterator[Step]:
-    active = list_active(steps)
-    if any(step.target == "all" for step in active):
-        return
+def list_next_steps(steps: Steps, repertoire: Repertoire) -> Iterator[Step]:
+    """Yield the primitives, with their targets, and the burst that can follow `steps`."""
+    groups = group_active(steps)
+    if groups and steps[-1].name in PRIMITIVES and has_majority(steps, repertoire.nodes):
+        yield Step(WRITE)
     last = next((step for step in reversed(steps) if step.name != WRITE), None)
     for target in _list_targets(steps, last, repertoire):
         for step in repertoire.primitives:
@@ -123,21 +147,22 @@ def _list_next_steps(steps: Steps, repertoire: Repertoire) -> Iterator[Step]:
 
 
 def _list_targets(steps: Steps, last: Step | None, repertoire: Repertoire) -> Iterator[str]:
-    active = list_active(steps)
-    disabled = sum(PRIMITIVES[step.name].disables and step.target != "previous" for step in active)
+    groups = group_active(steps)
+    if repertoire.nodes == 1:
+        yield "all" if last is None or last.name == HEAL else "previous"
+        return
+    if any(steps[group[0]].target == "all" for group in groups):
+        return
     if last is not None:
         yield "healed" if last.name == HEAL else "previous"
-    if repertoire.nodes == 1:
-        yield from ["all"] if last is None else []
-        return
     if repertoire.subject is None:
-        yield from ["any"] if len(active) < repertoire.nodes else []
+        yield from ["any"] if len(groups) < repertoire.nodes else []
     else:
         # Unless the last step has replaced the leader, `leader` would be another name for `previous`.
         is_same = last is not None and last.target == "leader" and not replaces_leader(last)
-        if not is_same and 2 * disabled < repertoire.nodes:
+        if not is_same and has_majority(steps, repertoire.nodes):
             yield "leader"
-        if len(active) < repertoire.nodes - 1:
+        if len(groups) < repertoire.nodes - 1:
             yield "follower"
         if any(replaces_leader(step) for step in steps[:-2]):
             yield "former-leader"
@@ -149,14 +174,14 @@ def _list_targets(steps: Steps, last: Step | None, repertoire: Repertoire) -> It
 def _is_useful(step: Step, target: str, last: Step | None, steps: Steps, repertoire: Repertoire) -> bool:
     """Return False for a step that would change nothing, or that the system need not survive."""
     primitive = PRIMITIVES[step.name]
-    if step.name == "power" and (
-        any(each.name == "power" for each in steps) or (target == "all" and repertoire.nodes > 1)
-    ):
+    is_second_loss = target == "all" or any(each.name == "power" for each in steps)
+    if step.name == "power" and is_second_loss and not repertoire.is_durable:
         return False
     if target == "all" and repertoire.nodes > 1:
-        return step.name in ("kill", "stop")
+        return primitive.restarts
     if step.name == "hand-over":
-        return target == "leader" or (target == "previous" and last is not None and last.target == "leader")
+        still_leads = last is not None and last.target == "leader" and not replaces_leader(last)
+        return target == "leader" or (target == "previous" and still_leads)
     if target == "previous" and last is not None:
         before = PRIMITIVES[last.name]
         is_covered = last.name == "isolate" and primitive.kind in ("partition", "slow")
@@ -167,3 +192,15 @@ def _is_useful(step: Step, target: str, last: Step | None, steps: Steps, reperto
 def replaces_leader(step: Step) -> bool:
     """Return True if the cluster is expected to choose another leader after this step."""
     return step.target == "leader" and (step.name == "hand-over" or PRIMITIVES[step.name].disables)
+
+
+def is_interruption(first: Step, second: Step) -> bool:
+    """Return True if `second` should strike while the server is still reacting to `first`."""
+    is_activity = first.name in (ADMIN, "hand-over", "stall-disk", HEAL)
+    is_same_node = second.target == "healed" if first.name == HEAL else second.target in ("previous", "all")
+    return is_activity and is_same_node and PRIMITIVES[second.name].restarts
+
+
+def has_race(steps: Steps) -> bool:
+    """Return True if a step tries to interrupt an activity that ends by itself."""
+    return any(is_interruption(a, b) and a.name != "stall-disk" for a, b in pairwise(steps))

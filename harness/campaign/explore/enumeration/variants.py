@@ -8,7 +8,9 @@ from typing import Any
 
 import msgspec
 
+from ....api.disk_settings import DISK_IMAGE_MOUNT
 from ....api.errors import UserError
+from ....api.fault_kind import get_fault_kind
 from ....api.nemesis import get_failover_ms
 from ....api.permitted_anomalies import Strain
 from ....api.profiles import merge_profile_with_user_settings
@@ -23,11 +25,12 @@ from ..branching.variants import list_costs
 from .schedules import Timing, build_batch
 from .steps import ADMIN, PRIMITIVES, Repertoire, Step
 
-SIZES = (3, 3, 3, 5, 3, 1)
+SIZES = (3, 3, 1, 3, 5, 3, 3, 3, 3, 5)
 """The cluster sizes of consecutive runs, unless the user has chosen one."""
-RATE_FACTORS = (1, 1, 4)
-CLIENT_FACTORS = (1, 3)
-STRAINS = {"power": Strain(without_power=1), "clock": Strain(clocks_moved=True)}
+RATE_FACTORS = (1, 1, 2, 4)
+CLIENT_FACTORS = (1, 3, 3)
+MILD_DISKS = {DISK_IMAGE_MOUNT.name: ("defaults",)}
+"""A finding that needs the strict power-loss model would hardly convince a maintainer."""
 
 Choice = tuple[str, Any]
 """A setting and its value."""
@@ -79,7 +82,11 @@ class Variants:
         if self._varies_nodes and (size := SIZES[number % len(SIZES)]) != self._spec.nodes:
             yield "--nodes", size
         plan = self.plan
-        for name, values in {**plan.system.explored_settings, **plan.workload.explored_settings}.items():
+        for name, values in {
+            **MILD_DISKS,
+            **plan.system.explored_settings,
+            **plan.workload.explored_settings,
+        }.items():
             value = rng.choice(values)
             if name not in self._fixed and plan.spec.config.get(name, value) != value:
                 yield name, value
@@ -102,9 +109,10 @@ class Variants:
             self._is_cautious = True
 
 
-def get_timing(plan: Plan) -> Timing:
+def get_timing(plan: Plan, restart_ms: int = 0) -> Timing:
     config = plan.spec.config
-    return Timing(get_failover_ms(config), int(config["recovery.timeout.ms"]), plan.spec.rate)
+    failover_ms = plan.system.estimate_failover_ms(config) or get_failover_ms(config)
+    return Timing(failover_ms, int(config["recovery.timeout.ms"]), plan.spec.rate, restart_ms)
 
 
 def list_requested_kinds(nemesis: str) -> Collection[str]:
@@ -121,7 +129,7 @@ def list_requested_kinds(nemesis: str) -> Collection[str]:
 def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
     """Return the steps that the backend can inject into this cluster, and that its configuration must survive."""
     subjects = plan.topology.subjects.get("leader", ()) if plan.system.reports_leaders else ()
-    empty = Repertoire(plan.spec.nodes, (), subjects[0] if subjects else None)
+    empty = Repertoire(plan.spec.nodes, (), subjects[0] if subjects else None, _is_durable(plan))
     kinds, is_explicit = list_requested_kinds(nemesis), ANY not in parse_nemesis_names(nemesis)
     steps = [
         Step(name, action=action)
@@ -145,12 +153,25 @@ def _is_supported(plan: Plan, repertoire: Repertoire, name: str) -> bool:
         resolve_plan(msgspec.structs.replace(plan.spec, schedule=schedule, config={}))
         if needs_disk_images(plan.system, schedule.kinds):
             check_disk_image_support()
+        for fault in schedule.faults:
+            fault_kind = get_fault_kind(fault.kind)
+            fault_kind.prepare(plan.system, fault_kind.resolve_params(fault.params), plan.spec.config)
     except UserError:
         return False
     return True
 
 
 def _is_safe(plan: Plan, name: str) -> bool:
-    if name == "power" and plan.spec.nodes == 1 and plan.system.programs is not None:
-        return False  # an external server may rely on replication instead of fsync without declaring it
-    return list_costs(plan, STRAINS.get(name, Strain())) == list_costs(plan, Strain())
+    """Return False for a step that the cluster need not survive. The power loss of one node of several is always
+    tried, because that is what replicas are for. A setting that permits the loss is named in the finding.
+    """
+    return name != "clock" or _permits_no_more(plan, Strain(clocks_moved=True))
+
+
+def _is_durable(plan: Plan) -> bool:
+    is_declared = plan.system.programs is None or plan.system.syncs_writes
+    return is_declared and _permits_no_more(plan, Strain(without_power=plan.spec.nodes))
+
+
+def _permits_no_more(plan: Plan, strain: Strain) -> bool:
+    return list_costs(plan, strain) == list_costs(plan, Strain())

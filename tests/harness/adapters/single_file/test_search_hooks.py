@@ -74,3 +74,8 @@ def test_clock_fault_is_verified_with_wall_clock(tmp_path):
     fields = {"schedule": Schedule((jump,)), "time_limit_ms": 2_000, "settings": {"faketime": True}}
     result = execute_spec(build_spec(tmp_path, WALL_CLOCK, nodes=1, **fields), root=tmp_path / "runs").result
     assert result.tested.faults["clock"].effective == 1
+
+
+@pytest.mark.parametrize(("addition", "is_durable"), [("", False), ("syncs_writes = True", True)])
+def test_durability_is_declared(tmp_path, addition, is_durable):
+    assert find_repertoire(resolve_plan(build_spec(tmp_path, addition)), "kill").is_durable == is_durable
