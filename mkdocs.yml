@@ -91,6 +91,7 @@ nav:
       - Published bugs: reference/published-bugs.md
       - Kafka clients: reference/kafka-clients.md
       - Bugs in Kafka clients: reference/kafka-client-bugs.md
+      - A bug in etcd: reference/etcd-snapshot-bug.md
       - Bug catalogue: reference/bugs.md
       - Situations: reference/situations.md
       - Driver protocol: reference/driver-protocol.md
