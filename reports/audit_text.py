@@ -182,7 +182,7 @@ def describe_verdict(result: AuditResult) -> str:
     elif tolerated:
         answer = "no acknowledged data was lost under the failures that must be tolerated"
         if result.configuration and result.configuration.conditions:
-            answer += f", if {' and '.join(result.configuration.conditions)}"
+            answer += f", provided that {'; '.join(result.configuration.conditions)}"
     else:
         answer = "no failure that must be tolerated was tested"
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:

@@ -73,8 +73,11 @@ class Files:
                 for entry in self.list_setting_assignments()
                 if entry.role == role
                 and not entry.ignored
-                and (entry.name not in shared or entry.origin.file in dedicated)
-                and entry.name in list_setting_names_for_role(role)
+                and (
+                    entry.origin.file in dedicated
+                    or f".{role}." in entry.spelling.lower().replace("_", ".")
+                    or (entry.name not in shared and entry.name in list_setting_names_for_role(role))
+                )
             ),
             None,
         )

@@ -28,12 +28,12 @@ from .defaults import (
     find_any_definition,
 )
 from .disclosure import may_contain_secret
-from .document import Entry, Gap
+from .document import BROKER_SETTINGS, CLIENT_SETTINGS, Entry, Gap
 from .files import Files
 from .model import Origin
 from .names import list_setting_names_for_role
 from .placeholders import expand_placeholders
-from .source import Source
+from .source import OMISSION, Source
 from .values import parse_kafka_setting_value
 
 _WORDS = {
@@ -77,6 +77,19 @@ def find_unread_mentions(files: Files) -> Iterator[Gap]:
     spring = {document.path for document in files.documents if document.format == "spring"}
     for source in files.sources.values():
         for number, line in enumerate(source.lines, 1):
+            # In YAML, three dots at the start of a line end a document.
+            if OMISSION.search(line) and not (
+                line.startswith("...") and source.path.endswith((".yml", ".yaml"))
+            ):
+                yield Gap(
+                    Origin(source.path, number),
+                    "this line marks a place where settings were left out",
+                    "pass the complete file",
+                    {**BROKER_SETTINGS, **CLIENT_SETTINGS},
+                    only_weakens=True,
+                    may_be_unreported=True,
+                    may_override_topic=True,
+                )
             text = _NOT_SETTINGS.sub("", line.rstrip())
             if source.path in spring:
                 # In Compose and Kubernetes files, a key `replicas` counts containers.

@@ -46,7 +46,13 @@ def find_missing_inputs(resolution: Resolution) -> Iterator[Gap]:
 
 def _find_missing_brokers(resolution: Resolution) -> Iterator[Gap]:
     documents = resolution.files.documents
-    if any("broker" in document.roles for document in documents if document.format != "describe"):
+    # The slots of a dedicated controller have a negative layer.
+    if any(
+        slot.role == "broker" and slot.layer >= 0
+        for document in documents
+        if document.format != "describe"
+        for slot in document.slots
+    ):
         return
     # kafka-topics lists what a topic inherits from the brokers, whereas kafka-configs can leave it out.
     shows_inherited = any(

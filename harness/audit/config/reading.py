@@ -73,6 +73,8 @@ def _list_conditions(resolution: Resolution, cluster: Cluster) -> Iterator[str]:
     files = resolution.files
     if not files.has_producer():
         yield f"the producers use acks={resolution.values['acks'].text}"
+    if not files.has_consumer():
+        yield "the consumers use auto.offset.reset=earliest"
     if not any("topic" in document.roles for document in files.documents):
         yield "the topics have no weaker settings of their own"
     if not cluster.without_elr and _assumes_elr(files) and files.find_version():

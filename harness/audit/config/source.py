@@ -13,6 +13,8 @@ from ...api.errors import UserError
 from ...files.text import UTF_16
 
 MAX_FILE_BYTES = 4 << 20
+OMISSION = re.compile(r"(?:^[\s#(<\[]*|,\s?)(?:\.{3,6}|…|snip(?:ped)?)[\s)>\]]*$")
+"""Matches a line that is, or a list that ends with, the mark of an omission in pasted text."""
 _LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+")
 
 

@@ -12,13 +12,14 @@ from ....files.text import UTF_16
 from ..defaults import CLIENT_ALIASES, ELR, METADATA_DIR, MIN_ISR, REPLICATION, RULES, UNCLEAN, UNIT_ALIASES
 from ..document import Component
 from ..model import Client
-from ..source import Source
+from ..source import OMISSION, Source
 
 MARKER = re.compile(
     r"^(?![ \t]*[#!]).*?(?:\b(?:Producer|Consumer|Kafka|Streams|AdminClient)Config values:|\[thrd:\w+\]: Client configuration:)",
     re.MULTILINE,
 )
 MAX_LINE_CHARS, MAX_BLOCKS, MAX_OPEN_BLOCKS, MAX_VALUE_CHARS = 1 << 20, 1_000, 64, 500
+MAX_OMISSION_CHARS = 30
 _KEPT = {
     *RULES,
     *UNIT_ALIASES,
@@ -92,6 +93,8 @@ def scan_log(path: str) -> LogSource:
                 scanner.read_line(line, number)
             if "eplica" in line or "unclean" in line or "Features" in line:
                 scanner.read_event(line, number)
+            if len(line) < MAX_OMISSION_CHARS and OMISSION.search(line):
+                scanner.reject_omission(number)
             number += line[-1] == "\n"
     settings = tuple((name, value, first) for (name, value), first in scanner.topic_settings.items())
     return LogSource(path, "", blocks=scanner.finish(), has_elr=scanner.has_elr, topic_settings=settings)
@@ -105,8 +108,18 @@ class _Scanner:
         self._open: list[Block] = []
         self._closed: dict[object, Block] = {}
         self._last_rdkafka: re.Match[str] | None = None
+        self._last_rdkafka_setting = -1
         self.has_elr: bool | None = None
         self.topic_settings: dict[tuple[str, str], int] = {}
+
+    def reject_omission(self, number: int) -> None:
+        """Raise `UserError` if the mark of an omission at line `number` interrupts a block."""
+        for block in self._open:
+            is_unfinished = any(name not in block.values for name in _REQUIRED.get(block.kind, ()))
+            if is_unfinished or (block.kind == "librdkafka" and self._last_rdkafka_setting == number - 1):
+                raise self._make_truncation_error(
+                    block.line, block.kind, f"the lines left out at line {number}"
+                )
 
     def read_event(self, line: str, number: int) -> None:
         if features := _FEATURES.search(line):
@@ -147,6 +160,8 @@ class _Scanner:
         name = _RDKAFKA_NAME.search(line) or self._last_rdkafka
         if name is None:
             return
+        if text.startswith("  ") or text.rstrip().endswith("configuration:"):
+            self._last_rdkafka_setting = number
         if text.startswith("librdkafka v"):
             self._last_rdkafka = name
         start = line[: line.index("[thrd:")].partition(name[0])[0]

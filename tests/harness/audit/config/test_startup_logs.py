@@ -1,6 +1,7 @@
 """Startup logs. The files in `logs/` are the output of real programs."""
 
 import json
+import re
 import tracemalloc
 from pathlib import Path
 
@@ -139,9 +140,11 @@ def test_client_of_a_broker_does_not_replace_the_application(write_files):
         (JAVA[: JAVA.index("\tretries")], "truncated"),
         (SAFE_JAVA + JAVA[JAVA.index("\tacks") :].replace("\t", "other | \t"), "truncated"),
         (LOGS["librdkafka"][: LOGS["librdkafka"].index("error_cb") + 14], "truncated"),
+        (JAVA.replace("\tretries", "...\n\tretries", 1), "left out"),
+        (re.sub(".*request.required.acks.*", "[...]", LOGS["librdkafka"]), "left out"),
         ("INFO Started in 3 s\n", "no settings .* debug=conf"),
     ],
-    ids=["end", "start", "librdkafka", "empty"],
+    ids=["end", "start", "librdkafka", "omission", "librdkafka-omission", "empty"],
 )
 def test_bad_log(write_files, text, words):
     with pytest.raises(UserError, match=rf"^a\.log:\d+: .*{words}"):

@@ -84,6 +84,28 @@ def test_version_is_never_assumed(write_files, text):
     assert ELR not in read_weaker(write_files({"f": text}, kafka_version="4.1"))
 
 
+def test_controller_alone_leaves_the_brokers_open(write_files):
+    text = "process.roles=controller\n" + SAFE["server.properties"]
+    assert "offsets.topic.replication.factor" in read_weaker(write_files({"c": text}, kafka_version="4.1"))
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "is_open"),
+    [
+        ("s", "num.io.threads=8\n...", True),
+        ("a.yml", SPRING + "# ...", True),
+        ("a.yml", SPRING + "...", False),
+    ],
+)
+def test_omission(write_files, name, text, is_open):
+    assert bool(read_weaker(write_files({**SAFE, name: text}, kafka_version="4.1"))) == is_open
+
+
+def test_any_key_of_a_consumer_makes_its_defaults_count(write_files):
+    options = write_files({**SAFE, "a.yml": "spring.kafka.consumer.bootstrap-servers: k"})
+    assert [risk.name for risk in read_configuration(options).risks] == ["offset-reset"]
+
+
 def test_later_file_does_not_hide_an_earlier_one(write_files):
     files = {**SAFE, "a-producer": "acks=1", "b-producer": "acks=all"}
     assert read_weaker(write_files(files, kafka_version="4.1")) == {"acks": "1"}

@@ -135,7 +135,10 @@ def test_fix_for_the_transaction_log_also_raises_its_minimum(audit):
 
 def test_valid_verdict_names_its_conditions(audit):
     text = format_audit_result_for_terminal(audit({"s": SAFE}, kafka_version="4.1"), Path("audit.html"))
-    assert ", if the producers use acks=all and the topics have no weaker settings" in text.splitlines()[0]
+    assert (
+        ", provided that the producers use acks=all; the consumers use auto.offset.reset"
+        in text.splitlines()[0]
+    )
 
 
 def test_fix_also_removes_a_risk_that_was_not_tested(audit):
