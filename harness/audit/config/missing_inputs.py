@@ -109,11 +109,11 @@ def _find_missing_pools(files: Files) -> Iterator[Gap]:
     groups = [group for document in documents for group in document.node_groups]
     if not documents:
         return
-    if not any(group.is_pool for group in groups):
+    if not any(group.is_pool and group.is_broker for group in groups):
         for origin in filter(None, (document.needs_pools for document in documents)):
             yield Gap(
                 origin,
-                "node pools declare the disks of this cluster, and none was passed",
+                "node pools declare the disks of this cluster, and none with brokers was passed",
                 "pass its KafkaNodePool resources",
                 {LOG_DIRS: ()},
                 is_beyond_broker=True,

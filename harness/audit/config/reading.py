@@ -77,8 +77,14 @@ def _list_conditions(resolution: Resolution, cluster: Cluster) -> Iterator[str]:
         yield "the consumers use auto.offset.reset=earliest"
     if not any("topic" in document.roles for document in files.documents):
         yield "the topics have no weaker settings of their own"
+    if not _shows_disks(files):
+        yield "the disks are persistent"
     if not cluster.without_elr and _assumes_elr(files) and files.find_version():
         yield "the cluster was not upgraded with eligible leader replicas left off"
+
+
+def _shows_disks(files: Files) -> bool:
+    return any(each.containers or (each.format == "strimzi" and each.node_groups) for each in files.documents)
 
 
 def _assumes_elr(files: Files) -> bool:
@@ -116,8 +122,7 @@ def _list_audit_assumptions(
         )
     elif _assumes_elr(files):
         yield f"The table is for Kafka {KAFKA_VERSION} with eligible leader replicas (for another version, pass --kafka-version)."
-    has_disks = any(each.containers or each.format == "strimzi" for each in files.documents)
-    if not has_disks and "topic" not in files.effective:
+    if not _shows_disks(files) and "topic" not in files.effective:
         yield "The inputs do not show the brokers' disks. The audit assumes persistent disks that fail independently."
     for document in files.documents:
         yield from document.assumptions

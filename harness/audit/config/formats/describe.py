@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from ..defaults import REPLICATION
+from ..defaults import ELR, REPLICATION
 from ..document import Document, Gap, Level, PartitionState, Slot
 from ..model import Origin, Role
 from ..source import Edit, Source
@@ -88,6 +88,17 @@ def read_kafka_describe_output(source: Source) -> Document:
         if (shown := len({each.number for each in document.partitions.get(topic, ())})) < count:
             problem = f"the output shows {shown} of the {count} partitions of {topic}, and the others can have fewer replicas"
             document.gaps.append(_make_replicas_gap(origin, problem))
+    if unsupported := re.search(r"Elr:[ \t]*N/A", source.text):
+        document.gaps.append(
+            Gap(
+                Origin(source.path, source.find_line_number_at_offset(unsupported.start())),
+                "`Elr: N/A` suggests a cluster without eligible leader replicas",
+                f"pass --bootstrap HOST:PORT, or --set {ELR}=0",
+                {ELR: ()},
+                is_beyond_broker=True,
+                only_weakens=True,
+            )
+        )
     # Partition lines alone, as from --under-replicated-partitions, also name a topic.
     described = {slot.topic for slot in document.slots}
     for topic in document.partitions:

@@ -51,6 +51,7 @@ def read_weaker(options):
         ("s.properties", "zookeeper.connect=zk:2181", {VOTERS: "1@controller"}),
         ("s.properties", "zookeeper.connect=a,b,c", {}),
         ("t", TOPIC + PARTITION, {}),
+        ("t", TOPIC + PARTITION + "N/A", {ELR: "0"}),
         ("t", TOPIC.replace("Count: 1", "Count: 2") + PARTITION, {"default.replication.factor": "1"}),
         ("t", TOPIC + "> Partition 0, Replicas: [1], Elr: ", {"default.replication.factor": "1"}),
         ("k.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaNodePool\nspec: {replicas: 3, storage: {type: $TYPE}}", {"log.dirs": "/tmp", VOTERS: "1@controller"}),
@@ -82,6 +83,14 @@ def test_weakest_plausible_values(write_files, name, text, weaker):
 def test_version_is_never_assumed(write_files, text):
     assert read_weaker(write_files({"f": text}))[ELR] == "0"
     assert ELR not in read_weaker(write_files({"f": text}, kafka_version="4.1"))
+
+
+def test_pool_of_controllers_does_not_show_the_disks_of_brokers(write_files):
+    text = (
+        "apiVersion: kafka.strimzi.io/v1\nkind: Kafka\nspec: {kafka: {version: 4.1.0}}\n---\n"
+        "kind: KafkaNodePool\nspec: {replicas: 3, roles: [controller], storage: {type: persistent-claim}}"
+    )
+    assert read_weaker(write_files({"k.yml": text})) == {"log.dirs": "/tmp"}
 
 
 def test_controller_alone_leaves_the_brokers_open(write_files):
