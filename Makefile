@@ -96,9 +96,10 @@ check-published-bugs: $(VENV)/installed
 	$(BIN)/chaos bugs --reproduce --out $${TMPDIR:-/tmp}/chaos-published-bugs
 
 # Build the drivers of nine Kafka clients, run `chaos client` on each, and rewrite docs/reference/kafka-clients.md.
-# It needs Go, Node.js 22.22 or later, a JDK and Maven.
+# It needs Go, Node.js 22.22 or later, a JDK and Maven. JOBS=3 runs three cells at once.
 kafka-clients: $(VENV)/installed
-	$(BIN)/python benchmarks/kafka_clients.py
+	$(BIN)/python benchmarks/kafka_clients.py --jobs $(or $(JOBS),1)
+
 # The tests of the C code under AddressSanitizer and UndefinedBehaviorSanitizer. Requires GCC on Linux.
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.
 # PYTHONMALLOC=malloc exposes reads past the end of Python objects. Leak detection is off because CPython

@@ -482,13 +482,14 @@ def _make_bug_row(system: str, entry: Entry) -> tuple[str, ...]:
     )
 
 
-PUBLISHED_BUGS = """chaos finds these published bugs in unmodified releases. One command fetches the affected version and its control
-(the fixed version or the safe setting), runs both and shows the difference:
+PUBLISHED_BUGS = """chaos finds these bugs in unmodified releases. ‡ marks one that chaos discovered, and that has not been reported upstream; the others
+are published. One command fetches the affected version and its control (the fixed version, a patch or the safe setting), runs both and shows the difference:
 
     chaos bugs --reproduce NAME
 
 `chaos bugs NAME` prints an entry's options, and `make check-published-bugs` reproduces all entries. The runs need the
-[prerequisites](../how-to/test-a-known-system.md#install-the-prerequisites) of their system, and disk faults need root.
+[prerequisites](../how-to/test-a-known-system.md#install-the-prerequisites) of their system, and disk faults need root. The entries for `chaos client`
+need a checkout, which has the drivers, and Node.js 22.22 or later for @platformatic/kafka. They name the guarantee if it fails without an anomaly.
 
 Each side ran with seeds from 0, at least three times and until the bug was found, on two cores that other work shared. *Found* counts the affected
 runs that reported the anomaly. *Time* is the wall-clock time until the first of them ended, without downloads and compilation (about 2 CPU minutes for each version of etcd or NATS that is built from source). Every control run was `valid`.
@@ -517,7 +518,7 @@ def _render_published_bugs() -> str:
 def _make_published_bug_row(bug: PublishedBug) -> tuple[str, ...]:
     measured = bug.measured
     return (
-        f"`{bug.name}`" + (" †" if bug.directed else ""),
+        f"`{bug.name}`" + (" †" if bug.directed else "") + (" ‡" if bug.unreported else ""),
         f"{bug.software}: [{bug.title}]({bug.source})",
         bug.affected.label,
         bug.control.label,

@@ -14,7 +14,8 @@ Each TOML file in `systems/published_bugs/` holds `[[bug]]` and `[[miss]]` table
     measured = { runs = 3, found = 3, seconds = 24, controls_valid = 3 }
 
 In `command` and `options`, `{files}` stands for the directory `systems/published_bugs/files/`, and `{bin}` for
-the directory with the executables of the side's `pip`, `npm` or `go` packages.
+the directory with the executables of the side's `pip`, `npm` or `go` packages. `{driver}` is the command of the
+side's `driver`.
 """
 
 from __future__ import annotations
@@ -22,6 +23,14 @@ from __future__ import annotations
 from typing import Literal
 
 import msgspec
+
+
+class Insertion(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Code to insert before a line of an installed library. `file` is a glob pattern within the side's packages."""
+
+    file: str
+    line: int
+    text: str
 
 
 class Side(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -36,7 +45,17 @@ class Side(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     npm: tuple[str, ...] = ()
     """Packages that `NODE_PATH` makes available, such as `kafkajs@1.15.0`."""
     go: tuple[str, ...] = ()
-    """A Go source file in `files/`, followed by its modules with versions. It is compiled to `{bin}/service`."""
+    """A Go source file in `files/`, followed by its modules with versions. It is compiled to `{bin}/service`. With
+    `driver`, only the modules.
+    """
+    driver: str = ""
+    """A driver in `examples/drivers/kafka/`, such as `go/sarama`, which runs with the side's packages."""
+    patch: tuple[Insertion, ...] = ()
+    """The fix of a bug in a `pip` or `npm` package that no release has fixed."""
+
+    @property
+    def go_modules(self) -> tuple[str, ...]:
+        return self.go if self.driver else self.go[1:]
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -58,11 +77,13 @@ class PublishedBug(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     software: str
     title: str
     source: str
-    """The URL of the report."""
+    """The URL of the report, or the page of the manual with the report if the bug is `unreported`."""
     command: str
-    """The `chaos test` or `chaos app` arguments that both sides share, without a seed."""
+    """The `chaos test`, `app` or `client` arguments that both sides share, without a seed."""
     expect: tuple[str, ...]
-    """The bug is found if a run reports any of these anomalies."""
+    """The bug is found if a run reports any of these anomalies. A failure of `chaos client` that
+    is no anomaly has the name of its guarantee.
+    """
     affected: Side
     control: Side
     directed: bool = False
@@ -73,6 +94,11 @@ class PublishedBug(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """True if a single short run finds the bug reliably enough for CI."""
     note: str = ""
     measured: Measurement | None = None
+
+    @property
+    def unreported(self) -> bool:
+        """True if chaos found the bug, and it has not been reported upstream."""
+        return not self.source.startswith("https://")
 
 
 class Miss(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

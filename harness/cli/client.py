@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 import click
@@ -13,7 +14,7 @@ from ..drivers.command import anchor_command
 from ..drivers.kafka import DEFAULTS
 from ..drivers.pool import read_declaration
 from ..run.plan import resolve_plan
-from ..self_test.kafka_suite import GUARANTEES, Status, build_spec, check_outcome
+from ..self_test.kafka_suite import GUARANTEES, Status, build_spec, check_outcome, list_violations
 from . import options
 from .single_run import execute_run_with_progress_line
 
@@ -23,6 +24,8 @@ class Row(msgspec.Struct, frozen=True):
     status: Status
     detail: str
     report: str | None = None
+    wall_seconds: float = 0.0
+    anomalies: tuple[str, ...] = ()
 
 
 @click.command("client")
@@ -81,16 +84,18 @@ def command(
         if missing := guarantee.needs - declaration.capabilities:
             row = Row(name, "unsupported", f"the driver does not declare {', '.join(sorted(missing))}")
         else:
-            spec = build_spec(guarantee, driver, system, given, seed)
+            spec, began = build_spec(guarantee, driver, system, given, seed), time.monotonic()
             outcome, report = execute_run_with_progress_line(resolve_plan(spec), spec, out, quiet=as_json)
             if interrupted := outcome.result.interrupted:
                 break
-            row = Row(name, *check_outcome(guarantee, outcome), str(report) if report else None)
+            seconds = round(time.monotonic() - began, 1)
+            path, anomalies = str(report) if report else None, list_violations(guarantee, outcome)
+            row = Row(name, *check_outcome(guarantee, outcome), path, seconds, anomalies)
         rows.append(row)
         if not as_json:
-            click.echo(f"{row.status:<12}{name:<16}{row.detail or guarantee.description}")
+            click.echo(f"{row.status:<12}{name:<22}{row.detail or guarantee.description}")
             if row.report and row.status != "pass":
-                click.echo(f"{'':<28}{row.report}")
+                click.echo(f"{'':<34}{row.report}")
     if as_json:
         click.echo(
             msgspec.json.encode(

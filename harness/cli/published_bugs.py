@@ -52,7 +52,7 @@ def _print_details(bug: PublishedBug) -> None:
     click.secho(bug.name, bold=True)
     rows = {
         "bug": f"{bug.software}: {bug.title}",
-        "source": bug.source,
+        "source": f"{bug.source} in the manual; not reported upstream" if bug.unreported else bug.source,
         "affected": _describe_side(bug.affected),
         "control": _describe_side(bug.control),
         "command": f"chaos {bug.command}",
@@ -68,7 +68,7 @@ def _print_details(bug: PublishedBug) -> None:
 
 
 def _describe_side(side: Side) -> str:
-    details = " ".join([*side.pip, *side.npm, *side.go[1:], side.options]).strip()
+    details = " ".join([*side.pip, *side.npm, *side.go_modules, side.driver, side.options]).strip()
     return f"{side.label} ({details})" if details else side.label
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -39,6 +40,20 @@ DEFAULTS = Scope("harness")(
     "Leave acks, idempotence, requests in flight and the isolation level to the defaults of the driver's Kafka "
     "library. The checkers still expect what the run's settings guarantee",
 )
+SEND_INTERVAL = Scope("harness")(
+    "driver.send.interval.ms",
+    0,
+    "The pause between the records of one batch, so that new records reach the driver's Kafka library while it "
+    "retries earlier ones",
+    minimum=0,
+)
+RESEND = Scope("harness")(
+    "driver.resend.ms",
+    0,
+    "How long records that the driver's Kafka producer reports as failed are sent again with the same producer, "
+    "outside transactions. This may duplicate and reorder them. With 0, chaos replaces the producer",
+    minimum=0,
+)
 COMMON = ("request.timeout.ms", "retry.backoff.ms", "metadata.max.age.ms")
 PRODUCER = (*COMMON, "linger.ms", "batch.size", "retries", "delivery.timeout.ms")
 PRODUCER_SAFETY = ("acks", "enable.idempotence", "max.in.flight.requests.per.connection")
@@ -48,6 +63,7 @@ MEMBER = (
     *("partition.assignment.strategy", "group.protocol"),
 )
 SCOUT_TIMEOUT_MS = 500
+RESEND_BACKOFF_S = 0.2
 
 Listener = Callable[[Sequence[TopicPartition]], None]
 
@@ -84,7 +100,10 @@ class KafkaClient:
         if transactional_id is not None:
             config |= self._select("transaction.timeout.ms")
             config |= {"transactional.id": transactional_id, "acks": "all", "enable.idempotence": "true"}
-        return DriverProducer(self.driver, next(self.numbers), config)
+        resend_ms = self._config[RESEND.name] if transactional_id is None else 0
+        return DriverProducer(
+            self.driver, next(self.numbers), config, self._config[SEND_INTERVAL.name], resend_ms
+        )
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:
         if self._config[ROLE.name] == "producer":
@@ -109,8 +128,11 @@ class KafkaClient:
 class DriverProducer:
     """Concurrent sends become one request, so that a driver can handle one request at a time."""
 
-    def __init__(self, driver: Session, number: int, config: dict[str, str]) -> None:
+    def __init__(
+        self, driver: Session, number: int, config: dict[str, str], interval_ms: int, resend_ms: int
+    ) -> None:
         self._driver, self._number, self._config = driver, number, config
+        self._interval_ms, self._resend_ms = interval_ms, resend_ms
         self._batch: list[protocol.NewRecord] = []
         self._sending: asyncio.Task[list[protocol.Produced]] | None = None
 
@@ -147,9 +169,22 @@ class DriverProducer:
 
     async def _send_batch(self) -> list[protocol.Produced]:
         batch, self._batch, self._sending = self._batch, [], None
-        results: list[protocol.Produced] = (
-            await self._driver.call(protocol.Produce(self._number, batch))
-        ).value
+        deadline = time.monotonic() + self._resend_ms / 1000
+        results = await self._produce(batch)
+        while time.monotonic() < deadline:
+            # In reverse order, a sequence number that the library wrongly reuses meets a different record.
+            failed = [at for at in reversed(range(len(batch))) if results[at].type != "ok"]
+            if not failed:
+                break
+            await asyncio.sleep(RESEND_BACKOFF_S)
+            for at, result in zip(failed, await self._produce([batch[at] for at in failed]), strict=True):
+                # An earlier attempt may have been written.
+                results[at] = result if result.type == "ok" else protocol.Produced("info", error=result.error)
+        return results
+
+    async def _produce(self, batch: list[protocol.NewRecord]) -> list[protocol.Produced]:
+        request = protocol.Produce(self._number, batch, self._interval_ms)
+        results: list[protocol.Produced] = (await self._driver.call(request)).value
         if len(results) != len(batch):
             await self._driver.reject(f"returned {len(results)} outcomes for {len(batch)} records")
         return results

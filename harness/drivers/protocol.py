@@ -375,11 +375,14 @@ class OpenProducer(Request, tag="open_producer"):
 
 
 class Produce(Request, tag="produce"):
-    """Pass all records to the library in order, without waiting in between. Then return the outcome of each."""
+    """Pass all records to the library in order, `interval_ms` apart and without waiting for their outcomes. Then
+    return the outcome of each.
+    """
 
     result = list[Produced]
     producer: int
     records: list[NewRecord]
+    interval_ms: int
 
 
 class CloseProducer(Request, tag="close_producer"):

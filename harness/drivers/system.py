@@ -17,7 +17,7 @@ from . import kafka, stores
 from .pool import START_TIMEOUT, Host, Pool, Session
 from .protocol import Declaration, Node, Open, list_provided
 
-SETTINGS: tuple[Setting, ...] = (START_TIMEOUT, kafka.ROLE, kafka.DEFAULTS)
+SETTINGS: tuple[Setting, ...] = (START_TIMEOUT, kafka.ROLE, kafka.DEFAULTS, kafka.SEND_INTERVAL, kafka.RESEND)
 KAFKA = frozenset({"log", "log-transactions", "groups"})
 
 

@@ -13,32 +13,35 @@ import msgspec
 
 from ..api.error_response import ERROR_RESPONSE
 from ..api.history.history import History
-from ..api.history.ops import Op
 from ..api.results import Verdict
 from ..api.schedule import Fault, Schedule
 from ..api.spec import Spec
 from ..run.execute import Outcome
+from .kafka_progress import RECOVERY_S, are_commits_behind, list_quiet_periods, list_stalls
 
 Status = Literal["pass", "fail", "unknown", "unsupported"]
 Finding = tuple[Status, str]
 
-RECOVERY_S = 15
-"""How long after the last fault a client may still fail. It is above the longest backoff of common libraries."""
-CATCH_UP_S = 5
 COMMON: Mapping[str, Any] = {
     # An operation must outlast the library's own timeout, or chaos would replace the client before it reports.
     "op.timeout.ms": 20_000,
     "delivery.timeout.ms": 6_000,
     "transaction.timeout.ms": 8_000,
+    "final.timeout.ms": 60_000,
 }
 ONE_BROKER: Mapping[str, Any] = {"replication.factor": 1, "min.insync.replicas": 1}
+PATIENT: Mapping[str, Any] = {"op.timeout.ms": 35_000, "driver.resend.ms": 30_000}
+"""Keeps a client that hangs or reports errors until a quiet period has ended, because a new one would recover."""
+NO_CRASHES: Mapping[str, Any] = {"txn.crash.probability": 0.0, "txn.stall.probability": 0.0}
+FOREVER_S = 60
 NOT_IDEMPOTENT = frozenset({"duplicate", "nonmonotonic-send", "int-nonmonotonic-send"})
 
 
 class Guarantee(msgspec.Struct, frozen=True, kw_only=True):
     """A property of a client, and the run that tests it. Any anomaly that is not `tolerated` violates it.
 
-    `inspect` looks for what the workload's checkers do not.
+    `inspect` looks for what the workload's checkers do not. The faults leave `quiet_periods`, at the end of which
+    all clients must work again.
     """
 
     description: str
@@ -48,7 +51,9 @@ class Guarantee(msgspec.Struct, frozen=True, kw_only=True):
     seconds: int
     needs: frozenset[str] = frozenset({"log"})
     brokers: int = 1
+    rate: float = 0.0
     faults: tuple[Fault, ...] = ()
+    quiet_periods: int = 0
     settings: Mapping[str, Any] = {}
     tolerated: frozenset[str] = frozenset()
     inspect: Callable[[Outcome, History], Finding | None] | None = None
@@ -64,43 +69,19 @@ def _errors(at_s: float, for_s: float, **params: Any) -> Fault:
     return _fault(ERROR_RESPONSE, "brokers", at_s, for_s, **params)
 
 
-def _list_completions(outcome: Outcome, history: History) -> list[Op]:
-    phases = outcome.result.phases
-    end_ns = (phases and phases.healed_ns) or 0
-    return [op for op in history if op.type != "invoke" and not op.is_fault and op.time <= end_ns]
+def _cut_clients(at_s: float, for_s: float, **params: Any) -> Fault:
+    return _fault("partition", "brokers", at_s, for_s, shape="clients", **params)
 
 
 def _require_failed_send(outcome: Outcome, history: History) -> Finding | None:
-    sends = [op for op in _list_completions(outcome, history) if op.f == "send"]
-    if any(op.type != "ok" and op.error != "timeout" for op in sends):
+    if any(op.f == "send" and op.type in ("fail", "info") and op.error != "timeout" for op in history):
         return None
     return "unknown", "no send reported an error, so the handling of errors was not tested"
 
 
-def _require_recovery(outcome: Outcome, history: History) -> Finding | None:
-    """Require that no operation fails or hangs long after the faults, and that every consumer catches up."""
-    spec, phases = outcome.spec, outcome.result.phases
-    if phases is None or phases.main_end_ns is None:
-        return None
-    healed_ns = max((op.time for op in history if op.is_fault and op.time < phases.main_end_ns), default=0)
-    due_ns, completions = healed_ns + RECOVERY_S * 10**9, _list_completions(outcome, history)
-    if due_ns > phases.main_end_ns:
-        return "unknown", f"the run ended less than {RECOVERY_S} s after its last fault"
-    for op in completions:
-        if op.type != "ok" and op.time > due_ns and op.f in ("send", "poll"):
-            return (
-                "fail",
-                f"a {op.f} failed {(op.time - healed_ns) / 1e9:.0f} s after the last fault: {op.error}",
-            )
-    old_ns = phases.main_end_ns - CATCH_UP_S * 10**9
-    sent = {op.key: op.value for op in completions if op.f == "send" and op.type == "ok" and op.time < old_ns}
-    polls = [op for op in completions if op.f == "poll" and op.type == "ok"]
-    for slot in range(1, spec.concurrency, 2):
-        seen = {
-            record[2] for op in polls if int(op.process) % spec.concurrency == slot for record in op.value
-        }
-        for partition in sorted(key for key, value in sent.items() if value not in seen):
-            return "fail", f"client-{slot} had not caught up with {partition} when the run ended"
+def _require_stored_commits(outcome: Outcome, history: History) -> Finding | None:
+    if are_commits_behind(list(history)):
+        return "fail", "the group's offsets are behind the records that the library reported as committed"
     return None
 
 
@@ -122,20 +103,39 @@ GUARANTEES: Mapping[str, Guarantee] = {
         workload="produce",
         role="producer",
         clients=4,
-        seconds=20,
+        seconds=26,
         faults=(
-            _errors(3, 9, request="Produce", share=0.25),
-            _fault("partition", "b1", 13, 4, shape="clients", direction="out"),
+            # The latency keeps requests in flight, so that a reset loses their responses.
+            _fault("slow", "brokers", 1, 24, latency_ms=15, to="clients"),
+            _errors(2, 8, request="Produce", share=0.25),
+            *(_cut_clients(at_s, 0.1, how="reject") for at_s in (12, 13.5, 15, 16.5, 18)),
+            _cut_clients(20, 4, direction="out"),
         ),
-        settings={"produce.batch.records": 20, "batch.size": 200, "max.in.flight.requests.per.connection": 5},
+        settings={
+            "produce.batch.records": 20,
+            "driver.send.interval.ms": 10,
+            "batch.size": 200,
+            "max.in.flight.requests.per.connection": 5,
+        },
     ),
     "read-committed": Guarantee(
         description="read_committed hides aborted and open transactions, and skips nothing else",
         workload="txn",
         role="consumer",
-        clients=3,
-        seconds=12,
-        settings={"txn.abort.probability": 0.3, "txn.crash.probability": 0.01, "txn.stall.probability": 0.0},
+        clients=4,
+        seconds=22,
+        rate=15,
+        # A paused transaction holds the consumers back. Small fetches then split the backlog at any batch, so that
+        # some contain only markers or aborted records.
+        faults=(_fault("pause", "client-0", 3, 3),),
+        quiet_periods=1,
+        settings={
+            **NO_CRASHES,
+            "txn.abort.probability": 0.4,
+            "txn.partitions": 2,
+            "txn.length": 6,
+            "max.partition.fetch.bytes": 300,
+        },
     ),
     "atomicity": Guarantee(
         description="A committed transaction is complete and an aborted one is invisible, despite errors",
@@ -145,7 +145,7 @@ GUARANTEES: Mapping[str, Guarantee] = {
         seconds=16,
         needs=TRANSACTIONS,
         faults=(_errors(5, 9, share=0.15),),
-        settings={"txn.abort.probability": 0.2, "txn.crash.probability": 0.0, "txn.stall.probability": 0.0},
+        settings={**NO_CRASHES, "txn.abort.probability": 0.2},
     ),
     "fencing": Guarantee(
         description="A pipeline that was replaced while it stalled cannot commit",
@@ -168,6 +168,7 @@ GUARANTEES: Mapping[str, Guarantee] = {
             # A kill would leave a commit of an unknown record, and with it an unknown verdict.
             _fault("pause", "client-1", 9, 8),
         ),
+        inspect=_require_stored_commits,
     ),
     "failures": Guarantee(
         description="A send that fails permanently, or outlasts the retries, is reported as failed",
@@ -183,14 +184,58 @@ GUARANTEES: Mapping[str, Guarantee] = {
         inspect=_require_failed_send,
     ),
     "recovery": Guarantee(
-        description=f"Producers and consumers work again within {RECOVERY_S} s of a restart of all brokers",
+        description=f"Producers and consumers work again within {RECOVERY_S} s of an outage or a restart",
         workload="produce",
         role="both",
         clients=2,
-        seconds=36,
-        faults=(_fault("kill", "brokers", 6, 1),),
+        seconds=48,
+        rate=15,
+        faults=(_errors(3, 8, request="Produce"), _fault("kill", "brokers", 28, 1)),
+        quiet_periods=2,
+        settings={**PATIENT, "produce.batch.records": 3},
         tolerated=NOT_IDEMPOTENT,
-        inspect=_require_recovery,
+    ),
+    "failover": Guarantee(
+        description="Producers and consumers follow a leader that moves, or that is lost for good",
+        workload="produce",
+        role="both",
+        clients=2,
+        seconds=34,
+        brokers=3,
+        rate=20,
+        faults=(_fault("stop", "leader(orders/0)", 3, 1), _fault("kill", "leader(orders/0)", 13, FOREVER_S)),
+        quiet_periods=1,
+        settings=PATIENT,
+        tolerated=NOT_IDEMPOTENT,
+    ),
+    "transaction-recovery": Guarantee(
+        description="Transactions commit again after an outage, and after the loss of their coordinator",
+        workload="txn",
+        role="producer",
+        clients=3,
+        seconds=50,
+        needs=TRANSACTIONS,
+        brokers=3,
+        rate=8,
+        faults=(_errors(4, 8, request="Produce"), _fault("kill", "coordinator(txn-0)", 29, FOREVER_S)),
+        quiet_periods=2,
+        settings={**PATIENT, **NO_CRASHES},
+    ),
+    "group-recovery": Guarantee(
+        description="A group reads all partitions again after its sessions expire, and after the loss of its coordinator",
+        workload="queue",
+        role="consumer",
+        clients=4,
+        seconds=56,
+        needs=frozenset({"groups"}),
+        brokers=3,
+        rate=12,
+        faults=(
+            _cut_clients(7, 8, how="reject"),
+            _fault("kill", "group-coordinator(workers)", 34, FOREVER_S),
+        ),
+        quiet_periods=2,
+        settings=PATIENT,
     ),
 }
 
@@ -206,6 +251,7 @@ def build_spec(
         backend="local",
         nodes=guarantee.brokers,
         concurrency=guarantee.clients,
+        rate=guarantee.rate,
         time_limit_ms=guarantee.seconds * 1000,
         seed=seed,
         settings={**COMMON, **replication, "driver.role": guarantee.role, **guarantee.settings, **settings},
@@ -214,12 +260,20 @@ def build_spec(
     )
 
 
+def list_violations(guarantee: Guarantee, outcome: Outcome) -> tuple[str, ...]:
+    """Return the names of the run's anomalies that the guarantee does not tolerate."""
+    names = dict.fromkeys(anomaly.name for anomaly in outcome.result.anomalies)
+    return tuple(name for name in names if name not in guarantee.tolerated)
+
+
 def check_outcome(guarantee: Guarantee, outcome: Outcome) -> Finding:
     result = outcome.result
-    if violations := [a for a in result.anomalies if a.name not in guarantee.tolerated]:
-        return "fail", ", ".join(dict.fromkeys(anomaly.name for anomaly in violations))
+    if violations := list_violations(guarantee, outcome):
+        return "fail", ", ".join(violations)
     assert outcome.history is not None
     if guarantee.inspect is not None and (finding := guarantee.inspect(outcome, outcome.history)):
+        return finding
+    if guarantee.quiet_periods and (finding := _check_progress(guarantee, outcome, outcome.history)):
         return finding
     # Tolerated anomalies make the verdict `invalid`, which hides the reasons for `unknown`.
     undecided = [each.reason for each in result.results if each.verdict is Verdict.UNKNOWN]
@@ -227,3 +281,18 @@ def check_outcome(guarantee: Guarantee, outcome: Outcome) -> Finding:
         reasons = (result.reason, *(problem.reason for problem in result.problems), *undecided)
         return "unknown", next(filter(None, reasons), "")
     return "pass", ""
+
+
+def _check_progress(guarantee: Guarantee, outcome: Outcome, history: History) -> Finding | None:
+    spec, phases = outcome.spec, outcome.result.phases
+    if phases is None or phases.main_ns is None or phases.main_end_ns is None:
+        return None
+    operations = list(history)
+    end_ns = min(phases.main_end_ns, phases.main_ns + spec.time_limit_ms * 1_000_000)
+    periods = list_quiet_periods(operations, end_ns)
+    for period in periods:
+        for stall in list_stalls(operations, period, spec.concurrency):
+            return "fail", stall
+    if len(periods) < guarantee.quiet_periods:
+        return "unknown", f"a fault took so long that the clients had less than {RECOVERY_S} s to recover"
+    return None

@@ -13,7 +13,7 @@ BUG = sys.argv[1]
 
 
 class Broken(Driver):
-    stuck = False
+    stuck, failure = False, None
 
     def open_producer(self, producer, config):
         if BUG == "acks":
@@ -22,12 +22,13 @@ class Broken(Driver):
             config["enable.idempotence"] = "false"
         elif BUG == "fencing" and "transactional.id" in config:
             config["transactional.id"] += uuid.uuid4().hex
-        elif BUG == "recovery":
-            config["error_cb"] = self.give_up
         super().open_producer(producer, config)
 
-    def produce(self, producer, records):
-        outcomes = super().produce(producer, records)
+    def produce(self, producer, records, interval_ms):
+        outcomes = super().produce(producer, records, interval_ms)
+        if BUG in ("recovery", "transaction-recovery"):
+            self.failure = self.failure or next((each for each in outcomes if each["type"] != "ok"), None)
+            return [self.failure or outcome for outcome in outcomes]
         return [outcome | {"type": "ok"} for outcome in outcomes] if BUG == "failures" else outcomes
 
     def abort_transaction(self, producer):
@@ -36,7 +37,7 @@ class Broken(Driver):
     def open_consumer(self, consumer, config):
         if BUG == "read-committed":
             config["isolation.level"] = "read_uncommitted"
-        elif BUG == "recovery":
+        elif BUG in ("failover", "group-recovery"):
             config["error_cb"] = self.give_up
         super().open_consumer(consumer, config)
 

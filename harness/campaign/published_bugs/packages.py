@@ -9,21 +9,23 @@ import sys
 from functools import partial
 from pathlib import Path
 
+from ...api.errors import UserError
 from ...api.published_bugs import Side
 from ...nodes.distributions.cache import find_package_manager, install_once, run_package_manager
 from ...nodes.distributions.sources import GO_ENVIRONMENT, GO_REMEDY
-from .record import FILES
+from .record import DRIVERS, FILES
 
 REMEDY = "check that the registry is reachable and has these versions"
 
 
 def install_libraries(side: Side) -> Path | None:
     """Return the directory with the side's libraries, fetching them if necessary, or None if it needs none."""
-    packages = (*side.pip, *side.npm, *side.go[1:])
+    packages = (*side.pip, *side.npm, *side.go_modules)
     if not packages:
         return None
-    source = (FILES / side.go[0]).read_bytes() if side.go else b""
-    key = repr((side.pip, side.npm, side.go, source, sys.version_info[:2])).encode()
+    sources = _list_driver_files(side) if side.driver else [FILES / name for name in side.go[:1]]
+    source = b"".join(path.read_bytes() for path in sources)
+    key = repr((side.pip, side.npm, side.go, side.driver, side.patch, source, sys.version_info[:2])).encode()
     name = f"libraries-{hashlib.blake2b(key, digest_size=6).hexdigest()}"
     return install_once(name, ", ".join(packages), partial(_install, side))
 
@@ -38,8 +40,40 @@ def build_environment(libraries: Path | None) -> dict[str, str]:
     }
 
 
+def build_driver_command(side: Side, libraries: Path) -> list[str]:
+    language, _, name = side.driver.partition("/")
+    if language == "go":
+        return [str(libraries / "bin" / "service")]
+    return ["node" if language == "node" else str(libraries / "bin" / "python"), str(libraries / name)]
+
+
+def _find_driver_directory(side: Side) -> Path:
+    if not (DRIVERS / side.driver).exists():
+        raise UserError(f"this bug needs examples/drivers/kafka/{side.driver}: run chaos from a checkout")
+    return DRIVERS / side.driver.partition("/")[0]
+
+
+def _list_driver_files(side: Side) -> list[Path]:
+    """Return the sources and manifests of the drivers in the side's language."""
+    directory = _find_driver_directory(side)
+    return sorted(path for path in (*directory.glob("*.*"), *directory.glob("*/*.go")) if path.is_file())
+
+
+def _apply_patch(side: Side, directory: Path) -> None:
+    # From the last line up, so that each number refers to the released file.
+    for insertion in sorted(side.patch, key=lambda each: -each.line):
+        (path,) = directory.glob(insertion.file)
+        lines = path.read_bytes().split(b"\n")
+        lines.insert(insertion.line - 1, insertion.text.encode())
+        path.write_bytes(b"\n".join(lines))
+
+
 def _install(side: Side, directory: Path) -> None:
     directory.mkdir()
+    for path in _list_driver_files(side) if side.driver else ():
+        copy = directory / path.relative_to(_find_driver_directory(side))
+        copy.parent.mkdir(exist_ok=True)
+        shutil.copy(path, copy)
     if side.pip:
         run_package_manager((sys.executable, "-m", "venv", str(directory)), "install Python's venv module")
         run_package_manager((str(directory / "bin" / "pip"), "install", "--quiet", *side.pip), REMEDY)
@@ -49,11 +83,19 @@ def _install(side: Side, directory: Path) -> None:
             (npm, "install", "--ignore-scripts", "--prefix", str(directory), *side.npm), REMEDY
         )
     if side.go:
-        go = find_package_manager(("go",), GO_REMEDY)
+        _build_go_program(side, directory)
+    _apply_patch(side, directory)
+
+
+def _build_go_program(side: Side, directory: Path) -> None:
+    go = find_package_manager(("go",), GO_REMEDY)
+
+    def run_go(*arguments: str) -> None:
+        run_package_manager((go, *arguments), REMEDY, cwd=directory, env=GO_ENVIRONMENT)
+
+    if not side.driver:
         shutil.copy(FILES / side.go[0], directory / "main.go")
-        for arguments in (
-            ("mod", "init", "service"),
-            ("get", *side.go[1:]),
-            ("build", "-mod=mod", "-o", "bin/service", "main.go"),
-        ):
-            run_package_manager((go, *arguments), REMEDY, cwd=directory, env=GO_ENVIRONMENT)
+        run_go("mod", "init", "service")
+    run_go("get", *side.go_modules)
+    package = f"./{side.driver.removeprefix('go/')}" if side.driver else "main.go"
+    run_go("build", "-mod=mod", "-o", "bin/service", package)

@@ -12,6 +12,7 @@ from ...api.published_bugs import PublishedBug, TrackRecord
 
 DIRECTORY = Path(__file__).parents[3] / "systems" / "published_bugs"
 FILES = DIRECTORY / "files"
+DRIVERS = Path(__file__).resolve().parents[3] / "examples" / "drivers" / "kafka"
 
 
 def load_track_record(directory: Path = DIRECTORY) -> TrackRecord:

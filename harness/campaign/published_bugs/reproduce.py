@@ -9,13 +9,14 @@ import sys
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
 from ...api.errors import UserError
 from ...api.published_bugs import Measurement, PublishedBug, Side
 from ..exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from .packages import build_environment, install_libraries
+from .packages import build_driver_command, build_environment, install_libraries
 from .record import FILES
 
 SEARCH_LIMIT_S = 600
@@ -77,10 +78,12 @@ def reproduce_bug(
 
 
 def build_arguments(bug: PublishedBug, side: Side, libraries: Path | None) -> list[str]:
-    """Return the `chaos` arguments of one side, with `{files}` and `{bin}` filled in."""
+    """Return the `chaos` arguments of one side, with its placeholders filled in."""
     places = {"{files}": str(FILES), "{bin}": str(libraries / "bin") if libraries else ""}
 
     def fill_placeholders(word: str) -> str:
+        if word == "{driver}" and libraries:
+            return shlex.join(build_driver_command(side, libraries))
         # A word with spaces is the command line of an application, which is split again.
         quote = shlex.quote if " " in word else str
         return re.sub(r"\{files\}|\{bin\}", lambda found: quote(places[found[0]]), word)
@@ -110,6 +113,24 @@ def _run_side(bug: PublishedBug, side: Side, libraries: Path | None, seed: int, 
         raise KeyboardInterrupt
     if process.returncode not in (VALID, INVALID, UNKNOWN) or not output.strip():
         raise UserError(f"{bug.name}: the run of {bug.software} {side.label} failed: fix the error above")
-    (run,) = msgspec.json.decode(output.splitlines()[-1])["runs"]
+    result = msgspec.json.decode(output.splitlines()[-1])
+    if "rows" in result:
+        return _convert_guarantee(result, seed)
+    (run,) = result["runs"]
     anomalies = {anomaly["name"]: max(anomaly["count"], anomaly["affected"]) for anomaly in run["anomalies"]}
     return msgspec.convert(run | {"anomalies": anomalies}, Trial)
+
+
+def _convert_guarantee(result: dict[str, Any], seed: int) -> Trial:
+    """Convert the result of `chaos client --only GUARANTEE`. A failure without an anomaly, such as a stuck
+    client, is named after the guarantee.
+    """
+    (row,) = result["rows"]
+    return Trial(
+        seed=seed,
+        verdict={"pass": "valid", "fail": "invalid"}.get(row["status"], "unknown"),
+        reason=row["detail"] or None,
+        anomalies=dict.fromkeys(row["anomalies"] or [row["guarantee"]], 1) if row["status"] == "fail" else {},
+        wall_seconds=row["wall_seconds"],
+        dir=row["report"] and str(Path(row["report"]).parent),
+    )

@@ -13,12 +13,13 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.published_bugs import Measurement, PublishedBug, Side
-from chaos_harness.harness.campaign.published_bugs import reproduce
-from chaos_harness.harness.campaign.published_bugs.record import FILES, load_track_record
+from chaos_harness.harness.api.published_bugs import Insertion, Measurement, PublishedBug, Side
+from chaos_harness.harness.campaign.published_bugs import packages, reproduce
+from chaos_harness.harness.campaign.published_bugs.record import DRIVERS, FILES, load_track_record
 from chaos_harness.harness.cli.bugs import command
 
 RECORD = load_track_record()
+REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
 BUG = PublishedBug(
     name="toy",
     software="Toy",
@@ -73,6 +74,39 @@ def test_a_path_with_spaces_stays_one_word_of_an_application_command():
     assert options == ["--match", "{x}", "--config", "/my cache/bin/a"]
 
 
+def test_a_driver_is_installed_next_to_its_patched_library(tmp_path, monkeypatch):
+    directory = tmp_path / "my cache"
+    monkeypatch.setattr(packages, "find_package_manager", lambda *_: "npm")
+    monkeypatch.setattr(
+        packages, "run_package_manager", lambda *_: (directory / "lib.js").write_text("a\nb\n")
+    )
+    patch = Insertion("l*.js", 1, "first"), Insertion("lib.js", 2, "second")
+    side = Side(label="patched", driver="node/kafkajs.js", npm=("kafkajs",), patch=patch)
+    packages._install(side, directory)
+    assert (directory / "lib.js").read_text() == "first\na\nsecond\nb\n"
+    _, driver = reproduce.build_arguments(
+        msgspec.structs.replace(BUG, command="client {driver}"), side, directory
+    )
+    program, script = shlex.split(driver)
+    assert (program, Path(script).parent, Path(script).exists()) == ("node", directory, True)
+
+
+@pytest.mark.parametrize(
+    ("status", "verdict"), [("fail", "invalid"), ("pass", "valid"), ("unsupported", "unknown")]
+)
+def test_a_guarantee_becomes_a_trial(status, verdict):
+    row = {
+        "guarantee": "acks",
+        "status": status,
+        "detail": "",
+        "anomalies": [],
+        "report": None,
+        "wall_seconds": 1.0,
+    }
+    trial = reproduce._convert_guarantee({"rows": [row]}, 0)
+    assert (trial.verdict, "acks" in trial.anomalies) == (verdict, status == "fail")
+
+
 def test_a_malformed_file_is_named(tmp_path):
     (tmp_path / "toy.toml").write_text('[[bug]]\nname = "toy"\nsever = "typo"\n')
     with pytest.raises(UserError, match=r"toy\.toml: .*sever"):
@@ -87,14 +121,16 @@ def test_names_are_unique_and_listed():
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("bug", RECORD.bugs, ids=lambda bug: bug.name)
 def test_an_entry_is_complete_and_measured(bug):
-    assert bug.source.startswith("https://")
+    assert not bug.unreported or (REFERENCE / bug.source.partition("#")[0]).exists()
     assert bug.measured.found > 0
     assert bug.measured.seconds <= reproduce.SEARCH_LIMIT_S
     assert bug.measured.controls_valid == bug.measured.runs >= 3
     words = f"{bug.command} {bug.affected.options} {bug.control.options}"
     assert bug.directed == ("--schedule" in words)
-    for name in (*re.findall(r"\{files\}/([\w./-]+)", words), *bug.affected.go[:1], *bug.control.go[:1]):
+    for name in re.findall(r"\{files\}/([\w./-]+)", words):
         assert (FILES / name).exists()
+    for side in (bug.affected, bug.control):
+        assert (DRIVERS / side.driver if side.driver else FILES.joinpath(*side.go[:1])).exists()
     assert f"chaos bugs --reproduce {bug.name}" in CliRunner().invoke(command, [bug.name]).output
 
 

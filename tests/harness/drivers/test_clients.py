@@ -133,6 +133,21 @@ def test_concurrent_sends_are_one_request():
     assert [record["value"] for record in driver.requests[-1]["records"]] == ["a", "b", "c"]
 
 
+def test_failed_records_are_sent_again(monkeypatch):
+    monkeypatch.setattr(kafka, "RESEND_BACKOFF_S", 0)
+    first = [{"type": "info"}, {"type": "ok", "offset": 0}, {"type": "fail"}]
+    second = [{"type": "ok", "offset": 1}, {"type": "ok", "offset": 2}]
+    driver = FakeDriver(produce=[[{"value": first}], [{"value": second}]])
+
+    @run
+    async def _():
+        producer = create_kafka_client(driver, **{"driver.resend.ms": 600_000}).producer()
+        sent = await asyncio.gather(*(producer.send("t", value, partition=0) for value in (b"a", b"b", b"c")))
+        assert [each.offset for each in sent] == [2, 0, 1]
+
+    assert [record["value"] for record in driver.requests[-1]["records"]] == ["c", "a"]
+
+
 @pytest.mark.parametrize("defaults", [False, True])
 def test_defaults_leave_out_safety_settings(defaults):
     driver = FakeDriver()

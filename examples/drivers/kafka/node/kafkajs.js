@@ -1,7 +1,7 @@
 // The driver for KafkaJS. The library has no manual assignment, so such a consumer gets a group of its own.
 import { randomUUID } from 'node:crypto'
 import kafkajs from 'kafkajs'
-import { declare, describe, Inbox, serve } from './protocol.js'
+import { declare, Inbox, sendAll, serve } from './protocol.js'
 
 const producers = {}
 const consumers = {}
@@ -19,7 +19,10 @@ async function run (state, topics, wanted) {
   const { client, inbox } = state
   await client.connect()
   await client.subscribe({ topics, fromBeginning: state.config['auto.offset.reset'] === 'earliest' })
-  client.on(client.events.CRASH, ({ payload }) => payload.restart || inbox.fail(payload.error))
+  client.on(client.events.CRASH, ({ payload }) => {
+    // A private group would wait for the session of its own former member.
+    if (!payload.restart || state.isPrivate) inbox.fail(payload.error)
+  })
   client.run({
     autoCommit: false,
     eachMessage: async ({ topic, partition, message }) => {
@@ -61,14 +64,14 @@ serve({
     if (config['transactional.id']) state.first = await client.transaction()
   },
 
-  produce ({ producer, records }) {
-    const { client, transaction, acks } = producers[producer]
-    return Promise.all(records.map(({ topic, partition, key, value, headers }) => {
+  produce (request) {
+    const { client, transaction, acks } = producers[request.producer]
+    return sendAll(request, ({ topic, partition, key, value, headers }) => {
       const message = { partition: partition ?? undefined, key, value, headers: Object.fromEntries(headers) }
       return (transaction ?? client).send({ acks, topic, messages: [message] }).then(
-        ([sent]) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.baseOffset) }), describe
+        ([sent]) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.baseOffset) })
       )
-    }))
+    })
   },
 
   close_producer: ({ producer }) => producers[producer].client.disconnect(),
@@ -117,8 +120,9 @@ serve({
   poll: request => consumers[request.consumer].inbox.take(request.timeout_ms, request.max_records),
 
   async commit_offsets ({ consumer, offsets }) {
-    const { client, isPrivate } = consumers[consumer]
+    const { client, inbox, isPrivate } = consumers[consumer]
     if (isPrivate) throw new Error('KafkaJS cannot commit for a manual assignment')
+    inbox.checkAssignment()
     await client.commitOffsets(offsets.map(o => ({ ...o, offset: String(o.offset) })))
   },
 

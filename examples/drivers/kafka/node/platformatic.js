@@ -1,7 +1,7 @@
 // The driver for @platformatic/kafka. The library has no manual assignment, so such a consumer gets a group of its own.
 import { randomUUID } from 'node:crypto'
 import { Consumer, FetchIsolationLevels, Producer, stringSerializers } from '@platformatic/kafka'
-import { declare, describe, Inbox, serve } from './protocol.js'
+import { declare, Inbox, sendAll, serve } from './protocol.js'
 
 const producers = {}
 const consumers = {}
@@ -23,15 +23,20 @@ function createConsumer (state, groupId) {
     heartbeatInterval: number(config['heartbeat.interval.ms']),
     rebalanceTimeout: number(config['max.poll.interval.ms']),
     maxWaitTime: number(config['fetch.max.wait.ms']),
+    maxBytesPerPartition: number(config['max.partition.fetch.bytes']),
     isolationLevel: FetchIsolationLevels[config['isolation.level']?.toUpperCase()]
   }))
   state.client.on('error', error => state.inbox.fail(error))
 }
 
-function consume ({ client, inbox }, options, wanted) {
-  client.consume(options).then(async stream => {
+function consume (state, options, wanted) {
+  const { client, inbox, messages } = state
+  state.starting = client.consume(options)
+  state.starting.then(async stream => {
     for await (const message of stream) {
-      if (wanted(message)) inbox.add(message.topic, message.partition, message)
+      if (!wanted(message)) continue
+      messages.set(`${message.topic}/${message.partition}/${message.offset}`, message)
+      inbox.add(message.topic, message.partition, message)
     }
   }).catch(error => inbox.fail(error))
 }
@@ -54,14 +59,14 @@ serve({
     if (config['transactional.id']) state.first = await client.beginTransaction()
   },
 
-  produce ({ producer, records }) {
-    const { client, transaction } = producers[producer]
-    return Promise.all(records.map(({ topic, partition, key, value, headers }) => {
+  produce (request) {
+    const { client, transaction } = producers[request.producer]
+    return sendAll(request, ({ topic, partition, key, value, headers }) => {
       const message = defined({ topic, partition, key, value, headers: new Map(headers) })
       return (transaction ?? client).send({ messages: [message] }).then(
-        ({ offsets: [sent] = [] }) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.offset) }), describe
+        ({ offsets: [sent] = [] }) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.offset) })
       )
-    }))
+    })
   },
 
   close_producer: async ({ producer }) => { await producers[producer].client.close() },
@@ -76,7 +81,7 @@ serve({
   abort_transaction: async ({ producer }) => { await producers[producer].transaction.abort() },
 
   open_consumer ({ consumer, config }) {
-    consumers[consumer] = { config, inbox: new Inbox(consumer) }
+    consumers[consumer] = { config, inbox: new Inbox(consumer), messages: new Map() }
   },
 
   assign ({ consumer, offsets }) {
@@ -105,10 +110,17 @@ serve({
   poll: request => consumers[request.consumer].inbox.take(request.timeout_ms, request.max_records),
 
   async commit_offsets ({ consumer, offsets }) {
-    const { client, isPrivate } = consumers[consumer]
+    const { inbox, messages, isPrivate } = consumers[consumer]
     if (isPrivate) throw new Error('@platformatic/kafka cannot commit for a manual assignment')
-    await client.commit({ offsets: offsets.map(o => ({ ...o, offset: BigInt(o.offset), leaderEpoch: -1 })) })
+    inbox.checkAssignment()
+    // Applications commit a message, and leave it to the library to derive the offset.
+    await Promise.all(offsets.map(o => messages.get(`${o.topic}/${o.partition}/${o.offset - 1}`).commit()))
   },
 
-  close_consumer: async ({ consumer }) => { await consumers[consumer].client.close(true) }
+  async close_consumer ({ consumer }) {
+    const { client, starting } = consumers[consumer]
+    // A stream that is created after the client has closed emits an error before it can get a listener.
+    await Promise.allSettled([starting])
+    await client.close(true)
+  }
 })

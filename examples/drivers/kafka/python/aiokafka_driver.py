@@ -51,17 +51,13 @@ class Driver:
         self.clients[producer] = create(AIOKafkaProducer, config, max_batch_size=int(config["batch.size"]))
         await self.clients[producer].start()
 
-    async def produce(self, producer, records):
-        futures = [
-            await self.clients[producer].send(
-                r["topic"],
-                encode(r["value"]),
-                encode(r["key"]),
-                r["partition"],
-                headers=[(name, encode(value)) for name, value in r["headers"]],
-            )
-            for r in records
-        ]
+    async def produce(self, producer, records, interval_ms):
+        futures = []
+        for r in records:
+            headers = [(name, encode(value)) for name, value in r["headers"]]
+            arguments = r["topic"], encode(r["value"]), encode(r["key"]), r["partition"]
+            futures.append(await self.clients[producer].send(*arguments, headers=headers))
+            await asyncio.sleep(interval_ms / 1000)
         return [
             describe(sent)
             if isinstance(sent, Exception)

@@ -1,7 +1,7 @@
 """The driver for confluent-kafka, which wraps librdkafka."""
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from protocol import Rejected, declare, polled, report, serve
+from protocol import Rejected, declare, pace, polled, report, serve
 
 RENAMED = {
     "fetch.max.wait.ms": "fetch.wait.max.ms",
@@ -34,9 +34,9 @@ class Driver:
         if "transactional.id" in config:
             client.init_transactions()
 
-    def produce(self, producer, records):
+    def produce(self, producer, records, interval_ms):
         client, outcomes = self.clients[producer], [None] * len(records)
-        for at, record in enumerate(records):
+        for at, record in enumerate(pace(records, interval_ms)):
 
             def on_delivery(error, message, at=at):
                 sent = {"type": "ok", "partition": message.partition(), "offset": message.offset()}

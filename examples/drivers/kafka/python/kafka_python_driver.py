@@ -1,7 +1,7 @@
 """The driver for kafka-python."""
 
 from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
-from protocol import declare, describe, encode, polled, report, serve, to_arguments
+from protocol import declare, describe, encode, pace, polled, report, serve, to_arguments
 
 
 def to_offsets(offsets):
@@ -36,7 +36,7 @@ class Driver:
         if "transactional.id" in config:
             client.init_transactions()
 
-    def produce(self, producer, records):
+    def produce(self, producer, records, interval_ms):
         futures = [
             self.clients[producer].send(
                 r["topic"],
@@ -45,7 +45,7 @@ class Driver:
                 headers=[(name, encode(value)) for name, value in r["headers"]],
                 partition=r["partition"],
             )
-            for r in records
+            for r in pace(records, interval_ms)
         ]
         outcomes = []
         for future in futures:

@@ -3,6 +3,7 @@
 import json
 import sys
 import threading
+import time
 from importlib.metadata import version
 
 CAPABILITIES = ["log", "log-transactions", "transactional-offsets", "groups"]
@@ -33,6 +34,12 @@ def describe(error):
 
 def encode(text):
     return None if text is None else text.encode()
+
+
+def pace(records, interval_ms):
+    for record in records:
+        yield record
+        time.sleep(interval_ms / 1000)
 
 
 def polled(topic, partition, offset, key, value):

@@ -52,10 +52,10 @@ func openProducer(number int, config protocol.Config) error {
 	return err
 }
 
-func produce(client *kgo.Client, records []protocol.Record) (any, error) {
-	outcomes := make([]protocol.Message, len(records))
+func produce(client *kgo.Client, request protocol.Request) (any, error) {
+	outcomes := make([]protocol.Message, len(request.Records))
 	var pending sync.WaitGroup
-	for at, r := range records {
+	for at, r := range request.Records {
 		if r.Partition == nil {
 			return nil, protocol.ErrUnsupported
 		}
@@ -68,6 +68,7 @@ func produce(client *kgo.Client, records []protocol.Record) (any, error) {
 			outcomes[at] = protocol.Outcome(err, protocol.Message{"offset": sent.Offset})
 			pending.Done()
 		})
+		request.Pause()
 	}
 	pending.Wait()
 	return outcomes, nil
@@ -78,7 +79,9 @@ func openConsumer(number int, options ...kgo.Opt) error {
 	if config["isolation.level"] == "read_committed" {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	return connect(number, config, append(options, kgo.FetchMaxWait(config.Duration("fetch.max.wait.ms")))...)
+	return connect(number, config, append(options,
+		kgo.FetchMaxWait(config.Duration("fetch.max.wait.ms")),
+		kgo.FetchMaxPartitionBytes(int32(config.Int("max.partition.fetch.bytes"))))...)
 }
 
 func subscribe(r protocol.Request) error {
@@ -148,7 +151,7 @@ func handle(r protocol.Request) (value any, err error) {
 	case "open_producer":
 		err = openProducer(r.Producer, r.Config)
 	case "produce":
-		return produce(producer, r.Records)
+		return produce(producer, r)
 	case "close_producer":
 		producer.Close()
 	case "begin_transaction":

@@ -68,6 +68,7 @@ func produce(writer *kafka.Writer, records []protocol.Record) (any, error) {
 func (c *consumer) read(ctx context.Context, topic string, partition int, offset int64) {
 	config := kafka.ReaderConfig{
 		Brokers: c.config.Brokers(), Topic: topic, Partition: partition, MaxWait: c.config.Duration("fetch.max.wait.ms"),
+		MaxBytes: c.config.Int("max.partition.fetch.bytes"),
 	}
 	if c.config["isolation.level"] == "read_committed" {
 		config.IsolationLevel = kafka.ReadCommitted

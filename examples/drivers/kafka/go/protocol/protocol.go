@@ -57,10 +57,14 @@ type Request struct {
 	Records, Offsets                 []Record
 	Topics                           []string
 	TimeoutMs                        int `json:"timeout_ms"`
+	IntervalMs                       int `json:"interval_ms"`
 	MaxRecords                       int `json:"max_records"`
 }
 
 func (r Request) Timeout() time.Duration { return time.Duration(r.TimeoutMs) * time.Millisecond }
+
+// Pause waits between two records of a `produce` request.
+func (r Request) Pause() { time.Sleep(time.Duration(r.IntervalMs) * time.Millisecond) }
 
 type Message map[string]any
 

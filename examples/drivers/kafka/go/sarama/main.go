@@ -4,6 +4,8 @@ package main
 import (
 	"context"
 	"errors"
+	"reflect"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -21,12 +23,13 @@ type consumer struct {
 }
 
 var (
-	producers = map[int]sarama.SyncProducer{}
+	producers = map[int]sarama.AsyncProducer{}
 	consumers = map[int]*consumer{}
 )
 
 func configure(config protocol.Config) *sarama.Config {
 	c := sarama.NewConfig()
+	c.Version = sarama.V2_8_0_0 // Older releases default to versions that Apache Kafka 4 has removed.
 	c.ClientID = config["client.id"]
 	c.Net.DialTimeout = config.Duration("request.timeout.ms")
 	if config["group.id"] == "" { // A JoinGroup request waits for the rebalance.
@@ -38,12 +41,16 @@ func configure(config protocol.Config) *sarama.Config {
 	if config["auto.offset.reset"] == "earliest" {
 		c.Consumer.Offsets.Initial = sarama.OffsetOldest
 	}
+	if size := config.Int("max.partition.fetch.bytes"); size > 0 {
+		c.Consumer.Fetch.Default = int32(size)
+	}
+	c.Consumer.MaxWaitTime = 100 * time.Millisecond // A commit waits behind the fetches on its connection.
 	c.Consumer.Offsets.AutoCommit.Enable = false
 	c.Consumer.Return.Errors = true
 	return c
 }
 
-func openProducer(config protocol.Config) (sarama.SyncProducer, error) {
+func openProducer(config protocol.Config) (sarama.AsyncProducer, error) {
 	c := configure(config)
 	c.Producer.Return.Successes = true
 	c.Producer.Partitioner = sarama.NewManualPartitioner
@@ -57,12 +64,31 @@ func openProducer(config protocol.Config) (sarama.SyncProducer, error) {
 	if id, ok := config["transactional.id"]; ok {
 		c.Producer.Transaction.ID, c.Producer.Transaction.Timeout = id, config.Duration("transaction.timeout.ms")
 	}
-	return sarama.NewSyncProducer(config.Brokers(), c)
+	producer, err := sarama.NewAsyncProducer(config.Brokers(), c)
+	if err == nil {
+		go forwardOutcomes(producer)
+	}
+	return producer, err
 }
 
-func produce(producer sarama.SyncProducer, records []protocol.Record) (any, error) {
-	var messages []*sarama.ProducerMessage
-	for _, r := range records {
+// forwardOutcomes passes the outcome of each message to the function in its Metadata.
+func forwardOutcomes(producer sarama.AsyncProducer) {
+	go func() {
+		for message := range producer.Successes() {
+			message.Metadata.(func(error))(nil)
+		}
+	}()
+	for failure := range producer.Errors() {
+		if finish, ok := failure.Msg.Metadata.(func(error)); ok {
+			finish(failure.Err)
+		}
+	}
+}
+
+func produce(producer sarama.AsyncProducer, request protocol.Request) (any, error) {
+	outcomes := make([]protocol.Message, len(request.Records))
+	var pending sync.WaitGroup
+	for at, r := range request.Records {
 		if r.Partition == nil {
 			return nil, protocol.ErrUnsupported
 		}
@@ -73,20 +99,15 @@ func produce(producer sarama.SyncProducer, records []protocol.Record) (any, erro
 		for _, header := range r.Headers {
 			message.Headers = append(message.Headers, sarama.RecordHeader{Key: []byte(header[0]), Value: []byte(header[1])})
 		}
-		messages = append(messages, message)
+		message.Metadata = func(err error) {
+			outcomes[at] = protocol.Outcome(err, protocol.Message{"offset": message.Offset})
+			pending.Done()
+		}
+		pending.Add(1)
+		producer.Input() <- message
+		request.Pause()
 	}
-	var failures sarama.ProducerErrors
-	if err := producer.SendMessages(messages); err != nil && !errors.As(err, &failures) {
-		return nil, err
-	}
-	failed := map[*sarama.ProducerMessage]error{}
-	for _, failure := range failures {
-		failed[failure.Msg] = failure.Err
-	}
-	var outcomes []protocol.Message
-	for _, message := range messages {
-		outcomes = append(outcomes, protocol.Outcome(failed[message], protocol.Message{"offset": message.Offset}))
-	}
+	pending.Wait()
 	return outcomes, nil
 }
 
@@ -170,16 +191,27 @@ func (c *consumer) commit(offsets []protocol.Record) error {
 	}
 }
 
-func sendOffsets(producer sarama.SyncProducer, r protocol.Request) error {
+// sendOffsets uses reflection for what older releases lack, so that the driver also compiles with them.
+func sendOffsets(producer sarama.AsyncProducer, r protocol.Request) error {
 	offsets := map[string][]*sarama.PartitionOffsetMetadata{}
 	for _, o := range r.Offsets {
-		offsets[o.Topic] = append(offsets[o.Topic], &sarama.PartitionOffsetMetadata{Partition: *o.Partition, Offset: o.Offset, LeaderEpoch: -1})
+		offset := &sarama.PartitionOffsetMetadata{Partition: *o.Partition, Offset: o.Offset}
+		if epoch := reflect.ValueOf(offset).Elem().FieldByName("LeaderEpoch"); epoch.IsValid() {
+			epoch.SetInt(-1)
+		}
+		offsets[o.Topic] = append(offsets[o.Topic], offset)
 	}
-	metadata := sarama.NewConsumerGroupMetadata(r.Group)
-	if member := consumers[r.Consumer]; member != nil {
-		metadata = sarama.NewConsumerGroupMetadataFromSession(member.session, r.Group, nil)
+	add, member := reflect.ValueOf(producer).MethodByName("AddOffsetsToTxnWithGroupMetadata"), consumers[r.Consumer]
+	if member == nil || !add.IsValid() {
+		return producer.AddOffsetsToTxn(offsets, r.Group)
 	}
-	return producer.AddOffsetsToTxnWithGroupMetadata(offsets, metadata)
+	metadata := reflect.New(add.Type().In(1).Elem())
+	fields := map[string]any{"GroupID": r.Group, "GenerationID": member.session.GenerationID(), "MemberID": member.session.MemberID()}
+	for name, value := range fields {
+		metadata.Elem().FieldByName(name).Set(reflect.ValueOf(value))
+	}
+	err, _ := add.Call([]reflect.Value{reflect.ValueOf(offsets), metadata})[0].Interface().(error)
+	return err
 }
 
 func handle(r protocol.Request) (value any, err error) {
@@ -191,9 +223,9 @@ func handle(r protocol.Request) (value any, err error) {
 	case "open_producer":
 		producers[r.Producer], err = openProducer(r.Config)
 	case "produce":
-		return produce(producer, r.Records)
+		return produce(producer, r)
 	case "close_producer":
-		err = producer.Close()
+		producer.AsyncClose()
 	case "begin_transaction":
 		err = producer.BeginTxn()
 	case "send_offsets":

@@ -15,7 +15,7 @@ public class Driver {
     record Item(String topic, Integer partition, Long offset, String key, String value, List<List<String>> headers) {}
 
     record Request(long id, String op, Integer producer, Integer consumer, Map<String, String> config, String group,
-            List<Item> records, List<Item> offsets, List<String> topics, long timeout_ms) {}
+            List<Item> records, List<Item> offsets, List<String> topics, long timeout_ms, long interval_ms) {}
 
     static final Gson JSON = new Gson();
     static final PrintStream OUTPUT = new PrintStream(System.out, true, UTF_8);
@@ -46,7 +46,7 @@ public class Driver {
                 if (config.containsKey("transactional.id")) producers.get(r.producer).initTransactions();
             }
             case "produce" -> {
-                return produce(producer, r.records);
+                return produce(producer, r.records, r.interval_ms);
             }
             case "close_producer" -> producers.remove(r.producer).close(Duration.ofSeconds(1));
             case "begin_transaction" -> producer.beginTransaction();
@@ -85,12 +85,14 @@ public class Driver {
         return null;
     }
 
-    static List<Object> produce(KafkaProducer<String, String> producer, List<Item> records) throws InterruptedException {
+    static List<Object> produce(KafkaProducer<String, String> producer, List<Item> records, long intervalMs)
+            throws InterruptedException {
         var futures = new ArrayList<Future<RecordMetadata>>();
         for (var r : records) {
             var record = new ProducerRecord<>(r.topic, r.partition, r.key, r.value);
             r.headers.forEach(header -> record.headers().add(header.get(0), header.get(1).getBytes(UTF_8)));
             futures.add(producer.send(record));
+            Thread.sleep(intervalMs);
         }
         var outcomes = new ArrayList<Object>();
         for (var future : futures) {
