@@ -26,11 +26,17 @@ class Unacknowledged:
         self._in_hand: dict[int, Message] = {}
         self._let_go: dict[Message, float] = {}
         self._certainly: set[Message] = set()
+        """The messages that the queue must still deliver: their send succeeded, or their ack failed."""
+        self._received: set[Message] = set()
         self._slowest_ms: float | None = None
         """The longest redelivery delay seen so far."""
         self._unsure = False
         self.moved_ms = 0.0
         """The time of the last operation that sent, delivered or acknowledged a message, or that failed."""
+
+    def stop_abandoning(self) -> None:
+        """Let every client acknowledge its messages from now on."""
+        self._share = 0.0
 
     def next(self, context: Context) -> Invocation | None:
         """Return an `ack` operation for the message that this client holds, or None if it holds none."""
@@ -43,7 +49,11 @@ class Unacknowledged:
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         now_ms, taken = context.now_ms, completion.type == "ok"
         if invocation.f == "enqueue":
-            self._sent |= {(str(invocation.key), invocation.value)} if completion.type != "fail" else set()
+            message = (str(invocation.key), invocation.value)
+            self._sent |= {message} if completion.type != "fail" else set()
+            # A client that has prefetched the message may crash before any operation has seen it.
+            if taken and message not in self._received:
+                self._certainly.add(message)
         elif invocation.f == "ack":
             message = self._in_hand.pop(context.slot)
             if taken:
@@ -58,6 +68,7 @@ class Unacknowledged:
         elif invocation.f == "receive" and taken:
             message = self._in_hand[context.slot] = (str(invocation.key), completion.value)
             self._certainly.discard(message)
+            self._received.add(message)
             if (since := self._let_go.pop(message, None)) is not None:
                 self._slowest_ms = max(self._slowest_ms or 0.0, now_ms - since)
         self._unsure = self._unsure or completion.type == "info"
@@ -98,6 +109,8 @@ class QueueDrainer:
     def next(self, context: Context) -> Invocation | Wait | None:
         if self._started_ms is None:
             self._started_ms = self._held.moved_ms = context.now_ms
+            # Each crash would add another redelivery delay, until the phase runs out of time.
+            self._held.stop_abandoning()
         if (ack := self._held.next(context)) is not None:
             return ack
         if not self._undrained or context.now_ms - self._started_ms > self._limit_ms:

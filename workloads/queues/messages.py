@@ -77,6 +77,8 @@ class MessagesWorkload(Workload):
             if op.extra.get("dies"):
                 await store.close()
                 return fail("it died before", value=op.value, retire=True)
+            if op.value not in receipts:
+                return fail("its receiver was killed", value=op.value)
             await store.acknowledge(str(op.key), receipts.pop(op.value))
             return ok(op.value)
 
