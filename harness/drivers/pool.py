@@ -58,6 +58,7 @@ class Pool:
         self._hang_s = 0.9 * int(config.get("op.timeout.ms", 10_000)) / 1000
         self._hung: dict[type[Request], str] = {}
         self._crashes: list[str] = []
+        self._timeouts: list[str] = []
         self._processes: list[DriverProcess] = []
         self._marker = secrets.token_hex(8)
         self._watchdog = UndoWatchdog()
@@ -85,7 +86,10 @@ class Pool:
 
     def record_wait(self, process: DriverProcess, request: Request, seconds: float) -> None:
         """Record that the caller gave up on a request. That is normal during faults, but not for all of a kind."""
-        if seconds >= self._hang_s and type(request) not in self.answered:
+        if seconds < self._hang_s:
+            return
+        self._timeouts.append(f"`{request.op}`{'' if self._timeouts else process.quote_errors()}")
+        if type(request) not in self.answered:
             self._hung[type(request)] = (
                 f"driver `{self.command}` never responded to `{request.op}`: make sure that it flushes standard "
                 f"output, and that its library times out before op.timeout.ms{process.quote_errors()}"
@@ -104,6 +108,16 @@ class Pool:
         """Yield the failures that did not end the run, but prevent the verdict `valid`."""
         yield from self.list_crashes()
         yield from (message for kind, message in self._hung.items() if kind not in self.answered)
+
+    def list_remarks(self) -> Iterator[str]:
+        """Yield the lines of a remark if drivers stopped responding. A library that waits out a fault looks the same as one
+        that hangs, so this does not affect the verdict.
+        """
+        if self._timeouts and self._hung.keys() <= self.answered:
+            yield from (
+                f"driver `{self.command}` did not respond to {len(self._timeouts)} of its requests within "
+                f"op.timeout.ms; the first was {self._timeouts[0]}"
+            ).splitlines()
 
     def close(self) -> None:
         """Kill all drivers and whatever they have started."""

@@ -246,6 +246,7 @@ def check_and_explain(
     result.remarks = (
         *system.get_verdict_notes(spec, history, result.anomalies),
         *describe_strict_power_loss(spec.config, history, result.anomalies),
+        *recording.remarks,
     )
     if spec.driver and result.anomalies:
         doctor = shlex.join(["chaos", "doctor", "--system", spec.system, "--driver", spec.driver])

@@ -135,6 +135,7 @@ class Recording(msgspec.Struct):
     """True if the main phase ended early, because it reached `rate.max.ops`."""
     waits: list[Wait] = msgspec.field(default_factory=list)
     excess: Excess | None = None
+    remarks: list[str] = msgspec.field(default_factory=list)
 
 
 class Runner:
@@ -207,6 +208,7 @@ class Runner:
                 self._driven.pool.raise_error()
                 for reason in self._driven.pool.list_problems():
                     self._record_blocking_error(reason, code="driver-failed")
+                recording.remarks += self._driven.pool.list_remarks()
         except UserError:
             if type(plan.system).clear is not System.clear:
                 await self._stop_cluster(cluster)

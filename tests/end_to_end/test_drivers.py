@@ -84,6 +84,36 @@ def test_other_output_ends_the_run(tmp_path):
 
 
 @pytest.mark.campaign
+@pytest.mark.parametrize(
+    ("mistake", "expected", "message"),
+    [
+        ("exit 7", 3, "exited with code 7"),
+        ("sleep 600", 0, "did not respond to"),
+        ("echo reconnecting", 2, "not JSON"),
+        ('echo "$line"', 2, "responded twice"),
+        ("head -c 17000000 /dev/zero", 2, "more than 16 MiB"),
+    ],
+    ids=["exit", "hang", "chat", "twice", "flood"],
+)
+def test_misbehaviour_in_mid_run(tmp_path, mistake, expected, message):
+    chaos(tmp_path, "new driver --language python")
+    (script := tmp_path / "driver.sh").write_text(
+        f"""while read -r line; do
+            if ((++count == 20)); then echo my last words >&2; {mistake}; fi
+            echo "$line"
+        done < <(exec {python("-IS", tmp_path / "driver/driver.py")} <&0)"""
+    )
+    options = f"test {ONE_NODE} --clients 2 --time-limit 6s --set op.timeout.ms=3000 --driver"
+    code, output = chaos(tmp_path, options, shlex.join(["bash", str(script)]))
+    print(output)
+    assert code == expected, output
+    assert message in output and "my last words" in output and "Traceback" not in output
+    assert "fail" not in {op["type"] for op in read_history(tmp_path)}
+    commands = (each.info["cmdline"] or () for each in psutil.process_iter(["cmdline"]))
+    assert [words for words in commands if any(str(tmp_path) in word for word in words)] == []
+
+
+@pytest.mark.campaign
 def test_no_driver_outlives_a_killed_harness(tmp_path):
     command = [*CHAOS, "test", *ONE_NODE.split(), "--driver", python("-IS", SCRIPTED, "hang", "get")]
     with subprocess.Popen(command, cwd=tmp_path) as harness:
@@ -132,6 +162,27 @@ def test_system_in_toml(tmp_path):
         tmp_path, "test --system cache.toml --nodes 1 --clients 3 --nemesis kill --time-limit 20s"
     )
     assert code == 1, output
+
+
+@pytest.mark.skipif(shutil.which("redis-server") is None, reason="needs Redis")
+def test_locks_of_a_system_in_toml(tmp_path):
+    """The health check acquires a lock. The driver rejects everything else, so no timing matters."""
+    (tmp_path / "driver.py").write_text(
+        """if 1:
+        import json, sys
+        for line in sys.stdin:
+            request = json.loads(line)
+            value = {"protocol": 1, "capabilities": ["locks"]} if request["op"] == "hello" else None
+            outcome = "fail" if request.get("lock") == "l0" else "ok"
+            print(json.dumps({"id": request["id"], "type": outcome, "value": value}), flush=True)
+        """
+    )
+    (tmp_path / "locks.toml").write_text(
+        f'start = "redis-server --bind {{host}} --port {{port}}"\ndriver = {json.dumps(python("-IS", "driver.py"))}'
+    )
+    options = "--workload lock --set lock.names=1 --nemesis none --nodes 1 --clients 1 --time-limit 1s"
+    _, output = chaos(tmp_path, f"test --system locks.toml {options}")
+    assert "acquire" in {op["f"] for op in read_history(tmp_path)}, output
 
 
 @pytest.mark.campaign

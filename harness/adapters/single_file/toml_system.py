@@ -21,7 +21,7 @@ from ...drivers.system import DrivenSystem, create_session
 from .adapter import PROBE, load_adapter
 from .adapter_client import AdapterClient
 from .client import list_client_facing_nodes
-from .system import HOST, PROBED, SingleFileSystem
+from .system import HOST, PROBED, REFUSED, SILENT, SingleFileSystem
 
 
 def load_system(path: Path) -> SingleFileSystem:
@@ -56,7 +56,14 @@ class TomlSystem(SingleFileSystem):
 
     def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
         advice = f"to rule out a bug in the driver, run `chaos doctor --system {spec.system}`"
-        return (advice,) if anomalies else ()
+        # With --driver, the run itself gives this advice.
+        return (advice,) if anomalies and not spec.driver else ()
+
+    async def _probe_zero_token(self, cluster: Cluster) -> None:
+        """Do nothing: a driver rejects with `fail`, so every value that it returns is a token."""
+
+    def _is_token(self, response: Any) -> bool:
+        return response is not SILENT and response is not REFUSED
 
 
 class ServerSystem(TomlSystem):

@@ -88,6 +88,20 @@ def test_hang_is_a_problem():
 
 
 @pytest.mark.long
+def test_later_hang_is_a_remark():
+    async def scenario(session, host):
+        await session.call(Get("k"))
+        await host.pause(True)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(session.call(Get("k")), 0.1)
+
+    pool, _ = run(scripted("none", "get"), scenario, {"op.timeout.ms": 50})
+    remark, errors = pool.list_remarks()
+    assert "the first was `get`" in remark and "my last words" in errors
+    assert not list(pool.list_problems())
+
+
+@pytest.mark.long
 def test_pause_and_kill():
     async def scenario(session, host):
         pid = (await session.start()).pid
