@@ -2,8 +2,9 @@
 
     python benchmarks/drivers.py
 
-Both run the `register` workload at `--rate max` and store their history. The driver is written in Go, which must be
-installed. The measurements take turns, and each ratio is the median of the rounds. The rate per second of the
+Both run the `register` workload at `--rate max` and store their history. There is one driver in Go and one in C, and both
+compilers must be installed. Go's runtime wakes further threads for each request, so only the C driver shows what the
+protocol itself costs. The measurements take turns, and each ratio is the median of the rounds. The rate per second of the
 harness's CPU time is the limit on a machine with spare cores, and depends less on other load.
 """
 
@@ -23,7 +24,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execute import execute_and_check_planned_run
 from chaos_harness.harness.run.plan import resolve_plan
 
-DRIVER = r"""package main
+GO_DRIVER = r"""package main
 
 import ("bufio"; "bytes"; "os")
 
@@ -33,6 +34,18 @@ func main() {
 		line := input.Bytes()
 		os.Stdout.WriteString("{" + string(line[bytes.LastIndex(line, []byte(`"id":`)):len(line)-1]) + response)
 	}
+}
+"""
+C_DRIVER = r"""#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+int main(void) {
+    const char *value = ",\"value\":{\"protocol\":1,\"capabilities\":[\"key-value\"]}";
+    for (char line[1 << 16]; fgets(line, sizeof line, stdin); value = "") {
+        printf("{\"id\":%ld,\"type\":\"ok\"%s}\n", atol(strrchr(line, ':') + 1), value);
+        fflush(stdout);
+    }
 }
 """
 
@@ -75,16 +88,25 @@ def main() -> None:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="chaos-drivers-") as folder:
         root = Path(folder)
-        (root / "idle.go").write_text(DRIVER)
-        subprocess.run(["go", "build", "idle.go"], cwd=root, check=True)
+        (root / "idle.go").write_text(GO_DRIVER)
+        (root / "idle.c").write_text(C_DRIVER)
+        subprocess.run(["go", "build", "-o", "Go", "idle.go"], cwd=root, check=True)
+        subprocess.run(["cc", "-O2", "-o", "C", "idle.c"], cwd=root, check=True)
+        drivers = {"": "", "Go": str(root / "Go"), "C": str(root / "C")}
         rounds = [
-            [measure(driver, options.clients, options.seconds, root) for driver in ("", str(root / "idle"))]
+            {
+                name: measure(driver, options.clients, options.seconds, root)
+                for name, driver in drivers.items()
+            }
             for _ in range(options.rounds)
         ]
-    for at, unit in enumerate(("second", "CPU second of the harness")):
-        own, driven = (statistics.median(pair[side][at] for pair in rounds) for side in (0, 1))
-        ratio = statistics.median(pair[1][at] / pair[0][at] for pair in rounds)
-        print(f"operations per {unit}: in process {own:,.0f}, driver {driven:,.0f}, ratio {ratio:.2f}")
+    for language in ("Go", "C"):
+        for at, unit in enumerate(("second", "CPU second of the harness")):
+            own, driven = (statistics.median(rates[side][at] for rates in rounds) for side in ("", language))
+            ratio = statistics.median(rates[language][at] / rates[""][at] for rates in rounds)
+            print(
+                f"operations per {unit}: in process {own:,.0f}, {language} {driven:,.0f}, ratio {ratio:.2f}"
+            )
 
 
 if __name__ == "__main__":
