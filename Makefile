@@ -6,7 +6,7 @@ PYTEST := $(BIN)/pytest $(TEST_FLAGS)
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: kafka-clients install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
+.PHONY: kafka-clients libraries install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems \
 	check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site clean
 
 install: $(VENV)/installed $(VENV)/used
@@ -99,6 +99,10 @@ check-published-bugs: $(VENV)/installed
 # It needs Go, Node.js 22.22 or later, a JDK and Maven. JOBS=3 runs three cells at once.
 kafka-clients: $(VENV)/installed
 	$(BIN)/python benchmarks/kafka_clients.py --jobs $(or $(JOBS),1)
+
+# Test job queues, a lock library and embedded stores through their drivers (about 30 minutes).
+libraries: $(VENV)/installed
+	$(BIN)/python benchmarks/libraries.py
 
 # The tests of the C code under AddressSanitizer and UndefinedBehaviorSanitizer. Requires GCC on Linux.
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.

@@ -488,8 +488,8 @@ are published. One command fetches the affected version and its control (the fix
     chaos bugs --reproduce NAME
 
 `chaos bugs NAME` prints an entry's options, and `make check-published-bugs` reproduces all entries. The runs need the
-[prerequisites](../how-to/test-a-known-system.md#install-the-prerequisites) of their system, and disk faults need root. The entries for `chaos client`
-need a checkout, which has the drivers, and Node.js 22.22 or later for @platformatic/kafka. They name the guarantee if it fails without an anomaly.
+[prerequisites](../how-to/test-a-known-system.md#install-the-prerequisites) of their system, and disk faults need root. The entries with a driver
+need a checkout, and Node.js 22.22 or later for @platformatic/kafka. Those for `chaos client` name the guarantee if it fails without an anomaly.
 
 Each side ran with seeds from 0, at least three times and until the bug was found, on two cores that other work shared. *Found* counts the affected
 runs that reported the anomaly. *Time* is the wall-clock time until the first of them ended, without downloads and compilation (about 2 CPU minutes for each version of etcd or NATS that is built from source). Every control run was `valid`.

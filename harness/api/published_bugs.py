@@ -15,7 +15,7 @@ Each TOML file in `systems/published_bugs/` holds `[[bug]]` and `[[miss]]` table
 
 In `command` and `options`, `{files}` stands for the directory `systems/published_bugs/files/`, and `{bin}` for
 the directory with the executables of the side's `pip`, `npm` or `go` packages. `{driver}` is the command of the
-side's `driver`.
+side's `driver`, and `{examples}` is the directory `examples/drivers/`.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Side(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     `driver`, only the modules.
     """
     driver: str = ""
-    """A driver in `examples/drivers/kafka/`, such as `go/sarama`, which runs with the side's packages."""
+    """The path of a driver from `examples/drivers/kafka/`, such as `go/sarama`, which runs with the side's packages."""
     patch: tuple[Insertion, ...] = ()
     """The fix of a bug in a `pip` or `npm` package that no release has fixed."""
 

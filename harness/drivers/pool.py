@@ -106,8 +106,10 @@ class Pool:
 
     def list_problems(self) -> Iterator[str]:
         """Yield the failures that did not end the run, but prevent the verdict `valid`."""
-        yield from self.list_crashes()
-        yield from (message for kind, message in self._hung.items() if kind not in self.answered)
+        hangs = (message for kind, message in self._hung.items() if kind not in self.answered)
+        for message in (*self.list_crashes(), *hangs):
+            # The reason for a verdict is one line.
+            yield message.replace("\n    ", " ", 1).replace("\n    ", " | ")
 
     def list_remarks(self) -> Iterator[str]:
         """Yield the lines of a remark if drivers stopped responding. A library that waits out a fault looks the same as one

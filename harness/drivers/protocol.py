@@ -259,7 +259,7 @@ class Consume(Request, tag="consume"):
 
 class Job(Event, tag="job"):
     """The library has called the handler, which waits for `return`. Respond to that request when the library
-    has acknowledged the job. `callback` is required.
+    has acknowledged the job, or at once if it may deliver a job again anyway. `callback` is required.
     """
 
     queue: str

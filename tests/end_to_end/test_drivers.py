@@ -105,7 +105,6 @@ def test_misbehaviour_in_mid_run(tmp_path, mistake, expected, message):
     )
     options = f"test {ONE_NODE} --clients 2 --time-limit 6s --set op.timeout.ms=3000 --driver"
     code, output = chaos(tmp_path, options, shlex.join(["bash", str(script)]))
-    print(output)
     assert code == expected, output
     assert message in output and "my last words" in output and "Traceback" not in output
     assert "fail" not in {op["type"] for op in read_history(tmp_path)}
@@ -164,9 +163,10 @@ def test_system_in_toml(tmp_path):
     assert code == 1, output
 
 
+@pytest.mark.campaign
 @pytest.mark.skipif(shutil.which("redis-server") is None, reason="needs Redis")
 def test_locks_of_a_system_in_toml(tmp_path):
-    """The health check acquires a lock. The driver rejects everything else, so no timing matters."""
+    """The driver grants only the lock of the health check."""
     (tmp_path / "driver.py").write_text(
         """if 1:
         import json, sys

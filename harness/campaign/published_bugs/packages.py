@@ -41,7 +41,7 @@ def build_environment(libraries: Path | None) -> dict[str, str]:
 
 
 def build_driver_command(side: Side, libraries: Path) -> list[str]:
-    language, _, name = side.driver.partition("/")
+    language, name = Path(side.driver).parts[-2:]
     if language == "go":
         return [str(libraries / "bin" / "service")]
     return ["node" if language == "node" else str(libraries / "bin" / "python"), str(libraries / name)]
@@ -49,8 +49,8 @@ def build_driver_command(side: Side, libraries: Path) -> list[str]:
 
 def _find_driver_directory(side: Side) -> Path:
     if not (DRIVERS / side.driver).exists():
-        raise UserError(f"this bug needs examples/drivers/kafka/{side.driver}: run chaos from a checkout")
-    return DRIVERS / side.driver.partition("/")[0]
+        raise UserError("this bug needs the drivers in examples/drivers: run chaos from a checkout")
+    return (DRIVERS / side.driver).parent
 
 
 def _list_driver_files(side: Side) -> list[Path]:

@@ -17,7 +17,7 @@ from ...api.errors import UserError
 from ...api.published_bugs import Measurement, PublishedBug, Side
 from ..exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from .packages import build_driver_command, build_environment, install_libraries
-from .record import FILES
+from .record import DRIVERS, FILES
 
 SEARCH_LIMIT_S = 600
 """The time after which no further seed is started for a bug that has not been found."""
@@ -79,14 +79,18 @@ def reproduce_bug(
 
 def build_arguments(bug: PublishedBug, side: Side, libraries: Path | None) -> list[str]:
     """Return the `chaos` arguments of one side, with its placeholders filled in."""
-    places = {"{files}": str(FILES), "{bin}": str(libraries / "bin") if libraries else ""}
+    places = {
+        "{files}": str(FILES),
+        "{examples}": str(DRIVERS.parent),
+        "{bin}": str(libraries / "bin") if libraries else "",
+    }
 
     def fill_placeholders(word: str) -> str:
-        if word == "{driver}" and libraries:
-            return shlex.join(build_driver_command(side, libraries))
+        if word.startswith("{driver}") and libraries:
+            return shlex.join(build_driver_command(side, libraries)) + word.removeprefix("{driver}")
         # A word with spaces is the command line of an application, which is split again.
         quote = shlex.quote if " " in word else str
-        return re.sub(r"\{files\}|\{bin\}", lambda found: quote(places[found[0]]), word)
+        return re.sub(r"\{(files|examples|bin)\}", lambda found: quote(places[found[0]]), word)
 
     return [fill_placeholders(word) for word in shlex.split(f"{bug.command} {side.options}")]
 

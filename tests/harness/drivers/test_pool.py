@@ -72,7 +72,7 @@ def test_later_crash_is_a_problem():
     pool, _ = run(scripted("exit", "get"), scenario)
     [problem] = pool.list_problems()
     assert pool.error is None
-    assert "code 7" in problem and "my last words" in problem
+    assert "code 7" in problem and problem.endswith("standard error: my last words")
 
 
 @pytest.mark.long
