@@ -104,7 +104,8 @@ def _find_in_line(
     # The name of a variable is no setting, but its value is the value of one.
     line = _REFERENCE.sub("$", expand_placeholders(line, variables, spring=":-" not in line)[0])
     text = _split_words(line)
-    mentions = list(_MENTION.finditer(text))
+    # A YAML anchor or alias, such as `*rf`, names a value and not a setting.
+    mentions = [each for each in _MENTION.finditer(text) if not text.endswith((" *", " &"), 0, each.start())]
     if not mentions:
         return
     read = {entry.spelling for entry in entries if _is_read(entry)}

@@ -56,7 +56,7 @@ def read_weaker(options):
         ("t", TOPIC + "> Partition 0, Replicas: [1], Elr: ", {"default.replication.factor": "1"}),
         ("k.yml", "apiVersion: kafka.strimzi.io/v1\nkind: KafkaNodePool\nspec: {replicas: 3, storage: {type: $TYPE}}", {"log.dirs": "/tmp", VOTERS: "1@controller"}),
         ("c.yml", COMPOSE, {}),
-        ("c.yml", "x-n: &n 3\n" + COMPOSE.replace("FACTOR: 3", "FACTOR: *n"), {}),
+        ("c.yml", "x-n: &n 3\nx-m: &rf 2\n" + COMPOSE.replace("FACTOR: 3", "FACTOR: *n").replace("REPLICAS: 2", "REPLICAS: *rf"), {}),
         ("c.yml", COMPOSE.replace("REPLICAS: 2", "REPLICAS: '${MIN:-2}'"), {"min.insync.replicas": "1"}),
         ("c.yml", COMPOSE + "  app:\n    environment: [SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS=k]", {"acks": "0"}),
         ("c.yml", NODE.format("apache/kafka:4.1.0", ", KAFKA_CONFLUENT_LICENSE_TOPIC_REPLICATION_FACTOR: 1"), {}),
