@@ -78,6 +78,10 @@ def test_a_recovered_follower_takes_over_and_the_schedule_replays():
 
 
 @pytest.mark.long
-def test_a_sequence_uses_only_the_permitted_kinds_of_fault():
-    _, spec, (first, last) = play(("power",))
+def test_a_sequence_uses_only_permitted_faults_and_reported_roles():
+    unknown_roles = []
+    _, spec, (first, last) = play(
+        ("power",), lambda targets: unknown_roles.append(targets.select("owner(key)"))
+    )
+    assert unknown_roles == [()]
     assert [fault.kind for fault in spec.schedule.faults] == ["power"] and first == last

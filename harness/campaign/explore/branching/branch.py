@@ -25,6 +25,10 @@ EXTENSION_MS = 2_000
 MAX_LENGTH_MS = 11_000
 SEQUENCE_PROBABILITY = 0.7
 """The share of branches that play a `StepSequence`. The others inject faults at random times."""
+LEADERLESS_SEQUENCE_PROBABILITY = 0.25
+"""The same for a leaderless store or an application. They have no failovers to wait for, and their narrow
+windows need many attempts.
+"""
 MAX_SEQUENCE_MS = 24_000
 FOCUS_PROBABILITY, FIRST_FOCUS_PROBABILITY = 0.25, 0.8
 """The share of the other branches that repeat a few actions, from a checkpoint and from the start. A mix of all actions
@@ -55,14 +59,22 @@ CHECK_PROBABILITY = 0.15
 class BranchDriver:
     """Decides the faults of one branch, from the job's seed, the branch's number and the observed events."""
 
-    def __init__(self, job: Job, number: int, actions: Sequence[Action], known: Collection[int]) -> None:
+    def __init__(
+        self,
+        job: Job,
+        number: int,
+        actions: Sequence[Action],
+        known: Collection[int],
+        tests_leaders: bool = True,
+    ) -> None:
         rng = self._rng = random.Random(f"{job.seed}:{number}")
         self._failovers, self._holds = FailoverScheduler(actions, rng), HoldScheduler(actions, rng)
         self._known, self._start_ms, self._suspect = known, job.checkpoint.time_ms, job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
         self._suspicious_ms, self._all_actions = job.checkpoint.suspicious_ms, actions
         self._is_sequence = bool(self._suspicious_ms) or (
-            not self._suspect and rng.random() < SEQUENCE_PROBABILITY
+            not self._suspect
+            and rng.random() < (SEQUENCE_PROBABILITY if tests_leaders else LEADERLESS_SEQUENCE_PROBABILITY)
         )
         self._sequence: Iterator[None] | None = None
         is_focused = not self._is_sequence and rng.random() < (

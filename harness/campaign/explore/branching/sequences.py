@@ -41,6 +41,8 @@ EMPHASES = (0.2, 1.0, 1.0, 3.0)
 TARGET_WEIGHTS = {"holder": 3.0, "peer": 3.0, "previous": 1.0, "healed": 1.0, "former-leader": 0.5, "": 1.0}
 """`holder` is in charge of the sequence's subject. The empty name leaves the choice to the action."""
 JUST_HEALED_WEIGHT = 5.0
+PROGRAM_WEIGHT = 10.0
+"""The weight of an application under test as a target. Its bugs matter more than those of the cluster."""
 PACES = {"at once": 0.2, "reaction": 0.2, "effect": 0.5, "dwell": 0.1}
 STEP_COUNTS, FIRST_STEP_COUNTS = (0, 1, 1, 1, 2, 2, 3), (1, 2, 2, 2, 3, 3, 4, 5)
 LATER_BACKGROUND_FACTOR = 0.15
@@ -200,10 +202,12 @@ class StepSequence:
                 node for node in (targets.list_peers(holder) if holder else servers) if node not in faulty
             ],
             "": [""],
+            PROGRAM: targets.hosts.get(PROGRAM, []),
         }
         for past in ("previous", "healed", "former-leader"):
             candidates[past] = [node for node in targets.select(past) if node in servers]
         weights = TARGET_WEIGHTS | ({"healed": JUST_HEALED_WEIGHT} if self._has_just_healed else {})
+        weights[PROGRAM] = PROGRAM_WEIGHT
         return self._rng.choice(candidates[self._choose({k: w for k, w in weights.items() if candidates[k]})])
 
     def _choose_fault(self, node: str, kinds: Collection[str]) -> tuple[str, Fault]:

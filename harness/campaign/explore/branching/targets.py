@@ -9,6 +9,7 @@ import contextlib
 import random
 from collections.abc import Collection
 
+from ....api.errors import UserError
 from ....api.schedule import Condition
 from ....api.selectors import parse_node_selector, resolve_selector_to_hosts
 from ....api.system import RoleUnknownError
@@ -48,7 +49,7 @@ class Targets:
 
     def select(self, selector: str) -> tuple[str, ...]:
         """Return the hosts that match the selector now, or none if the system does not report its role."""
-        with contextlib.suppress(RoleUnknownError, KeyError):
+        with contextlib.suppress(RoleUnknownError, UserError):
             parsed = parse_node_selector(selector, self.topology)
             hosts = resolve_selector_to_hosts(parsed, self.topology, self._observer, random.Random(0))
             return tuple(host for host in hosts if host in self.roles)
