@@ -43,6 +43,8 @@ AGGRAVATE_PROBABILITY = 0.4
 harmless only because some node was able to catch up in time.
 """
 LEAD_UP_MS = 6_000
+DIRECT_ATTEMPTS = 15
+"""This many jobs first continue from the state itself, which is cheaper and usually enough."""
 ACTION_PRIOR = 8
 
 
@@ -122,6 +124,10 @@ class Archive:
     def known_features(self) -> tuple[int, ...]:
         return tuple(self._entries)
 
+    @property
+    def has_suspicious_states(self) -> bool:
+        return not self._families.keys().isdisjoint(SUSPICIOUS_SHARES)
+
     def add_branch(self, spec: Spec, branch: Branch) -> list[str]:
         """Record a finished branch, and return the families in which it found new features."""
 
@@ -157,7 +163,8 @@ class Archive:
         (entry,) = rng.choices(entries, [each.weight for each in entries])
         entry.times_chosen += 1
         entry.was_arrival_tried = True
-        if family in (SUSPICIOUS, BROKEN_RULES) and rng.random() < AGGRAVATE_PROBABILITY:
+        is_stubborn = family in (SUSPICIOUS, BROKEN_RULES) and self._family_choices[family] > DIRECT_ATTEMPTS
+        if is_stubborn and rng.random() < AGGRAVATE_PROBABILITY:
             return entry.arrival.build_checkpoint_in_lead_up(rng)
         if entry.arrival.suspect and rng.random() < SUSPECT_REWIND_PROBABILITY:
             rewind_ms = draw_log_uniform(rng, *SUSPECT_REWIND_MS)

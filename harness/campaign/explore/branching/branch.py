@@ -23,8 +23,10 @@ MEAN_GAPS_MS = (600, 1_200, 2_000)
 EXTENSION_MS = 2_000
 """A branch continues for at least this long after a new state, up to `MAX_LENGTH_MS`."""
 MAX_LENGTH_MS = 11_000
-SEQUENCE_PROBABILITY = 0.7
-"""The share of branches that play a `StepSequence`. The others inject faults at random times."""
+SEQUENCE_PROBABILITY, FIRST_SEQUENCE_PROBABILITY = 0.4, 0.55
+"""The share of branches that play a `StepSequence`, from a checkpoint and from the start. The others inject faults
+at random times, which hits narrow windows more often.
+"""
 LEADERLESS_SEQUENCE_PROBABILITY = 0.25
 """The same for a leaderless store or an application. They have no failovers to wait for, and their narrow
 windows need many attempts.
@@ -72,9 +74,9 @@ class BranchDriver:
         self._known, self._start_ms, self._suspect = known, job.checkpoint.time_ms, job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
         self._suspicious_ms, self._all_actions = job.checkpoint.suspicious_ms, actions
+        share = FIRST_SEQUENCE_PROBABILITY if is_first else SEQUENCE_PROBABILITY
         self._is_sequence = bool(self._suspicious_ms) or (
-            not self._suspect
-            and rng.random() < (SEQUENCE_PROBABILITY if tests_leaders else LEADERLESS_SEQUENCE_PROBABILITY)
+            not self._suspect and rng.random() < (share if tests_leaders else LEADERLESS_SEQUENCE_PROBABILITY)
         )
         self._sequence: Iterator[None] | None = None
         is_focused = not self._is_sequence and rng.random() < (

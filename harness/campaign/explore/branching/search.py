@@ -30,8 +30,10 @@ from .simulation import build_run_spec
 from .variants import choose_fault_kinds, choose_probabilities, choose_variant
 from .workers import run_job_in_worker
 
-NEW_SIMULATION_PROBABILITY = 0.55
-"""The share of jobs that start a simulation with a new seed and new settings."""
+NEW_SIMULATION_PROBABILITY, SUSPICIOUS_NEW_SIMULATION_PROBABILITY = 0.55, 0.35
+"""The share of jobs that start a simulation with a new seed and new settings, before and after the search has
+seen a suspicious state.
+"""
 FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
 POLL_S = 0.5
@@ -117,7 +119,9 @@ class BranchingSearch:
             return None
         seed = f"{self._spec.seed}:job:{self._next_job}"
         rng = random.Random(seed)
-        is_new = self._next_job < FIRST_SIMULATIONS or rng.random() < NEW_SIMULATION_PROBABILITY
+        has_lead = self._archive.has_suspicious_states
+        share = SUSPICIOUS_NEW_SIMULATION_PROBABILITY if has_lead else NEW_SIMULATION_PROBABILITY
+        is_new = self._next_job < FIRST_SIMULATIONS or rng.random() < share
         checkpoint = None if is_new else self._archive.choose_checkpoint(rng)
         if checkpoint is None:
             probabilities = choose_probabilities(self._get_variant(self._next_job)) if self._next_job else {}
