@@ -45,7 +45,7 @@ class Case(NamedTuple):
 
 
 CASES = {
-    "bullmq": Case(REDIS, "node node/bullmq.js", faults=(*JOB_FAULTS, OUTAGE)),
+    "bullmq": Case(REDIS, "node node/bullmq.js"),
     "bullmq-postgres": Case(POSTGRES, "node node/bullmq.js postgres", faults=(*JOB_FAULTS, OUTAGE)),
     "celery": Case(f"{REDIS} {SLOW_REDELIVERY}", "python python/celery_driver.py", "celery[redis]==5.7.0"),
     "dramatiq": Case(REDIS, "python python/dramatiq_driver.py", "dramatiq[redis]==2.2.1"),

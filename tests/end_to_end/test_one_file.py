@@ -48,7 +48,9 @@ def test_queues_and_leases(tmp_path: Path, workload: str, journal: str, found: l
     """Of one server that is killed: without a journal it has forgotten everything."""
     dead = Fault(at_ms=2_000, kind="kill", selector="n1", duration_ms=1_000)
     system = str(Path(SHELF).with_name("streams.py"))
-    code, said = run(tmp_path, system, workload, dead, settings=f"journal={journal}", nodes=1)
+    # The drain waits this long for a lost message.
+    settings = f"journal={journal}" + (" messages.redelivery.ms=3000" if found else "")
+    code, said = run(tmp_path, system, workload, dead, settings=settings, nodes=1)
     assert (code, anomalies(tmp_path)) == (int(bool(found)), found), said
 
 
