@@ -95,7 +95,7 @@ def test_power_losses_are_repeated_only_on_a_durable_cluster():
 
 
 def test_frontier_starts_with_pairs_at_the_leader():
-    tried = Frontier().choose(REPERTOIRE, TIMING, 1_200, random.Random(0))
+    tried = Frontier().choose(REPERTOIRE, TIMING, 2_000, random.Random(0))
     pairs = {
         steps
         for first in list_extensions((), REPERTOIRE)
@@ -106,18 +106,18 @@ def test_frontier_starts_with_pairs_at_the_leader():
     assert len(pairs) > 10
     assert pairs <= set(tried)
     assert len(set(tried)) > 0.7 * len(tried)
-    assert 1_200 <= sum(map(TIMING.estimate_s, tried)) < 1_230
+    assert 2_000 <= sum(map(TIMING.estimate_s, tried)) < 2_030
 
 
 def test_frontier_extends_rare_features():
-    def count_extensions(features):
+    def find_first_extension(features):
         frontier, parent = Frontier(), (Step("cut-in", "leader"), Step("cut-out", "previous"))
         frontier.add(3, parent, features)
         frontier.add(3, (Step("cut-out", "leader"), Step("cut-in", "previous")), range(100, 110))
         chosen = frontier.choose(REPERTOIRE, TIMING, 1_500, random.Random(0))
-        return sum(steps[:2] == parent and len(steps) > 2 for steps in chosen)
+        return next(rank for rank, steps in enumerate(chosen) if steps[:2] == parent and len(steps) > 2)
 
-    assert count_extensions(range(50)) > count_extensions([])
+    assert find_first_extension(range(50)) < find_first_extension([])
 
 
 @pytest.mark.parametrize("nodes", [1, 3, 5])

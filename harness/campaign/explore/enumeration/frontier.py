@@ -16,11 +16,11 @@ FIRST_TARGETS = {"follower": 0.5}
 LATER_TARGETS = {"previous": 1.0, "healed": 0.5}
 OTHER_TARGET = 0.3
 """Most published failures involve the leader, and need faults at only one node. These weights say so."""
-PRIMITIVE_WEIGHTS = {"power": 2.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
+PRIMITIVE_WEIGHTS = {"power": 3.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
 """A power loss includes a kill, and a shutdown is its mildest form."""
 APART = 0.3
-DEPTH = 0.6
-"""The factor by which each further step lowers the weight of a sequence."""
+SECOND_STEP, LATER_STEP = 0.6, 0.3
+"""The factors by which further steps lower the weight of a sequence."""
 
 _Key = tuple[bool, Steps]
 """Whether the cluster had a single node, and a sequence."""
@@ -111,13 +111,13 @@ def _weigh_last_step(steps: Steps) -> float:
 
 def _compute_gain(steps: Steps, tries: Counter[Steps]) -> float:
     """Return the value of trying a sequence, which also tries each of its beginnings."""
-    gain, weight = 0.0, 1.0
+    gain, weight, depth = 0.0, 1.0, SECOND_STEP
     for prefix in _list_prefixes(steps):
         weight *= _weigh_last_step(prefix)
         if prefix[-1].name != HEAL:
             # A race turns out differently each time, so its repetition is worth more than that of other steps.
-            gain += weight / (1 + tries[prefix]) ** (1 if has_race(prefix[-2:]) else 2)
-            weight = min(weight, 1.0) * DEPTH
+            gain += weight / (1 + tries[prefix]) ** (1.3 if has_race(prefix[-2:]) else 2.5)
+            weight, depth = min(weight, 1.0) * depth, LATER_STEP
     return gain
 
 
