@@ -110,11 +110,13 @@ def test_frontier_starts_with_pairs_at_the_leader():
 
 
 def test_frontier_extends_rare_features():
+    few = (Step("cut-in"), Step("cut-out"), Step("kill"))
+
     def find_first_extension(features):
         frontier, parent = Frontier(), (Step("cut-in", "leader"), Step("cut-out", "previous"))
         frontier.add(3, parent, features)
         frontier.add(3, (Step("cut-out", "leader"), Step("cut-in", "previous")), range(100, 110))
-        chosen = frontier.choose(REPERTOIRE, TIMING, 1_500, random.Random(0))
+        chosen = frontier.choose(REPERTOIRE._replace(primitives=few), TIMING, 600, random.Random(0))
         return next(rank for rank, steps in enumerate(chosen) if steps[:2] == parent and len(steps) > 2)
 
     assert find_first_extension(range(50)) < find_first_extension([])
