@@ -168,9 +168,9 @@ def test_reduction_keeps_what_an_earlier_sequence_left_behind():
 @pytest.mark.parametrize(
     ("steps", "hits", "avoided"),
     [
-        ((ISOLATE, KILL), 1, {"kill", "power"}),
-        ((KILL, ISOLATE), 1, {"isolate", "cut-peers", "cut-in", "cut-out"}),
-        ((ISOLATE, KILL), 0, set()),
+        ((ISOLATE, KILL), 2, {"kill", "power"}),
+        ((KILL, ISOLATE), 3, {"isolate", "cut-peers", "cut-in", "cut-out"}),
+        ((ISOLATE, KILL), 1, set()),
         ((), 3, set()),
     ],
 )

@@ -76,12 +76,13 @@ def reduce_batch(
 
 def list_avoided(reduced: Reduced) -> list[str]:
     """Return the primitives without which a finding should not recur: its last one, and those of the same sort.
-    An anomaly in a run without them is then another finding, even if it has the same name.
+    An anomaly in a run without them is then another finding, even if it has the same name. Return none if
+    the steps showed the anomaly too rarely to be taken for its cause.
     """
     steps = [
         PRIMITIVES[step.name] for steps in reduced.sequences for step in steps if step.name in PRIMITIVES
     ]
-    if not reduced.hits or not steps or len(reduced.sequences) > 2:
+    if reduced.hits < 2 or not steps or len(reduced.sequences) > 2:
         return []
     kinds = CRASHES[CRASHES.index(steps[-1].kind) :] if steps[-1].kind in CRASHES else (steps[-1].kind,)
     return [name for name, primitive in PRIMITIVES.items() if primitive.kind in kinds]

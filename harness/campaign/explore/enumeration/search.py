@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
+from itertools import chain
 from pathlib import Path
 
 import msgspec
@@ -87,8 +88,8 @@ class EnumeratingSearch:
         self._frontier = Frontier()
         self._exploration = Exploration(strategy="enumerate")
         self._next_batch, self._skipped, self._restart_ms = 0, 0, 2_000
-        self._avoided: set[tuple[bool, str]] = set()
-        """The primitives that are left out, each with whether that applies to a single node or to several."""
+        self._avoided: dict[str, list[tuple[bool, str]]] = {}
+        """The primitives that are left out for each anomaly, with whether that applies to a single node."""
         self._ignored: set[str] = set()
         """The anomalies that were found and cannot be avoided."""
         self._batch_s = float(MIN_BATCH_S)
@@ -166,9 +167,8 @@ class EnumeratingSearch:
         self._delete_unless_reported(outcome)
 
     def _choose_batch(self, number: int, repertoire: Repertoire, timing: Timing) -> list[Steps]:
-        kept = (
-            step for step in repertoire.primitives if (repertoire.nodes == 1, step.name) not in self._avoided
-        )
+        avoided = set(chain.from_iterable(self._avoided.values()))
+        kept = (step for step in repertoire.primitives if (repertoire.nodes == 1, step.name) not in avoided)
         repertoire = repertoire._replace(primitives=tuple(kept))
         if not list_extensions((), repertoire):
             return []
@@ -286,8 +286,11 @@ class EnumeratingSearch:
         for finding, folder, reproduction in record.found:
             exploration.found.append((finding, folder))
             exploration.reproductions.append(reproduction)
-            self._ignored.update([] if record.avoided else [finding.name])
-        self._avoided.update((record.nodes == 1, name) for name in record.avoided)
+            # An anomaly that returns in spite of the avoidance would use up the budget in reductions.
+            if self._avoided.pop(finding.name, None) or not record.avoided:
+                self._ignored.add(finding.name)
+            else:
+                self._avoided[finding.name] = [(record.nodes == 1, name) for name in record.avoided]
         exploration.seconds = round(self._budget.elapsed_seconds, 2)
         exploration.curve.append(
             Sample(
