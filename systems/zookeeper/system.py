@@ -64,6 +64,13 @@ class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
         return int(config["tickTime"] * config["syncLimit"]) + ELECTION_MS
 
     async def is_healthy(self, cluster: Cluster) -> bool:
-        """Return True if every server reports that it is a leader, a follower or standalone."""
+        """Return True if the current process of every server reports that it leads, follows or is standalone."""
         roles = {event.node: event.fields.get("role") for event in cluster.events}
-        return all(roles.get(node) in ("leader", "follower", "standalone") for node in cluster.members)
+        # Until a restarted server has reported anything, its latest role is that of its previous process.
+        processes = {e.node: e.fields["incarnation"] for e in cluster.events if "incarnation" in e.fields}
+        return all(
+            roles.get(node) in ("leader", "follower", "standalone")
+            and cluster.running(node)
+            and processes.get(node) == cluster.started_with(node).incarnation
+            for node in cluster.members
+        )
