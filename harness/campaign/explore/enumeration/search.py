@@ -173,9 +173,11 @@ class EnumeratingSearch:
         if not list_extensions((), repertoire):
             return []
         rng = random.Random(f"{self._spec.seed}:batch:{number}")
+        left_s = None if self._spec.backend == "sim" else self._budget.remaining_seconds
+        seconds = self._batch_s if left_s is None else max(1, min(self._batch_s, left_s))
         if number % WALK_INTERVAL == WALK_INTERVAL - 1:
-            return draw_walks(repertoire, timing, self._batch_s, rng)
-        return self._frontier.choose(repertoire, timing, self._batch_s, rng)
+            return draw_walks(repertoire, timing, seconds, rng)
+        return self._frontier.choose(repertoire, timing, seconds, rng)
 
     def _get_overtime_ms(self) -> int:
         """Return how long the next run may wait for conditions. A real run must end with the budget."""
@@ -300,7 +302,8 @@ class EnumeratingSearch:
         self._restart_ms = int(
             1000 * record.start_s / 2
         )  # the first start also installs and forms the cluster
-        if record.estimate_s and record.main_s:
+        # The overhead of an inconclusive run consists of timeouts, and says nothing about the next run.
+        if record.estimate_s and record.main_s and record.unknown is None:
             wanted_s = max(MIN_BATCH_S, OVERHEAD_FACTOR * record.overhead_s)
             self._batch_s = wanted_s * min(2, max(0.5, record.estimate_s / record.main_s))
         return bool(new)
