@@ -231,3 +231,8 @@ def test_search_finds_reduces_and_resumes(tmp_path):
     assert [str(path.parent) for path in runs] == [first["found"][0][1]]
     assert explore()["found"] == first["found"]
     assert sorted((tmp_path / "runs").rglob("result.json")) == runs
+
+
+def test_system_with_one_server_has_no_followers():
+    plan = resolve_plan(Spec(system="postgres", workload="append", backend="local"))
+    assert {steps[0].target for steps in list_extensions((), find_repertoire(plan, "kill"))} == {"all"}

@@ -150,7 +150,7 @@ class EnumeratingSearch:
         record = BatchRecord(
             search=self._journal.search,
             batch=number,
-            nodes=variant.nodes,
+            nodes=repertoire.nodes,
             sequences=list(zip(batch, features, strict=False)),
             main_s=(end_ns - start_ns) / 1e9,
             overhead_s=result.sim_seconds - (end_ns - start_ns) / 1e9,

@@ -129,7 +129,8 @@ def list_requested_kinds(nemesis: str) -> Collection[str]:
 def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
     """Return the steps that the backend can inject into this cluster, and that its configuration must survive."""
     subjects = plan.topology.subjects.get("leader", ()) if plan.system.reports_leaders else ()
-    empty = Repertoire(plan.spec.nodes, (), subjects[0] if subjects else None, _is_durable(plan))
+    nodes = min(plan.spec.nodes, len(plan.topology.founders))  # some systems ignore --nodes
+    empty = Repertoire(nodes, (), subjects[0] if subjects else None, _is_durable(plan))
     kinds, is_explicit = list_requested_kinds(nemesis), ANY not in parse_nemesis_names(nemesis)
     steps = [
         Step(name, action=action)
