@@ -1,6 +1,7 @@
 """The driver for confluent-kafka with one deliberate bug, which is named after the guarantee that it breaks."""
 
 import sys
+import time
 import uuid
 from pathlib import Path
 
@@ -13,7 +14,7 @@ BUG = sys.argv[1]
 
 
 class Broken(Driver):
-    stuck, failure = False, None
+    stuck, failure, last_read = False, None, None
 
     def open_producer(self, producer, config):
         if BUG == "acks":
@@ -37,7 +38,7 @@ class Broken(Driver):
     def open_consumer(self, consumer, config):
         if BUG == "read-committed":
             config["isolation.level"] = "read_uncommitted"
-        elif BUG in ("failover", "group-recovery"):
+        elif BUG == "group-recovery":
             config["error_cb"] = self.give_up
         super().open_consumer(consumer, config)
 
@@ -46,6 +47,10 @@ class Broken(Driver):
 
     def poll(self, consumer, timeout_ms, max_records):
         records = super().poll(consumer, timeout_ms, max_records)
+        if BUG == "failover" and records:
+            # Gives up after the silence of a leader election.
+            self.stuck |= self.last_read is not None and time.monotonic() - self.last_read > 2
+            self.last_read = time.monotonic()
         return [] if self.stuck else records
 
     def commit_offsets(self, consumer, offsets):
