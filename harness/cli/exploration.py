@@ -92,6 +92,9 @@ def format_verdict(exploration: Exploration) -> str:
     if names:
         return f"invalid: {result}"
     if exploration.is_conclusive:
+        # On a real cluster, such a run often means that a server did not start again.
+        if exploration.strategy == "enumerate" and exploration.unknown:
+            result += f", of which {format_count(exploration.unknown, 'was', 'were')} inconclusive"
         return f"valid: {result}; a larger budget may find one"
     if exploration.missed:
         return f"unknown: {result}, but the search never reached {', '.join(exploration.missed)}"

@@ -52,7 +52,7 @@ class StallDisk(FaultKind):
     description = "block every fsync of a third-party server, which otherwise keeps running"
     state = "blocked on its disk"
     begins = "the disk of {who} stalls"
-    befell = "the disk of {who} stalled"
+    befell = "{who} {was} blocked by a stalled disk"
     ends = "the disk of {who} works again"
 
     def prepare(self, system: System, params: Mapping[str, Any], config: Mapping[str, Any]) -> None:

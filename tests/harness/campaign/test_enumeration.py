@@ -26,6 +26,8 @@ from chaos_harness.harness.campaign.explore.enumeration.steps import (
 )
 from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, find_repertoire
 from chaos_harness.harness.campaign.explore.enumeration.walks import draw_walks
+from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.cli.exploration import format_verdict
 from chaos_harness.harness.cli.explore import _choose_strategy
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.plan import resolve_plan
@@ -236,3 +238,8 @@ def test_search_finds_reduces_and_resumes(tmp_path):
 def test_system_with_one_server_has_no_followers():
     plan = resolve_plan(Spec(system="postgres", workload="append", backend="local"))
     assert {steps[0].target for steps in list_extensions((), find_repertoire(plan, "kill"))} == {"all"}
+
+
+def test_verdict_counts_inconclusive_runs():
+    exploration = Exploration(strategy="enumerate", runs=5, sequences=20, unknown=1)
+    assert "5 runs (0 s), of which 1 was inconclusive;" in format_verdict(exploration)
