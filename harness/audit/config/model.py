@@ -186,7 +186,7 @@ class Configuration(msgspec.Struct, frozen=True):
     has_producer: bool = True
     """False if no input configures a producer, so that the client's defaults are assumed."""
     conditions: tuple[str, ...] = ()
-    """What no input shows and a `valid` verdict depends on, as clauses such as "the producers use acks=all"."""
+    """The assumptions on which a `valid` verdict depends, as clauses such as "the producers use acks=all"."""
     unresolved: tuple[Unresolved, ...] = ()
     risks: tuple[Risk, ...] = ()
     topic_groups: tuple[tuple[str, ...], ...] = ()
