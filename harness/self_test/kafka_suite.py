@@ -18,6 +18,7 @@ from ..api.schedule import Fault, Schedule
 from ..api.spec import Spec
 from ..run.execute import Outcome
 from .kafka_progress import RECOVERY_S, are_commits_behind, list_quiet_periods, list_stalls
+from .kafka_zombies import list_zombies
 
 Status = Literal["pass", "fail", "unknown", "unsupported"]
 Finding = tuple[Status, str]
@@ -83,6 +84,15 @@ def _require_stored_commits(outcome: Outcome, history: History) -> Finding | Non
     if are_commits_behind(list(history)):
         return "fail", "the group's offsets are behind the records that the library reported as committed"
     return None
+
+
+def _require_fenced_zombies(outcome: Outcome, history: History) -> Finding | None:
+    zombies = list_zombies(history, outcome.spec.config["transaction.timeout.ms"])
+    if any(op.type == "ok" for op in zombies):
+        return "fail", "a pipeline committed after its successor had started"
+    return (
+        None if zombies else ("unknown", "no stalled pipeline was replaced in time, so none had to be fenced")
+    )
 
 
 TRANSACTIONS = frozenset({"log-transactions"})
@@ -151,10 +161,11 @@ GUARANTEES: Mapping[str, Guarantee] = {
         description="A pipeline that was replaced while it stalled cannot commit",
         workload="eos",
         role="both",
-        clients=4,
-        seconds=20,
+        clients=8,  # three are spares, which take over from stalled pipelines
+        seconds=24,
         needs=frozenset({"transactional-offsets", "groups"}),
-        settings={"eos.stall.probability": 0.3, "eos.crash.probability": 0.0, "eos.partitions": 2},
+        settings={"eos.stall.probability": 0.2, "eos.crash.probability": 0.0, "eos.partitions": 2},
+        inspect=_require_fenced_zombies,
     ),
     "rebalances": Guarantee(
         description="While members pause, get errors and are replaced, each record is committed exactly once",
