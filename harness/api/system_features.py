@@ -87,6 +87,10 @@ class Guarantees:
     """True if an external server fsyncs each write before it acknowledges it, unless `get_permitted_anomalies`
     says otherwise. `chaos explore` then also cuts the power of several nodes, or of the only one.
     """
+    survives_disk_loss: bool = False
+    """True if a node may return with an empty disk, without an operator's help and without the loss of
+    acknowledged writes. `chaos explore` then also erases disks. Most consensus protocols do not permit this.
+    """
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         """Return a one-line description of what this configuration does and does not guarantee."""

@@ -64,7 +64,7 @@ class NatsSystem(HomogeneousSystem, SingleLeaderSystem):
     programs: Mapping[str, str] = {"nats-server": "nats-server"}
     distribution = DISTRIBUTION
     settings = (*SETTINGS, AUTH)
-    syncs_writes = True
+    syncs_writes = survives_disk_loss = True
     declared_events = (State,)
     changes = frozenset({"join", "leave", "replace", "hand-over"})
     admin_actions: Mapping[str, str] = {

@@ -2,12 +2,26 @@
 
 from __future__ import annotations
 
+import heapq
+import math
 import random
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from .schedules import Timing
-from .steps import HEAL, PRIMITIVES, Repertoire, Steps, has_race, list_extensions
+from .steps import (
+    HEAL,
+    PRIMITIVES,
+    TAKEOVER,
+    Repertoire,
+    Step,
+    Steps,
+    can_take_over,
+    has_race,
+    is_finished,
+    is_interruption,
+    list_extensions,
+)
 
 MAX_STEPS = 6
 PARENTS = 12
@@ -16,12 +30,20 @@ FIRST_TARGETS = {"follower": 0.5}
 LATER_TARGETS = {"previous": 1.0, "healed": 0.5}
 OTHER_TARGET = 0.3
 """Most published failures involve the leader, and need faults at only one node. These weights say so."""
-PRIMITIVE_WEIGHTS = {"power": 3.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
+PRIMITIVE_WEIGHTS = {"power": 3.0, "wipe": 2.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
 """A power loss includes a kill, and a shutdown is its mildest form."""
 APART = 0.3
 SECOND_STEP, LATER_STEP = 0.6, 0.3
 """The factors by which further steps lower the weight of a sequence."""
+TAKEOVER_WEIGHTS = {True: 3.0, False: 0.3}
+"""The weight of a takeover, by whether a node has lost data. Only then can a whole majority lack a write."""
+FATIGUE, TAKEOVER_FATIGUE = 0.5, 1.0
+"""The exponent with which the uses of a later step lower its weight. Otherwise the likeliest step would follow
+every first step before any other had its turn. Takeovers hardly depend on how a node fell behind.
+"""
 
+_Move = tuple[str, str, bool]
+"""A later step without its target: its name, its action, and whether it interrupts the step before it."""
 _Key = tuple[bool, Steps]
 """Whether the cluster had a single node, and a sequence."""
 
@@ -61,14 +83,29 @@ class Frontier:
             steps: boost * rng.uniform(0.8, 1.25) / timing.estimate_s(steps) ** 0.5
             for steps, boost in self._list_candidates(repertoire).items()
         }
-        gains = {steps: _compute_gain(steps, tries) for steps in factors}
+        terms = {steps: list(_list_terms(steps)) for steps in factors}
+        uses: Counter[_Move | None] = Counter()
+        for steps, count in tries.items():
+            uses[_get_move(steps)] += count
+
+        def compute_gain(steps: Steps) -> float:
+            return factors[steps] * sum(
+                weight / (1 + tries[prefix]) ** exponent / _compute_fatigue(move, uses[move])
+                for prefix, weight, exponent, move in terms[steps]
+            )
+
         chosen: list[Steps] = []
-        while gains and seconds > 0:
-            best = max(gains, key=lambda steps: gains[steps] * factors[steps])
+        # Gains only fall, so a candidate whose gain is current and the highest in the heap is the best.
+        heap = sorted((-compute_gain(steps), steps) for steps in factors)
+        while heap and seconds > 0:
+            negative_gain, best = heap[0]
+            if (gain := compute_gain(best)) < -negative_gain:
+                heapq.heapreplace(heap, (-gain, best))
+                continue
             chosen.append(best)
             seconds -= timing.estimate_s(best)
             tries.update(_list_prefixes(best))
-            gains |= {steps: _compute_gain(steps, tries) for steps in gains if steps[0] == best[0]}
+            uses.update(map(_get_move, _list_prefixes(best)))
         return chosen
 
     def _list_candidates(self, repertoire: Repertoire) -> dict[Steps, float]:
@@ -83,15 +120,16 @@ class Frontier:
             for (single, steps), features in self._features.items()
             if single == (repertoire.nodes == 1)
             and steps[:1] in singles
-            and all(
-                (step.name, step.action) in supported for step in steps if step.name != HEAL and step.target
-            )
+            and all((step.name, step.action) in supported for step in steps if step.name in PRIMITIVES)
         }
         rare = sorted(rarities, key=lambda steps: -rarities[steps])[:PARENTS]
         candidates = dict.fromkeys(singles, 1.0)
         for parent in (*singles, *rare):
             rarity = rarities[parent] / rarities[rare[0]] if parent in rare and rarities[parent] else 0.0
             candidates |= dict.fromkeys(list_extensions(parent, repertoire), 1 + rarity / 2)
+        for steps, factor in list(candidates.items()):
+            if not is_finished(steps) and can_take_over(steps, repertoire):
+                candidates[(*steps, Step(TAKEOVER))] = factor
         return candidates
 
 
@@ -109,16 +147,40 @@ def _weigh_last_step(steps: Steps) -> float:
     return weight * LATER_TARGETS.get(step.target, OTHER_TARGET)
 
 
-def _compute_gain(steps: Steps, tries: Counter[Steps]) -> float:
-    """Return the value of trying a sequence, which also tries each of its beginnings."""
-    gain, weight, depth = 0.0, 1.0, SECOND_STEP
+def _list_terms(steps: Steps) -> Iterator[tuple[Steps, float, float, _Move | None]]:
+    """Yield each beginning of a sequence, which is tried along with it, with its weight, the exponent with which
+    repetition lowers that weight, and its last move.
+    """
+    weight, depth = 1.0, SECOND_STEP
     for prefix in _list_prefixes(steps):
+        if prefix[-1].name == TAKEOVER:
+            yield prefix, TAKEOVER_WEIGHTS[bool(_find_loss(prefix))], 2.5, _get_move(prefix)
+            return
         weight *= _weigh_last_step(prefix)
         if prefix[-1].name != HEAL:
             # A race turns out differently each time, so its repetition is worth more than that of other steps.
-            gain += weight / (1 + tries[prefix]) ** (1.3 if has_race(prefix[-2:]) else 2.5)
+            yield prefix, weight, 1.3 if has_race(prefix[-2:]) else 2.5, _get_move(prefix)
             weight, depth = min(weight, 1.0) * depth, LATER_STEP
-    return gain
+
+
+def _get_move(steps: Steps) -> _Move | None:
+    if len(steps) == 1:
+        return None
+    if steps[-1].name == TAKEOVER:
+        return TAKEOVER, _find_loss(steps), False
+    return steps[-1].name, steps[-1].action, is_interruption(*steps[-2:])
+
+
+def _compute_fatigue(move: _Move | None, uses: int) -> float:
+    if move is None:
+        return 1.0
+    return math.pow(1 + uses, TAKEOVER_FATIGUE if move[0] == TAKEOVER else FATIGUE)
+
+
+def _find_loss(steps: Steps) -> str:
+    """Return the primitive with which a node lost data after another one had fallen behind, if there is one."""
+    names = (step.name for step in steps[1:] if step.name in PRIMITIVES and PRIMITIVES[step.name].forgets)
+    return next(names, "")
 
 
 def _list_prefixes(steps: Steps) -> list[Steps]:

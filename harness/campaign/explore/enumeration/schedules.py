@@ -14,6 +14,7 @@ from ....faults.actions import draw_log_uniform
 from .steps import (
     HEAL,
     PRIMITIVES,
+    TAKEOVER,
     WRITE,
     Repertoire,
     Step,
@@ -31,6 +32,8 @@ BURST_S = 5
 RAMP_STEPS = 7
 RAMP_FAILOVERS = 2
 """Latency grows to this multiple of the failover time, in steps that are too small to look like a failure."""
+TAKEOVER_FAILOVERS = 3
+"""Nodes that have restarted or lost data may need several elections."""
 INTERRUPTION_MS = (5, 500)
 """The range of the time after which a crash interrupts an activity of unknown length."""
 
@@ -52,6 +55,7 @@ class Timing(NamedTuple):
                 failovers = 2.5 if primitive.kind == "slow" else 1 if primitive.disables else 0.3
                 total_ms += failovers * self.failover_ms + primitive.restarts * self.restart_ms
             total_ms += 1000 * BURST_S * (step.name == WRITE)
+            total_ms += (2 * self.failover_ms + self.restart_ms) * (step.name == TAKEOVER)
         return total_ms / 1000
 
 
@@ -94,6 +98,8 @@ class _Builder:
                 self.now_ms += GAP_MS
                 count = max(WRITES, int(min(self._timing.rate, 2_000) * BURST_S / 2))
                 self._pending.append(Condition("writes", "", count, "", 2_000 * BURST_S, "continue"))
+            elif step.name == TAKEOVER:
+                self._add_takeover(position)
             else:
                 self._add_primitive(step, position)
                 self._wait_for_effect(done, steps[position + 1 :])
@@ -102,7 +108,7 @@ class _Builder:
 
     def _add_primitive(self, step: Step, position: int) -> None:
         primitive, first = PRIMITIVES[step.name], len(self.faults)
-        if step.name == "power" and not self._repertoire.is_durable:
+        if primitive.forgets and not (step.name == "power" and self._repertoire.is_durable):
             self._pending.append(Condition("restored", timeout_ms=self._timing.recovery_ms))
         params = dict(primitive.params) | ({"action": step.action} if step.action else {})
         if primitive.kind == "slow":
@@ -114,6 +120,17 @@ class _Builder:
             self._add_fault(primitive.kind, self._select(step.target), params)
         if primitive.lasts:
             self._active[position] = range(first, len(self.faults))
+
+    def _add_takeover(self, position: int) -> None:
+        """Make clients depend on what the repaired nodes know. If that is too little, they must stay unavailable."""
+        self._active[position] = range(len(self.faults), len(self.faults) + 1)
+        # A kill would be one more unclean shutdown, of which some systems tolerate only a few.
+        self._add_fault("pause", "+".join(self._repertoire.replicas) + "-faulty", {})
+        self.now_ms += GAP_MS
+        self._heal_except([position])
+        self.now_ms += GAP_MS
+        restarts = self._timing.restart_ms / self._timing.failover_ms
+        self._pending.append(self._expect("writes", TAKEOVER_FAILOVERS + restarts, count=WRITES))
 
     def _wait_for_repair(self, done: Steps, rest: Steps) -> None:
         recovery = 2 + 2 * self._timing.restart_ms / self._timing.failover_ms

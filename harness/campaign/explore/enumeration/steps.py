@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-HEAL, WRITE, ADMIN = "heal", "write", "admin"
+HEAL, WRITE, ADMIN, TAKEOVER = "heal", "write", "admin", "takeover"
 NEWEST = "newest"
 """The target with which `heal` repairs the node that was hit last, instead of first."""
 
@@ -26,6 +26,8 @@ class Primitive(NamedTuple):
     """True if the node's process does nothing until the step is healed."""
     lasts: bool = True
     """False if there is nothing to heal."""
+    forgets: bool = False
+    """True if the node loses data."""
 
     @property
     def restarts(self) -> bool:
@@ -40,7 +42,8 @@ PRIMITIVES: Mapping[str, Primitive] = {
     "isolate": _cut("both", "isolate {} from the other nodes"),
     "cut-peers": Primitive("partition", "cut {} off from the nodes of its role", {"shape": "peers"}, True),
     "kill": Primitive("kill", "kill {}", disables=True, stops=True),
-    "power": Primitive("power", "cut the power of {}", disables=True, stops=True),
+    "power": Primitive("power", "cut the power of {}", disables=True, stops=True, forgets=True),
+    "wipe": Primitive("wipe", "erase the disk of {}", disables=True, stops=True, forgets=True),
     "pause": Primitive("pause", "pause {}", disables=True, stops=True),
     "cut-out": _cut("out", "drop the messages from {} to the other nodes"),
     "cut-in": _cut("in", "drop the messages from the other nodes to {}"),
@@ -65,7 +68,9 @@ TARGETS: Mapping[str, str] = {
 
 
 class Step(NamedTuple):
-    """A primitive at a target, `heal`, which undoes the faults of one node, or `write`, a burst of writes."""
+    """A primitive at a target, `heal`, which undoes the faults of one node, `write`, a burst of writes, or
+    `takeover`, which ends a sequence by letting the nodes that were hit serve without the others.
+    """
 
     name: str
     target: str = ""
@@ -77,6 +82,8 @@ class Step(NamedTuple):
             return f"repair the node that was hit {'last' if self.target == NEWEST else 'first'}"
         if self.name == WRITE:
             return "wait for many writes"
+        if self.name == TAKEOVER:
+            return "pause the healthy nodes, and repair the others"
         return PRIMITIVES[self.name].text.format(TARGETS[self.target], action=self.action)
 
 
@@ -93,6 +100,8 @@ class Repertoire(NamedTuple):
     """The partition or group whose leader is targeted, or None if the system reports no leaders."""
     is_durable: bool = False
     """True if the cluster must survive any number of power losses."""
+    replicas: tuple[str, ...] = ()
+    """The nodes that a takeover may pause. If there are none, no sequence has one."""
 
 
 def group_active(steps: Steps) -> list[list[int]]:
@@ -105,7 +114,7 @@ def group_active(steps: Steps) -> list[list[int]]:
         if step.name == HEAL:
             groups = groups[:-1] if step.target == NEWEST else groups[1:]
             latest = []
-        elif step.name != WRITE:
+        elif step.name in PRIMITIVES:
             latest = latest if step.target == "previous" else []
             if PRIMITIVES[step.name].lasts:
                 groups += [] if latest else [latest]
@@ -122,7 +131,20 @@ def has_majority(steps: Steps, nodes: int) -> bool:
 
 
 def list_heals(steps: Steps) -> list[Step]:
-    return [Step(HEAL), Step(HEAL, NEWEST)][: len(group_active(steps))]
+    return [] if is_finished(steps) else [Step(HEAL), Step(HEAL, NEWEST)][: len(group_active(steps))]
+
+
+def is_finished(steps: Steps) -> bool:
+    return bool(steps) and steps[-1].name == TAKEOVER
+
+
+def can_take_over(steps: Steps, repertoire: Repertoire) -> bool:
+    """Return True if the disabled nodes can form a majority without the healthy ones."""
+    groups = group_active(steps)
+    spares_a_node = len(groups) < repertoire.nodes and all(
+        steps[group[0]].target != "all" for group in groups
+    )
+    return bool(repertoire.replicas) and spares_a_node and not has_majority(steps, repertoire.nodes)
 
 
 def list_extensions(steps: Steps, repertoire: Repertoire) -> list[Steps]:
@@ -135,8 +157,12 @@ def list_extensions(steps: Steps, repertoire: Repertoire) -> list[Steps]:
 
 
 def list_next_steps(steps: Steps, repertoire: Repertoire) -> Iterator[Step]:
-    """Yield the primitives, with their targets, and the burst that can follow `steps`."""
+    """Yield the primitives, with their targets, and the burst or takeover that can follow `steps`."""
+    if is_finished(steps):
+        return
     groups = group_active(steps)
+    if can_take_over(steps, repertoire):
+        yield Step(TAKEOVER)
     if groups and steps[-1].name in PRIMITIVES and has_majority(steps, repertoire.nodes):
         yield Step(WRITE)
     last = next((step for step in reversed(steps) if step.name != WRITE), None)
@@ -174,8 +200,9 @@ def _list_targets(steps: Steps, last: Step | None, repertoire: Repertoire) -> It
 def _is_useful(step: Step, target: str, last: Step | None, steps: Steps, repertoire: Repertoire) -> bool:
     """Return False for a step that would change nothing, or that the system need not survive."""
     primitive = PRIMITIVES[step.name]
-    is_second_loss = target == "all" or any(each.name == "power" for each in steps)
-    if step.name == "power" and is_second_loss and not repertoire.is_durable:
+    losses = {each.name for each in steps if each.name in PRIMITIVES and PRIMITIVES[each.name].forgets}
+    is_harmless = repertoire.is_durable and losses | {step.name} == {"power"}
+    if primitive.forgets and (losses or target == "all") and not is_harmless:
         return False
     if target == "all" and repertoire.nodes > 1:
         return primitive.restarts

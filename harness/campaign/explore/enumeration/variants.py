@@ -21,7 +21,7 @@ from ....clusters.disk_images.image import check_disk_image_support
 from ....run.disk_images import needs_disk_images
 from ....run.nemesis_selection import parse_nemesis_names
 from ....run.plan import Plan, resolve_plan
-from ..branching.variants import list_costs
+from ..branching.variants import choose_probabilities, list_costs
 from .schedules import Timing, build_batch
 from .steps import ADMIN, PRIMITIVES, Repertoire, Step
 
@@ -76,7 +76,7 @@ class Variants:
             changes = {"nodes": value} if name == "--nodes" else {"settings": spec.settings | {name: value}}
             spec, before = self._change_if_safe(spec, **changes), spec
             unproven += [choice] if is_new and spec is not before else []
-        return spec, unproven
+        return msgspec.structs.replace(spec, settings=spec.settings | choose_probabilities(spec)), unproven
 
     def _draw_choices(self, number: int, rng: random.Random) -> Iterator[Choice]:
         if self._varies_nodes and (size := SIZES[number % len(SIZES)]) != self._spec.nodes:
@@ -140,12 +140,14 @@ def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
         and (is_explicit or _is_safe(plan, name))
         for action in (sorted(plan.system.admin_actions) if name == ADMIN else [""])
     ]
-    return empty._replace(primitives=tuple(steps))
+    founders = plan.topology.founders
+    replicas = tuple(node.name for node in founders if node.role == founders[0].role)
+    return empty._replace(primitives=tuple(steps), replicas=replicas if Step("pause") in steps else ())
 
 
 def _is_supported(plan: Plan, repertoire: Repertoire, name: str) -> bool:
     kind, founders = PRIMITIVES[name].kind, plan.topology.founders
-    if len(founders) == 1 and kind in ("partition", "slow", "hand-over"):
+    if len(founders) == 1 and kind in ("partition", "slow", "hand-over", "wipe"):
         return False
     if name == "cut-peers" and len({node.role for node in founders}) == 1:
         return False  # the same as `isolate`
@@ -166,6 +168,8 @@ def _is_safe(plan: Plan, name: str) -> bool:
     """Return False for a step that the cluster need not survive. The power loss of one node of several is always
     tried, because that is what replicas are for. A setting that permits the loss is named in the finding.
     """
+    if name == "wipe":
+        return plan.system.survives_disk_loss and _permits_no_more(plan, Strain(without_disk=1))
     return name != "clock" or _permits_no_more(plan, Strain(clocks_moved=True))
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 
 from .schedules import Timing
-from .steps import HEAL, PRIMITIVES, WRITE, Repertoire, Steps, has_majority, list_heals, list_next_steps
+from .steps import HEAL, PRIMITIVES, Repertoire, Steps, has_majority, list_heals, list_next_steps
 
 LENGTH = 16
 HEAL_CHANCE = 0.4
@@ -46,7 +46,7 @@ def _draw_walk(repertoire: Repertoire, rng: random.Random) -> Steps:
     steps: Steps = ()
     while len(steps) < LENGTH:
         heals = list_heals(steps)
-        choices = [step for step in list_next_steps(steps, repertoire) if step.name != WRITE]
+        choices = [step for step in list_next_steps(steps, repertoire) if step.name in PRIMITIVES]
         chance = HEAL_CHANCE if has_majority(steps, repertoire.nodes) else HEAL_CHANCE_WITHOUT_MAJORITY
         if heals and (not choices or rng.random() < chance):
             steps += (rng.choice(heals),)
