@@ -29,9 +29,11 @@ GAP_MS = 100
 WRITES = 12
 """The writes that must be acknowledged after each step, so that the replicas differ."""
 BURST_S = 5
-RAMP_STEPS = 7
-RAMP_FAILOVERS = 2
-"""Latency grows to this multiple of the failover time, in steps that are too small to look like a failure."""
+RAMP_STEPS = 10
+RAMP_FAILOVERS = 3
+"""Latency grows to this multiple of the failover time, in steps that are too small to look like a failure. Old
+messages then keep arriving for some time after a new leader has begun to work.
+"""
 TAKEOVER_FAILOVERS = 3
 """Nodes that have restarted or lost data may need several elections."""
 INTERRUPTION_MS = (5, 500)
@@ -52,7 +54,9 @@ class Timing(NamedTuple):
         for step, following in pairwise((*steps, Step(HEAL))):
             if step.name in PRIMITIVES and not is_interruption(step, following):
                 primitive = PRIMITIVES[step.name]
-                failovers = 2.5 if primitive.kind == "slow" else 1 if primitive.disables else 0.3
+                failovers = (
+                    RAMP_FAILOVERS + 1 if primitive.kind == "slow" else 1 if primitive.disables else 0.3
+                )
                 total_ms += failovers * self.failover_ms + primitive.restarts * self.restart_ms
             total_ms += 1000 * BURST_S * (step.name == WRITE)
             total_ms += (2 * self.failover_ms + self.restart_ms) * (step.name == TAKEOVER)
@@ -152,7 +156,11 @@ class _Builder:
             return
         # A node that is running, but cannot make progress, reacts only after its timeouts have expired.
         is_stuck = primitive.disables and not primitive.restarts
-        self.now_ms += self._timing.failover_ms if is_stuck else GAP_MS
+        # A node whose messages are delayed notices even later.
+        is_delayed = step.target == "previous" and done[-2].name in ("slow-in", "slow-out")
+        self.now_ms += (
+            self._timing.failover_ms * (RAMP_FAILOVERS if is_delayed else 1) if is_stuck else GAP_MS
+        )
         if replaces_leader(step) and has_majority(done, self._repertoire.nodes):
             self._pending.append(self._expect("leader-changed", 0.5 if is_stuck else 2))
         self._expect_writes(done, 1 if is_stuck else 1.5)

@@ -37,7 +37,7 @@ OVERHEAD_FACTOR = 4
 WALK_INTERVAL = 5
 """Every fifth run takes long walks. The sizes of the clusters repeat so that these have five nodes."""
 MAX_OVERTIME_MS = 900_000
-REDUCTION_S = 300
+REDUCTION_S = 180
 """The time after which the reduction of a finding on a real cluster stops."""
 
 
