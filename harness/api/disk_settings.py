@@ -29,9 +29,10 @@ DISK_IMAGE_MOUNT = Setting(
     name="disk.image.mount",
     default="strict",
     doc="How the ext4 images are mounted. strict (commit=600,noauto_da_alloc) keeps little that was not fsynced. "
-    "defaults commits the journal every 5 seconds and protects a file that is replaced by a rename",
+    "defaults commits the journal every 5 seconds and protects a file that is replaced by a rename. "
+    "dirsync also makes each change to a directory durable at once",
     scope="harness",
-    choices=("strict", "defaults"),
+    choices=("strict", "defaults", "dirsync"),
 )
 CORRUPTION_FILES = Setting(
     name="corruption.files",

@@ -51,7 +51,11 @@ def describe_strict_power_loss(
     config: Mapping[str, Any], history: History, anomalies: Sequence[Anomaly]
 ) -> Iterator[str]:
     """Yield a note if anomalies followed a power loss that ext4's default mount options might have survived."""
-    if not anomalies or not config.get(DISK_IMAGE.name) or config.get(DISK_IMAGE_MOUNT.name) == "defaults":
+    if (
+        not anomalies
+        or not config.get(DISK_IMAGE.name)
+        or config.get(DISK_IMAGE_MOUNT.name, "strict") != "strict"
+    ):
         return
     faults = (op.value for op in history if op.process == NEMESIS and op.f == "power")
     files = [file for fault in faults for file in fault.get("files", ())]

@@ -76,6 +76,7 @@ class SingleFileSystem(ExternalSystem):
         self.changes = list_supported_changes(self.adapter)
         self.exits_when_removed = self.adapter.get("exits_when_removed") is True
         self.syncs_writes = self.adapter.get("syncs_writes") is True
+        self.survives_disk_loss = self.adapter.get("survives_disk_loss") is True
         self.reports_leaders = callable(self.adapter.get("role"))
         self.admin_actions = describe_admin_actions(self.adapter)
         self.settings = (*self.adapter.settings, READY, self.adapter.failover_duration_setting)

@@ -32,6 +32,11 @@ DEFAULT_MOUNT_OPTIONS = "loop,nodev,nosuid,noatime,noinit_itable"
 """Options that leave ext4's durability at its defaults."""
 MOUNT_OPTIONS = f"{DEFAULT_MOUNT_OPTIONS},commit=600,noauto_da_alloc"
 """`commit` and `noauto_da_alloc` stop ext4 from flushing data that the program did not ask it to flush."""
+OPTIONS_BY_NAME = {
+    "strict": MOUNT_OPTIONS,
+    "defaults": DEFAULT_MOUNT_OPTIONS,
+    "dirsync": f"{DEFAULT_MOUNT_OPTIONS},dirsync",
+}
 TOOLS = {"mkfs.ext4": "e2fsprogs", "mount": "mount", "umount": "mount"}
 """Maps each required executable to its Debian package."""
 RELEASE_TIMEOUT_S, POLL_S = 20.0, 0.02
@@ -55,8 +60,8 @@ class DiskImage:
     def __init__(self, directory: Path, run: str) -> None:
         self.path = directory / format_image_name(run)
         self.mount_point = directory / MOUNT_POINT
-        self.is_strict = True
-        """False to mount the image with ext4's default durability."""
+        self.durability = "strict"
+        """The value of `disk.image.mount`."""
 
     def create(self, size_mb: int) -> None:
         """Create, format and mount the image. Raises `UserError`, and leaves nothing behind, on failure."""
@@ -96,7 +101,7 @@ class DiskImage:
 
     def _mount(self) -> None:
         self.mount_point.mkdir()
-        options = MOUNT_OPTIONS if self.is_strict else DEFAULT_MOUNT_OPTIONS
+        options = OPTIONS_BY_NAME[self.durability]
         run_tool("mount", "-t", "ext4", "-o", options, str(self.path), str(self.mount_point))
 
     def flush(self) -> None:

@@ -51,7 +51,7 @@ class ImageDisk(Disk):
 
     async def create(self, config: Mapping[str, Any]) -> None:
         """Create and mount the image. Raises `UserError` on failure."""
-        self.image.is_strict = config.get(DISK_IMAGE_MOUNT.name, DISK_IMAGE_MOUNT.default) == "strict"
+        self.image.durability = config.get(DISK_IMAGE_MOUNT.name, DISK_IMAGE_MOUNT.default)
         await self._run_in_thread(
             lambda: self.image.create(int(config.get(DISK_IMAGE_MB.name, DISK_IMAGE_MB.default)))
         )
@@ -103,7 +103,7 @@ class ImageDisk(Disk):
         after = fingerprint_files(self.data, changed)
         lost = count_lost_bytes(before, after)
         ages_s = {name: cut_s - present[name].st_ctime for name in lost}
-        strict = find_strict_losses(ages_s, after, self._durable) if self.image.is_strict else []
+        strict = find_strict_losses(ages_s, after, self._durable) if self.image.durability == "strict" else []
         self._remember_durable_files()
         files = [
             {"node": self._node, "file": name, "bytes": count} | ({"strict": True} if name in strict else {})

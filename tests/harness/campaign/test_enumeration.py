@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+from collections import Counter
 from itertools import pairwise
 
 import pytest
@@ -24,7 +25,7 @@ from chaos_harness.harness.campaign.explore.enumeration.steps import (
     list_heals,
     list_next_steps,
 )
-from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, find_repertoire
+from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, _is_safe, find_repertoire
 from chaos_harness.harness.campaign.explore.enumeration.walks import draw_walks
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.cli.exploration import format_verdict
@@ -170,7 +171,8 @@ def test_reduction_keeps_what_an_earlier_sequence_left_behind():
 @pytest.mark.parametrize(
     ("steps", "hits", "avoided"),
     [
-        ((ISOLATE, KILL), 2, {"kill", "power"}),
+        ((ISOLATE, KILL), 2, {"kill", "power", "wipe"}),
+        ((Step("power", "leader"), PAUSE), 0, {"power"}),
         ((KILL, ISOLATE), 3, {"isolate", "cut-peers", "cut-in", "cut-out"}),
         ((ISOLATE, KILL), 1, set()),
         ((), 3, set()),
@@ -243,3 +245,52 @@ def test_system_with_one_server_has_no_followers():
 def test_verdict_counts_inconclusive_runs():
     exploration = Exploration(strategy="enumerate", runs=5, sequences=20, unknown=1)
     assert "5 runs (0 s), of which 1 was inconclusive;" in format_verdict(exploration)
+
+
+REPLICATED = REPERTOIRE._replace(replicas=("b1", "b2", "b3"))
+STALE_MAJORITY = (Step("kill", "follower"), Step("wipe", "leader"), Step("takeover"))
+
+
+@pytest.mark.parametrize(
+    ("steps", "nodes", "expected"),
+    [
+        (STALE_MAJORITY[:2], 3, True),
+        (STALE_MAJORITY[:2], 5, False),
+        (STALE_MAJORITY, 3, False),
+        ((ISOLATE, KILL), 3, False),
+        ((Step("kill", "all"),), 3, False),
+    ],
+)
+def test_takeover_needs_a_disabled_majority_and_a_healthy_node(steps, nodes, expected):
+    assert (Step("takeover") in list_next_steps(steps, REPLICATED._replace(nodes=nodes))) == expected
+
+
+def test_takeover_withholds_the_healthy_nodes_until_writes_succeed():
+    kill, wipe, pause = build_batch([STALE_MAJORITY], REPLICATED, TIMING, 0).schedule.faults
+    assert (pause.kind, pause.selector) == ("pause", "b1+b2+b3-faulty")
+    for fault in (kill, wipe):
+        assert pause.at_ms < fault.at_ms + fault.duration_ms < pause.at_ms + pause.duration_ms
+    assert [(each.condition, each.otherwise) for each in pause.end_conditions] == [("writes", "continue")]
+
+
+def test_erased_disk_is_the_only_loss_of_its_sequence():
+    durable = REPLICATED._replace(is_durable=True)
+    assert (Step("wipe", "all"),) not in list_extensions((), durable)
+    for first, excluded in (("wipe", {"wipe", "power"}), ("power", {"wipe"})):
+        assert not excluded & {steps[-1].name for steps in list_extensions((Step(first, "leader"),), durable)}
+
+
+@pytest.mark.parametrize(
+    ("system", "workload", "expected"), [("nats", "log", True), ("etcd", "register", False)]
+)
+def test_disks_are_erased_only_if_the_system_must_survive_it(system, workload, expected):
+    plan = resolve_plan(Spec(system=system, workload=workload, backend="local"))
+    assert _is_safe(plan, "wipe") == expected
+
+
+def test_no_step_dominates_the_first_sequences():
+    tried = Frontier().choose(REPLICATED._replace(is_durable=True), TIMING, 900, random.Random(0))
+    last_steps = Counter(steps[-1].name for steps in tried)
+    assert len(last_steps) > 8
+    assert "takeover" in last_steps
+    assert max(last_steps.values()) < len(tried) / 3

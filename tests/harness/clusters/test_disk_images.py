@@ -221,6 +221,22 @@ def test_replacement_by_rename(tmp_path, mount, content):
     assert ("only the strict power-loss model damages n1:state" in "".join(notes)) == (mount == "strict")
 
 
+@pytest.mark.real
+@pytest.mark.usefixtures("mountable")
+@pytest.mark.parametrize(("mount", "name"), [("strict", "old"), ("dirsync", "new")])
+def test_rename_without_fsync(tmp_path, mount, name):
+    disk = ImageDisk("n1", tmp_path.resolve(), new_run_id())
+    asyncio.run(disk.create({"disk.image.mb": 16, "disk.image.mount": mount}))
+    try:
+        (disk.data / "old").write_bytes(b"data")
+        asyncio.run(disk.flush())
+        (disk.data / "old").rename(disk.data / "new")
+        asyncio.run(disk.cut_power())
+        assert (disk.data / name).read_bytes() == b"data"
+    finally:
+        disk.close()
+
+
 def test_old_write_is_a_strict_loss():
     assert find_strict_losses({"old": 41.0, "recent": 3.0}, {}, ()) == ["old"]
 

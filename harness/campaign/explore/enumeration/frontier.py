@@ -17,6 +17,7 @@ from .steps import (
     Step,
     Steps,
     can_take_over,
+    group_active,
     has_race,
     is_finished,
     is_interruption,
@@ -179,8 +180,13 @@ def _compute_fatigue(move: _Move | None, uses: int) -> float:
 
 def _find_loss(steps: Steps) -> str:
     """Return the primitive with which a node lost data after another one had fallen behind, if there is one."""
-    names = (step.name for step in steps[1:] if step.name in PRIMITIVES and PRIMITIVES[step.name].forgets)
-    return next(names, "")
+    groups = [[steps[position].name for position in group] for group in group_active(steps)]
+    for number, names in enumerate(groups):
+        if any(PRIMITIVES[name].misses_writes for name in names):
+            return next(
+                (name for later in groups[number + 1 :] for name in later if PRIMITIVES[name].forgets), ""
+            )
+    return ""
 
 
 def _list_prefixes(steps: Steps) -> list[Steps]:

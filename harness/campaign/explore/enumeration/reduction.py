@@ -17,7 +17,7 @@ REPEATS, RACE_REPEATS = 4, 12
 CONFIRMATIONS = 3
 MAX_SUSPECTS = 2
 MAX_RUNS = 20
-CRASHES = ("stop", "kill", "power")
+CRASHES = ("stop", "kill", "power", "wipe")
 """Each of these fault kinds does what the ones before it do, and more."""
 
 
@@ -76,15 +76,16 @@ def reduce_batch(
 
 def list_avoided(reduced: Reduced) -> list[str]:
     """Return the primitives without which a finding should not recur: its last one, and those of the same sort.
-    An anomaly in a run without them is then another finding, even if it has the same name. Return none if
-    the steps showed the anomaly too rarely to be taken for its cause.
+    An anomaly in a run without them is then another finding, even if it has the same name. If the steps showed
+    the anomaly too rarely to be taken for its cause, return those that lose data, as the likeliest one.
     """
     steps = [
         PRIMITIVES[step.name] for steps in reduced.sequences for step in steps if step.name in PRIMITIVES
     ]
     if reduced.hits < 2 or not steps or len(reduced.sequences) > 2:
-        return []
-    kinds = CRASHES[CRASHES.index(steps[-1].kind) :] if steps[-1].kind in CRASHES else (steps[-1].kind,)
+        kinds = tuple(step.kind for step in steps if step.forgets)
+    else:
+        kinds = CRASHES[CRASHES.index(steps[-1].kind) :] if steps[-1].kind in CRASHES else (steps[-1].kind,)
     return [name for name, primitive in PRIMITIVES.items() if primitive.kind in kinds]
 
 

@@ -33,6 +33,11 @@ class Primitive(NamedTuple):
     def restarts(self) -> bool:
         return self.stops and self.kind != "pause"
 
+    @property
+    def misses_writes(self) -> bool:
+        """True if the node falls behind. One whose own messages are dropped still receives those of others."""
+        return self.disables and self.params.get("direction") != "out"
+
 
 def _cut(direction: str, text: str) -> Primitive:
     return Primitive("partition", text, {"shape": "isolate", "direction": direction}, disables=True)

@@ -11,7 +11,8 @@ import random
 from .schedules import Timing
 from .steps import HEAL, PRIMITIVES, Repertoire, Steps, has_majority, list_heals, list_next_steps
 
-LENGTH = 16
+LENGTH, MIN_LENGTH = 16, 8
+"""On a slow system, a walk ends after `MIN_LENGTH` steps or more, once it fills its run."""
 HEAL_CHANCE = 0.4
 HEAL_CHANCE_WITHOUT_MAJORITY = 0.9
 """A cluster without a majority accepts no writes, so further faults would mostly waste time."""
@@ -28,9 +29,8 @@ TARGET_WEIGHTS = {
 def draw_walks(repertoire: Repertoire, timing: Timing, seconds: float, rng: random.Random) -> list[Steps]:
     """Return walks that together take about `seconds`."""
     walks: list[Steps] = []
-    while seconds > 0:
-        walks.append(_draw_walk(_draw_swarm(repertoire, rng), rng))
-        seconds -= timing.estimate_s(walks[-1])
+    while sum(map(timing.estimate_s, walks)) < seconds:
+        walks.append(_draw_walk(_draw_swarm(repertoire, rng), timing, seconds, rng))
     return walks
 
 
@@ -42,9 +42,9 @@ def _draw_swarm(repertoire: Repertoire, rng: random.Random) -> Repertoire:
     return repertoire._replace(primitives=tuple(dict.fromkeys((rng.choice(disabling), *others))))
 
 
-def _draw_walk(repertoire: Repertoire, rng: random.Random) -> Steps:
+def _draw_walk(repertoire: Repertoire, timing: Timing, seconds: float, rng: random.Random) -> Steps:
     steps: Steps = ()
-    while len(steps) < LENGTH:
+    while len(steps) < (LENGTH if timing.estimate_s(steps) < seconds else MIN_LENGTH):
         heals = list_heals(steps)
         choices = [step for step in list_next_steps(steps, repertoire) if step.name in PRIMITIVES]
         chance = HEAL_CHANCE if has_majority(steps, repertoire.nodes) else HEAL_CHANCE_WITHOUT_MAJORITY

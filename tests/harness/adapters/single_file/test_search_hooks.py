@@ -79,3 +79,8 @@ def test_clock_fault_is_verified_with_wall_clock(tmp_path):
 @pytest.mark.parametrize(("addition", "is_durable"), [("", False), ("syncs_writes = True", True)])
 def test_durability_is_declared(tmp_path, addition, is_durable):
     assert find_repertoire(resolve_plan(build_spec(tmp_path, addition)), "kill").is_durable == is_durable
+
+
+@pytest.mark.parametrize(("addition", "expected"), [("", False), ("survives_disk_loss = True", True)])
+def test_tolerance_of_disk_loss_is_declared(tmp_path, addition, expected):
+    assert resolve_plan(build_spec(tmp_path, addition)).system.survives_disk_loss == expected
