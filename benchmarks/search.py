@@ -118,6 +118,7 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
         on_stored=keep_finding,
+        reduces=False,  # only the time until the finding is measured
         observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(caused),
     )
     return next(iter(caused or stored), None), count_cpu_seconds(exploration)

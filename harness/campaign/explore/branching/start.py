@@ -43,6 +43,7 @@ def run_branching_search(
     journal: Path | None = None,
     observe: Callable[[Exploration], bool | None] = lambda exploration: None,
     on_stored: Callable[[Spec, RunLine], None] = lambda spec, run: None,
+    reduces: bool = True,
 ) -> Exploration:
     """Run a `BranchingSearch`, and store the runs that it keeps under `root`. `on_stored` receives each."""
     with ProcessPool(1) as pool, open_job_executor(executor, cores) as (jobs, parallelism):
@@ -56,6 +57,12 @@ def run_branching_search(
             return run
 
         search = BranchingSearch(
-            spec, budget, store_run, journal=journal, observe=observe, try_run=try_run, on_kept=on_stored
+            spec,
+            budget,
+            store_run,
+            journal=journal,
+            observe=observe,
+            try_run=try_run if reduces else None,
+            on_kept=on_stored,
         )
         return search.run(jobs, parallelism)
