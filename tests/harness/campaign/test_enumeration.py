@@ -155,6 +155,15 @@ def test_removed_step_passes_its_target_on():
     )
 
 
+@pytest.mark.parametrize(("seconds", "repeats"), [(3, 4), (30, 2), (300, 1)])
+def test_slow_sequences_are_repeated_less(seconds, repeats):
+    runs = []
+    reduction.reduce_batch(
+        [(ISOLATE,)], [0], lambda each: bool(runs.append(each)), estimate_s=lambda steps: seconds
+    )
+    assert runs[0] == ((ISOLATE,),) * repeats
+
+
 def test_anomaly_that_never_recurs_keeps_its_batch():
     batch = [(PAUSE,), (ISOLATE,)]
     assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (tuple(batch), 2, 0)

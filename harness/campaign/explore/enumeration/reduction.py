@@ -14,6 +14,8 @@ from .steps import HEAL, PRIMITIVES, Steps, group_active, has_race
 
 REPEATS, RACE_REPEATS = 4, 12
 """How often a run repeats a short sequence. It may need several attempts, and a start is expensive."""
+REPEATS_S = 60
+"""The estimated time that the repetitions may take, so that a slow system gets fewer."""
 CONFIRMATIONS = 3
 MAX_SUSPECTS = 2
 MAX_RUNS = 20
@@ -44,6 +46,7 @@ def reduce_batch(
     suspects: Sequence[int],
     shows_anomaly: Callable[[Sequence[Steps]], bool],
     has_time: Callable[[], bool] = lambda: True,
+    estimate_s: Callable[[Steps], float] = lambda steps: 0.0,
 ) -> Reduced:
     """Return the smallest part of a batch that shows an anomaly, within `MAX_RUNS` calls of `shows_anomaly`,
     which runs sequences on a fresh cluster. If nothing shows it again, return the whole batch without hits.
@@ -52,7 +55,8 @@ def reduce_batch(
     results: dict[tuple[Steps, ...], list[bool]] = {}
 
     def run(sequences: tuple[Steps, ...]) -> bool:
-        repeated = sequences * _count_repeats(sequences)
+        affordable = max(1, round(REPEATS_S / max(1, sum(map(estimate_s, sequences)))))
+        repeated = sequences * min(_count_repeats(sequences), affordable)
         results.setdefault(sequences, []).append(shows_anomaly(repeated))
         return results[sequences][-1]
 

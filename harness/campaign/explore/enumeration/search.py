@@ -253,7 +253,8 @@ class EnumeratingSearch:
         assert original.history is not None and original.result.phases is not None
         suspects = list_suspects(anomaly, original.history, times, original.result.phases.main_end_ns or 0)
         try:
-            reduced = reduce_batch(batch, suspects, shows_anomaly, has_time)
+            timing = get_timing(resolve_plan(variant), self._restart_ms)
+            reduced = reduce_batch(batch, suspects, shows_anomaly, has_time, timing.estimate_s)
         except (KeyboardInterrupt, UserError) as error:
             # Neither Ctrl-C nor a cluster that fails to start may lose the finding.
             self._exploration.interrupted |= isinstance(error, KeyboardInterrupt)
