@@ -33,6 +33,8 @@ OTHER_TARGET = 0.3
 """Most published failures involve the leader, and need faults at only one node. These weights say so."""
 PRIMITIVE_WEIGHTS = {"power": 3.0, "wipe": 2.0, "stop": 0.4, "clock": 0.5, HEAL: 0.8}
 """A power loss includes a kill, and a shutdown is its mildest form."""
+VOLATILE = 2.0
+"""The factor for a power loss if the servers do not fsync each write, so that it always destroys acknowledged data."""
 APART = 0.3
 SECOND_STEP, LATER_STEP = 0.6, 0.3
 """The factors by which further steps lower the weight of a sequence."""
@@ -84,7 +86,7 @@ class Frontier:
             steps: boost * rng.uniform(0.8, 1.25) / timing.estimate_s(steps) ** 0.5
             for steps, boost in self._list_candidates(repertoire).items()
         }
-        terms = {steps: list(_list_terms(steps)) for steps in factors}
+        terms = {steps: list(_list_terms(steps, repertoire)) for steps in factors}
         uses: Counter[_Move | None] = Counter()
         for steps, count in tries.items():
             uses[_get_move(steps)] += count
@@ -148,7 +150,7 @@ def _weigh_last_step(steps: Steps) -> float:
     return weight * LATER_TARGETS.get(step.target, OTHER_TARGET)
 
 
-def _list_terms(steps: Steps) -> Iterator[tuple[Steps, float, float, _Move | None]]:
+def _list_terms(steps: Steps, repertoire: Repertoire) -> Iterator[tuple[Steps, float, float, _Move | None]]:
     """Yield each beginning of a sequence, which is tried along with it, with its weight, the exponent with which
     repetition lowers that weight, and its last move.
     """
@@ -158,6 +160,7 @@ def _list_terms(steps: Steps) -> Iterator[tuple[Steps, float, float, _Move | Non
             yield prefix, TAKEOVER_WEIGHTS[bool(_find_loss(prefix))], 2.5, _get_move(prefix)
             return
         weight *= _weigh_last_step(prefix)
+        weight *= VOLATILE if prefix[-1].name == "power" and not repertoire.is_durable else 1
         if prefix[-1].name != HEAL:
             # A race turns out differently each time, so its repetition is worth more than that of other steps.
             yield prefix, weight, 1.3 if has_race(prefix[-2:]) else 2.5, _get_move(prefix)
