@@ -53,8 +53,9 @@ def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> 
 
 def draw_search_progress(progress: Progress, exploration: Exploration) -> None:
     reached = exploration.curve[-1].points if exploration.curve else 0
+    activity = f"reducing {exploration.reducing}" if exploration.reducing else "searching"
     progress.draw_progress_line(
-        f"searching: {exploration.runs} runs  {reached} {_get_coverage_unit(exploration)}  {len(exploration.found)} anomalies"
+        f"{activity}: {exploration.runs} runs  {reached} {_get_coverage_unit(exploration)}  {len(exploration.found)} anomalies"
     )
 
 

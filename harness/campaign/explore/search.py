@@ -79,6 +79,8 @@ class Exploration(msgspec.Struct, kw_only=True):
     sequence_seconds: float = 0.0
     reproductions: list[Reproduction] = msgspec.field(default_factory=list)
     """With `enumerate`, the steps and the hit rate of each anomaly in `found`."""
+    reducing: str = ""
+    """With `enumerate`, the anomaly that is being confirmed and reduced, before it is added to `found`."""
 
     @property
     def is_conclusive(self) -> bool:

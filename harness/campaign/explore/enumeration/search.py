@@ -64,7 +64,7 @@ class BatchRecord(msgspec.Struct, frozen=True):
 
 class EnumeratingSearch:
     """Searches for anomalies in variations of `spec` until the budget is spent, and stores under `root` the
-    smallest run that shows each. `observe` is called after each batch.
+    smallest run that shows each. `observe` is called before each batch and each reduction.
     """
 
     def __init__(
@@ -252,13 +252,16 @@ class EnumeratingSearch:
         deadline_s = self._budget.elapsed_seconds + REDUCTION_S
         assert original.history is not None and original.result.phases is not None
         suspects = list_suspects(anomaly, original.history, times, original.result.phases.main_end_ns or 0)
+        self._exploration.reducing = anomaly.name
         try:
+            self._observe(self._exploration)
             timing = get_timing(resolve_plan(variant), self._restart_ms)
             reduced = reduce_batch(batch, suspects, shows_anomaly, has_time, timing.estimate_s)
         except (KeyboardInterrupt, UserError) as error:
             # Neither Ctrl-C nor a cluster that fails to start may lose the finding.
             self._exploration.interrupted |= isinstance(error, KeyboardInterrupt)
             best, reduced = original, Reduced(tuple(batch), 0, 0)
+        self._exploration.reducing = ""
         steps = [[step.describe() for step in sequence] for sequence in reduced.sequences]
         reproduction = Reproduction(anomaly.name, steps, reduced.runs, reduced.hits)
         assert best.folder is not None
