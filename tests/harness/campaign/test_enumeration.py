@@ -303,3 +303,12 @@ def test_no_step_dominates_the_first_sequences():
     assert len(last_steps) > 8
     assert "takeover" in last_steps
     assert max(last_steps.values()) < len(tried) / 3
+
+
+@pytest.mark.long
+def test_anomalies_that_need_no_fault_are_reduced_once(tmp_path):
+    options = "--strategy enumerate --workload txn --set isolation.level=read_uncommitted --nemesis pause"
+    options += " --rate 20 --clients 3 --runs 2 --json --out"
+    result = CliRunner().invoke(chaos, ["explore", *options.split(), str(tmp_path)])
+    (reproduction,) = json.loads(result.stdout)["reproductions"]
+    assert not any(reproduction["sequences"])

@@ -60,6 +60,8 @@ class BatchRecord(msgspec.Struct, frozen=True):
     """How long the sequences that started were expected to take."""
     avoided: list[str] = []
     """The primitives that later runs leave out, because the run's finding needs them."""
+    ignored: list[str] = []
+    """The anomalies that the run's finding showed without any fault. They would recur in every run."""
 
 
 class EnumeratingSearch:
@@ -156,8 +158,9 @@ class EnumeratingSearch:
             overhead_s=result.sim_seconds - (end_ns - start_ns) / 1e9,
             situations=[name for name, count in result.situations.items() if count],
             unknown=(result.reason or "; ".join(result.remarks), str(folder)) if is_unknown else None,
-            found=[found for found, _ in confirmed],
-            avoided=[name for _, reduced in confirmed for name in list_avoided(reduced)],
+            found=[found for found, _, _ in confirmed],
+            avoided=[name for _, reduced, _ in confirmed for name in list_avoided(reduced)],
+            ignored=[name for _, reduced, names in confirmed if not any(reduced.sequences) for name in names],
             start_s=start_ns / 1e9,
             estimate_s=sum(map(timing.estimate_s, batch[: len(times)])),
         )
@@ -223,9 +226,9 @@ class EnumeratingSearch:
         repertoire: Repertoire,
         batch: Sequence[Steps],
         times: Sequence[int],
-    ) -> tuple[tuple[Finding, str | None, Reproduction], Reduced]:
+    ) -> tuple[tuple[Finding, str | None, Reproduction], Reduced, list[str]]:
         """Reduce the batch that showed an anomaly. The history proves the anomaly, so the original run is
-        reported even if no fresh cluster shows it again.
+        reported even if no fresh cluster shows it again. Also return the names of all anomalies in the kept run.
         """
         best, attempts = original, 0
 
@@ -266,8 +269,8 @@ class EnumeratingSearch:
         reproduction = Reproduction(anomaly.name, steps, reduced.runs, reduced.hits)
         assert best.folder is not None
         write_reproduction(best.folder, reproduction)
-        finding = next(each for each in summarize_run(best).anomalies if each.name == anomaly.name)
-        return (finding, str(best.folder), reproduction), reduced
+        findings = {each.name: each for each in summarize_run(best).anomalies}
+        return (findings[anomaly.name], str(best.folder), reproduction), reduced, list(findings)
 
     def _delete_unless_reported(self, outcome: Outcome) -> None:
         exploration = self._exploration
@@ -289,6 +292,7 @@ class EnumeratingSearch:
         exploration.inconclusive = exploration.inconclusive or record.unknown
         for name in record.situations:
             exploration.reached[name] = exploration.reached.get(name, 0) + 1
+        self._ignored.update(record.ignored)
         for finding, folder, reproduction in record.found:
             exploration.found.append((finding, folder))
             exploration.reproductions.append(reproduction)
