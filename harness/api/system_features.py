@@ -58,6 +58,8 @@ class Configuration:
     """Named presets of settings, each with its own guarantee (`--profile`)."""
     explored_settings: Mapping[str, Sequence[Value]] = {}
     """Values, such as shorter timeouts, that `chaos explore` tries for settings that the user has not set."""
+    has_peer_traffic: bool = True
+    """False if the nodes never talk to each other, so that `chaos explore` leaves the links between them alone."""
     playground: Mapping[str, Value] = {}
     """Setting defaults that `chaos up` overrides, so that external clients work without any setup."""
 

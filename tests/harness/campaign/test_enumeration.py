@@ -251,6 +251,11 @@ def test_system_with_one_server_has_no_followers():
     assert {steps[0].target for steps in list_extensions((), find_repertoire(plan, "kill"))} == {"all"}
 
 
+def test_unused_links_are_not_cut():
+    plan = resolve_plan(Spec(system="memcached", workload="register", backend="local"))
+    assert find_repertoire(plan, "partition+slow+pause").primitives == (Step("pause"),)
+
+
 def test_verdict_counts_inconclusive_runs():
     exploration = Exploration(strategy="enumerate", runs=5, sequences=20, unknown=1)
     assert "5 runs (0 s), of which 1 was inconclusive;" in format_verdict(exploration)

@@ -149,6 +149,8 @@ def _is_supported(plan: Plan, repertoire: Repertoire, name: str) -> bool:
     kind, founders = PRIMITIVES[name].kind, plan.topology.founders
     if len(founders) == 1 and kind in ("partition", "slow", "hand-over", "wipe"):
         return False
+    if kind in ("partition", "slow") and not plan.system.has_peer_traffic:
+        return False
     if name == "cut-peers" and len({node.role for node in founders}) == 1:
         return False  # the same as `isolate`
     schedule = build_batch([(Step(name, "any"),)], repertoire, get_timing(plan), 0).schedule
