@@ -92,6 +92,7 @@ nav:
       - Kafka clients: reference/kafka-clients.md
       - Bugs in Kafka clients: reference/kafka-client-bugs.md
       - A bug in etcd: reference/etcd-snapshot-bug.md
+      - A failed restart of ZooKeeper: reference/zookeeper-restart-bug.md
       - Job queues, locks and embedded stores: reference/library-bugs.md
       - Bug catalogue: reference/bugs.md
       - Situations: reference/situations.md
