@@ -49,6 +49,8 @@ class RabbitNode(ServerNode):
         file, data, script = self.file, self.data, find_start_script(self.config)
         self.version = read_installed_rabbitmq_version(script)
         check_version_supports_settings(self.version, file.config)
+        # This must come first, because Erlang gets another HOME, in which the installation is not cached.
+        search_path = RABBITMQ.build_search_path(file.config)
         erlang = set_up_erlang_distribution(file, others="others", mapper="mapper")
         lines = get_setting_values(file, SERVER_SETTINGS) | {
             "listeners.tcp.1": format_address(file.listen),
@@ -74,7 +76,7 @@ class RabbitNode(ServerNode):
         (data / "enabled_plugins").write_text("[rabbitmq_management].")
         place = write_properties_file(data / "rabbitmq.conf", lines, " = ")
         os.environ |= {
-            "PATH": RABBITMQ.build_search_path(file.config),
+            "PATH": search_path,
             # Start the node without an intermediate shell, which would leave it running when killed.
             "RUNNING_UNDER_SYSTEMD": "true",
             "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": erlang.arguments,
