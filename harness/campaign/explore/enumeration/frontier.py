@@ -83,7 +83,7 @@ class Frontier:
         )
         # Dividing by the whole duration would leave out the slow steps altogether.
         factors = {
-            steps: boost * rng.uniform(0.8, 1.25) / timing.estimate_s(steps) ** 0.5
+            steps: boost * rng.uniform(0.8, 1.25) / math.sqrt(timing.estimate_s(steps))
             for steps, boost in self._list_candidates(repertoire).items()
         }
         terms = {steps: list(_list_terms(steps, repertoire)) for steps in factors}
@@ -93,7 +93,7 @@ class Frontier:
 
         def compute_gain(steps: Steps) -> float:
             return factors[steps] * sum(
-                weight / (1 + tries[prefix]) ** exponent / _compute_fatigue(move, uses[move])
+                weight / math.pow(1 + tries[prefix], exponent) / _compute_fatigue(move, uses[move])
                 for prefix, weight, exponent, move in terms[steps]
             )
 
