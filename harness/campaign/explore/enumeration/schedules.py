@@ -157,7 +157,7 @@ class _Builder:
         # A node that is running, but cannot make progress, reacts only after its timeouts have expired.
         is_stuck = primitive.disables and not primitive.restarts
         # A node whose messages are delayed notices even later.
-        is_delayed = step.target == "previous" and done[-2].name in ("slow-in", "slow-out")
+        is_delayed = step.target == "previous" and any(each.name.startswith("slow") for each in done[-2:-1])
         self.now_ms += (
             self._timing.failover_ms * (RAMP_FAILOVERS if is_delayed else 1) if is_stuck else GAP_MS
         )
