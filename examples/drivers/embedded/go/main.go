@@ -48,8 +48,12 @@ func decode(data []byte) any {
 func (k kind) declare() any {
 	info, _ := debug.ReadBuildInfo()
 	at := slices.IndexFunc(info.Deps, func(m *debug.Module) bool { return m.Path == k.module })
+	capabilities := []string{"key-value", "actions", "close"}
+	if !slices.Contains(unbatched, k.module) {
+		capabilities = append(capabilities, "batches")
+	}
 	return map[string]any{
-		"protocol": 1, "capabilities": []string{"key-value", "batches", "actions", "close"},
+		"protocol": 1, "capabilities": capabilities,
 		"actions": append(k.actions, "reopen"), "library": k.module, "version": info.Deps[at].Version,
 	}
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/akrylysov/pogreb"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/dgraph-io/badger/v4"
 	"github.com/syndtr/goleveldb/leveldb"
 	"github.com/syndtr/goleveldb/leveldb/opt"
 	"github.com/syndtr/goleveldb/leveldb/util"
+	"github.com/tidwall/buntdb"
 	"go.etcd.io/bbolt"
 )
 
@@ -18,7 +20,12 @@ var kinds = map[string]kind{
 	"pebble":    {"github.com/cockroachdb/pebble/v2", openPebble, []string{"flush", "compact"}},
 	"badger":    {"github.com/dgraph-io/badger/v4", openBadger, []string{"flatten", "collect"}},
 	"goleveldb": {"github.com/syndtr/goleveldb", openLevel, []string{"compact"}},
+	"buntdb":    {"github.com/tidwall/buntdb", openBunt, []string{"shrink"}},
+	"pogreb":    {"github.com/akrylysov/pogreb", openPogreb, []string{"compact"}},
 }
+
+// unbatched holds the modules that cannot change several keys atomically.
+var unbatched = []string{kinds["pogreb"].module}
 
 // ignore returns nil if err is the expected error.
 func ignore(err, expected error) error {
@@ -208,3 +215,73 @@ func (db levelStore) scan(visit func(key, value []byte)) error {
 }
 
 func (db levelStore) act(string) error { return db.CompactRange(util.Range{}) }
+
+type buntStore struct{ *buntdb.DB }
+
+func openBunt(directory string, _ settings) (store, error) {
+	db, err := buntdb.Open(directory + "/store.db")
+	if err != nil {
+		return nil, err
+	}
+	var config buntdb.Config
+	if err := db.ReadConfig(&config); err != nil {
+		return nil, err
+	}
+	config.SyncPolicy = buntdb.Always
+	return buntStore{db}, db.SetConfig(config)
+}
+
+func (db buntStore) get(key []byte) (value []byte, err error) {
+	err = db.View(func(tx *buntdb.Tx) error {
+		text, err := tx.Get(string(key))
+		if err == nil {
+			value = []byte(text)
+		}
+		return ignore(err, buntdb.ErrNotFound)
+	})
+	return value, err
+}
+
+func (db buntStore) write(changes map[string][]byte) error {
+	return db.Update(func(tx *buntdb.Tx) error {
+		put := func(key, value []byte) error {
+			_, _, err := tx.Set(string(key), string(value), nil)
+			return err
+		}
+		return apply(changes, put, func(key []byte) error {
+			_, err := tx.Delete(string(key))
+			return ignore(err, buntdb.ErrNotFound)
+		})
+	})
+}
+
+func (db buntStore) scan(visit func(key, value []byte)) error {
+	return db.View(func(tx *buntdb.Tx) error {
+		return tx.Ascend("", func(key, value string) bool {
+			visit([]byte(key), []byte(value))
+			return true
+		})
+	})
+}
+
+func (db buntStore) act(string) error { return ignore(db.Shrink(), buntdb.ErrShrinkInProcess) }
+
+type pogrebStore struct{ *pogreb.DB }
+
+func openPogreb(directory string, _ settings) (store, error) {
+	db, err := pogreb.Open(directory, &pogreb.Options{BackgroundSyncInterval: -1})
+	return pogrebStore{db}, err
+}
+
+func (db pogrebStore) get(key []byte) ([]byte, error) { return db.Get(key) }
+
+func (db pogrebStore) write(changes map[string][]byte) error {
+	return apply(changes, db.Put, db.Delete)
+}
+
+func (db pogrebStore) scan(func(key, value []byte)) error { return errors.ErrUnsupported }
+
+func (db pogrebStore) act(string) error {
+	_, err := db.Compact()
+	return err
+}

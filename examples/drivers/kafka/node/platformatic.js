@@ -63,9 +63,12 @@ serve({
 
   produce (request) {
     const { client, transaction } = producers[request.producer]
+    let latest
     return sendAll(request, ({ topic, partition, key, value, headers }) => {
-      const message = defined({ topic, partition, key, value, headers: new Map(headers) })
-      return (transaction ?? client).send({ messages: [message] }).then(
+      const messages = [defined({ topic, partition, key, value, headers: new Map(headers) })]
+      // Concurrent sends would share one AddPartitionsToTxn request, which lacks the partitions of the later ones.
+      latest = transaction ? Promise.allSettled([latest]).then(() => transaction.send({ messages })) : client.send({ messages })
+      return latest.then(
         ({ offsets: [sent] = [] }) => ({ type: 'ok', partition: sent?.partition, offset: number(sent?.offset) })
       )
     })
