@@ -21,6 +21,7 @@ from chaos_harness.harness.campaign.crash_states.search import CrashStateSearch
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.disk import operations
 from chaos_harness.harness.disk.losses import classify_path
+from chaos_harness.harness.run.crash_state import FILE
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.plan import resolve_plan
 
@@ -34,6 +35,7 @@ def build_spec(options: argparse.Namespace, **more: str) -> Spec:
         nodes=1,
         seed=options.seed,
         settings=settings,
+        accept=tuple(options.accept),
     )
 
 
@@ -48,11 +50,20 @@ def search(spec: Spec, options: argparse.Namespace, is_done: Callable[[StateSear
 
 
 def list_synced_files(spec: Spec, root: Path) -> list[str]:
-    """Return the kinds of file and directory that the store syncs in one recording, after its installation."""
+    """Return the kinds of file and directory that the store changes and syncs in one recording, after its installation."""
     spec = plan_recording(spec, 0)
     log = Recording(resolve_plan(spec), execute_spec(spec, root=root)).log
     first = next((at for at, each in enumerate(log) if isinstance(each, operations.Flush)), 0)
-    return sorted({classify_path(each.path) for each in log[first:] if isinstance(each, operations.Sync)})
+    changed, kinds = set(), set()
+    for each in log[first:]:
+        if isinstance(each, operations.Sync) and each.path in changed:
+            changed.remove(each.path)
+            kinds.add(classify_path(each.path or "."))
+        elif isinstance(each, operations.Write | operations.Resize):
+            changed.add(each.path)
+        elif isinstance(each, operations.Change) and not isinstance(each, operations.Sync):
+            changed.add(each.path.rpartition("/")[0])
+    return sorted(kinds)
 
 
 def main() -> None:
@@ -66,6 +77,9 @@ def main() -> None:
     for command, seconds in ((states, 3600), (fsyncs, 300)):
         command.add_argument("system")
         command.add_argument("settings", nargs="*")
+        command.add_argument(
+            "--accept", action="append", default=[], help="a signature that is not a finding"
+        )
         command.add_argument("--seed", type=int, default=0)
         command.add_argument("--cores", type=int, default=1)
         command.add_argument("--seconds", type=float, default=seconds)
@@ -77,9 +91,18 @@ def main() -> None:
         print(f"{result.states} states of {result.recordings} recordings, {len(result.found)} findings")
         print(f"{60 * result.states / cpu_s:.0f} states per CPU minute, {result.seconds:.0f} s")
         return
-    for kind in options.files or list_synced_files(build_spec(options), options.out):
+    latest = {options.out / "latest" / FILE}
+    kinds = options.files or list_synced_files(build_spec(options), options.out)
+    print(f"kinds of file: {' '.join(kinds)}", flush=True)
+    for kind in kinds:
         spec = build_spec(options, **{"disk.ignore.fsync": kind})
-        result = search(spec, options, lambda state: state.found)
+        # A worker stores a finding at once, but reports it only when it has finished its recording.
+        earlier = set(options.out.glob(f"*/{FILE}"))
+        result = search(
+            spec,
+            options,
+            lambda state, old=earlier: state.found or set(options.out.glob(f"*/{FILE}")) - old - latest,
+        )
         outcome = "found" if result.found else "not found"
         print(f"{kind}: {outcome} after {result.seconds:.0f} s and {result.states} states", flush=True)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shlex
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,8 +17,8 @@ from ..api.spec import Spec
 from ..campaign.crash_states.results import StateFinding, StateSearch
 from ..campaign.crash_states.search import CrashStateSearch, find_obstacle
 from ..campaign.engine import Budget
-from ..campaign.explore.enumeration.variants import is_durable
 from ..campaign.explore.search import Exploration
+from ..campaign.explore.variants import is_durable
 from ..disk.losses import format_size
 from ..run.crash_state import DIRECTORY, read_crash_state
 from ..run.plan import resolve_plan
@@ -102,11 +101,9 @@ def describe_scope(states: StateSearch) -> str:
 
 
 def print_state_search(states: StateSearch) -> None:
-    """Print the findings, and then what was tested."""
-    for found in states.found:
-        _print_finding(found)
-    rate = 60 * states.states / max(states.cpu_seconds, 0.01)
-    click.echo(f"checked {describe_scope(states)}, {rate:,.0f} per CPU minute")
+    """Print what was tested."""
+    rate = 60 * states.states / max(states.seconds, 0.01)
+    click.echo(f"checked {describe_scope(states)}, {rate:,.0f} a minute")
     files = [*states.files[:MAX_FILES_SHOWN], *(["…"] if len(states.files) > MAX_FILES_SHOWN else [])]
     click.echo(f"the store wrote {format_size(states.written_bytes)} to {', '.join(files) or 'no file'}")
     for remark in states.remarks:
@@ -116,9 +113,8 @@ def print_state_search(states: StateSearch) -> None:
         click.echo(f"first inconclusive recording: {reason}\n  run    {folder and shorten_path(folder)}")
 
 
-def _print_finding(found: StateFinding) -> None:
+def describe_state_finding(found: StateFinding) -> list[tuple[str, str]]:
     folder, path = Path(found.folder), shorten_path(found.folder)
-    click.secho(f"{found.finding.name}: {found.finding.summary}", fg="red")
     lines: list[tuple[str, str]] = []
     if state := read_crash_state(folder):
         lines += [("cause", sentence) for sentence in state.explanation] + [
@@ -129,7 +125,4 @@ def _print_finding(found: StateFinding) -> None:
     elif reproduction := read_reproduction(folder):
         lines += [("steps", line) for line in reproduction.describe_steps()]
         lines += [("hits", reproduction.describe_hit_rate())]
-    if found.finding.signature:
-        click.echo(f"  signature  {found.finding.signature}")
-    for label, text in [*lines, ("kept", path), ("next", f"chaos replay {shlex.quote(path)}")]:
-        click.echo(f"  {label:<6} {text}")
+    return lines

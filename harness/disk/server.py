@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
+import subprocess
 import sys
 import threading
 import time
@@ -33,6 +34,9 @@ from .trees import write_tree
 RELEASE_TIMEOUT_S = 20
 NAME_CACHE_S = 0.1
 """How long the kernel may cache a name. It caches no attributes, because hard links would not share them."""
+WATCHDOG = 'read -r line; test -e "$0" || exec fusermount3 -uzq "$0"'
+"""Removes the mount after the server is killed, unless a working one has replaced it. The auto_unmount
+option of libfuse leaves the mount if it looks before the kernel has closed the connection."""
 
 
 class Server:
@@ -48,9 +52,15 @@ class Server:
 
     def run(self) -> None:
         os.umask(0)
+        self._watchdog = subprocess.Popen(
+            ["sh", "-c", WATCHDOG, self._options.mount_point],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            start_new_session=True,
+        )
         Fuse(
             *(self._files, self._options.mount_point),
-            **{"foreground": True, "nothreads": True, "auto_unmount": True, "default_permissions": True},
+            **{"foreground": True, "nothreads": True, "default_permissions": True},
             **{"allow_other": os.geteuid() == 0, "fsname": self._options.name},
             **{"entry_timeout": NAME_CACHE_S, "attr_timeout": 0},
         )

@@ -19,6 +19,7 @@ from .configuration import write_secret_file
 REGISTER, ASK = 120, 122
 REGISTERED, TOLD = 118, 119
 VISIBLE, TCP, HIGHEST, LOWEST = 77, 0, 6, 5
+CREATIONS = range(4, 2**32)
 LOOPBACK = "127.0.0.1"
 
 
@@ -64,7 +65,9 @@ def start_port_mapper(listen: tuple[str, int], ports: Mapping[str, int]) -> None
             (length,) = struct.unpack("!H", self.rfile.read(2))
             kind, name = self.rfile.read(1)[0], self.rfile.read(length - 1)
             if kind == REGISTER:
-                self.wfile.write(struct.pack("!BBI", REGISTERED, 0, 1))
+                # This number is part of each process ID. If it stayed the same after a restart, messages for the
+                # node's earlier processes would reach unrelated new ones.
+                self.wfile.write(struct.pack("!BBI", REGISTERED, 0, secrets.choice(CREATIONS)))
                 self.rfile.read()  # it is registered for as long as it stays connected
             elif kind == ASK and (port := ports.get(name.decode())):
                 what = (TOLD, 0, port, VISIBLE, TCP, HIGHEST, LOWEST, len(name))

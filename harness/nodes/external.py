@@ -10,7 +10,6 @@ required executables. See docs/developers/adapters.md.
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import contextlib
 import os
@@ -32,18 +31,15 @@ from ..api.system import System
 from ..files.first_error import WRAPPER_FAILED, report_wrapper_failure
 from . import control
 from .durable_setup import make_changes_durable
-from .end_with_parent import (
-    become_subreaper,
-    kill_self_when_parent_exits,
-    resume_self_when_parent_exits,
-)
+from .end_with_parent import become_subreaper, resume_self_when_parent_exits
 from .faketime import SETTING as FAKETIME
 from .faketime import FakedClock
 from .node_file import read_node_environment_file
-from .process import ControlProtocol, NodeEventWriter
+from .process import ControlProtocol, NodeEventWriter, parse_environment_path
 from .server_options import NOBODY, USER, parse_arguments, parse_environment
 from .server_user import wrap_server_command
 from .stray_processes import kill_descendants, stop_adopted_orphan_processes
+from .unprivileged import start_command
 
 POLL_INTERVAL_S = 0.2
 POLL_TIMEOUT_S = 1.0
@@ -58,12 +54,8 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode], *, unprivileg
     an adapter's node module. With `unprivileged`, root runs the server as `nobody`, who owns only the data
     directory.
     """
-    parser = argparse.ArgumentParser(description="One node of a cluster; started by chaos.")
-    parser.add_argument(
-        "--environment", required=True, type=Path, help="the node's configuration file (environment.json)"
-    )
     sys.excepthook = report_wrapper_failure
-    file = read_node_environment_file(parser.parse_args().environment)
+    file = read_node_environment_file(parse_environment_path())
     folder = Path(file.data)
     folder.mkdir(parents=True, exist_ok=True)
     try:
@@ -83,12 +75,10 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode], *, unprivileg
         sys.exit(f"{WRAPPER_FAILED}{error}")
     become_subreaper()
     resume_self_when_parent_exits()
-    program = subprocess.Popen(
+    program = start_command(
         command if clock is None else clock.add_libfaketime_to_command(command),
         cwd=folder,
         env=os.environ | parse_environment(file.config),
-        stdin=subprocess.DEVNULL,
-        preexec_fn=kill_self_when_parent_exits,
     )
     try:
         sys.exit(asyncio.run(_supervise_server_process(program, node, file, clock, version)))

@@ -159,6 +159,8 @@ async def verify_libfaketime_affects_nodes(system: System, cluster: Cluster, nod
         return
     for node in nodes:
         evidence = await cluster.skew(node, offset_ms=PROBE_S * 1000)
+        if evidence.verified is None:  # A server that has just begun to listen may respond too late.
+            evidence = await cluster.skew(node, offset_ms=PROBE_S * 1000)
         await cluster.skew(node, offset_ms=0.0)
         if evidence.verified is not True:
             raise UserError(

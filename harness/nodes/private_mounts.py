@@ -77,6 +77,13 @@ def reveal(paths: Iterable[Path], uid: int, gid: int) -> None:
         os.chdir(Path.cwd())
 
 
+def apply_plan(plan: str, *command: str) -> None:
+    user, group, needed = json.loads(plan)
+    # Without the right to mount, the command itself reports the path that it cannot reach.
+    with contextlib.suppress(OSError):
+        reveal([*map(Path, needed), *find_paths(command)], user, group)
+
+
 def _can_enter(directory: Path, uid: int, gid: int) -> bool:
     status = directory.stat()
     bit = stat.S_IXUSR if status.st_uid == uid else stat.S_IXGRP if status.st_gid == gid else stat.S_IXOTH
@@ -97,11 +104,8 @@ def _call(name: str, *arguments: object) -> None:
 
 
 if __name__ == "__main__":
-    (user, group, needed), command = json.loads(sys.argv[1]), sys.argv[2:]
-    # Without the right to mount, the command itself reports the path that it cannot reach.
-    with contextlib.suppress(OSError):
-        reveal([*map(Path, needed), *find_paths(command)], user, group)
+    apply_plan(*sys.argv[1:])
     # Python ignores these signals, and the command would inherit that.
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)
-    os.execvp(command[0], command)
+    os.execvp(sys.argv[2], sys.argv[2:])

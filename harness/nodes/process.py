@@ -122,11 +122,7 @@ def run_node(program: NodeProgram, *, unprivileged: bool | Callable[[NodeFile], 
     """Run a node until SIGTERM or the end of standard input, then exit with code 0. `run_node` is the entry
     point of a node's module. With `unprivileged`, a node that root has started continues as `nobody`.
     """
-    parser = argparse.ArgumentParser(description="One node of a cluster; started by chaos.")
-    parser.add_argument(
-        "--environment", required=True, type=Path, help="the node's configuration file (environment.json)"
-    )
-    path = parser.parse_args().environment
+    path = parse_environment_path()
     try:
         file = read_node_environment_file(path)
     except (OSError, msgspec.MsgspecError) as error:
@@ -141,9 +137,15 @@ def run_node(program: NodeProgram, *, unprivileged: bool | Callable[[NodeFile], 
         runner.run(_run_program_until_stopped(program, environment))
 
 
+def parse_environment_path() -> Path:
+    parser = argparse.ArgumentParser(description="One node of a cluster; started by chaos.")
+    parser.add_argument(
+        "--environment", required=True, help="the node's configuration file (environment.json)"
+    )
+    return Path(parser.parse_args().environment)
+
+
 def _choose_event_loop_factory() -> Callable[[], asyncio.AbstractEventLoop]:
-    if sys.platform == "win32":
-        return asyncio.new_event_loop
     try:
         import uvloop
     except ImportError:

@@ -58,11 +58,11 @@ def wait_for_processes_to_exit(pids: Collection[int]) -> None:
     """Wait until the last thread of each process has exited and released its files and ports. Zombies
     count as exited.
     """
-    while not all(map(_has_process_exited, pids)):
+    while not all(map(has_process_exited, pids)):
         time.sleep(POLL_S)
 
 
-def _has_process_exited(pid: int) -> bool:
+def has_process_exited(pid: int) -> bool:
     if read_process_state(pid) not in (None, "Z", "X"):
         return False
     # Linux shows a process as a zombie once its main thread has exited, even if other threads have not.

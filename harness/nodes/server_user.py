@@ -14,7 +14,7 @@ from ..api.node_process import NodeFile
 from . import private_mounts
 from .end_with_parent import kill_self_when_parent_exits
 from .server_options import CURRENT, NOBODY, USER, parse_arguments, parse_environment
-from .unprivileged import UnprivilegedUser
+from .unprivileged import UnprivilegedUser, start_command
 
 SERVER_USER = UnprivilegedUser("the server", (NOBODY,))
 CAPABILITIES = {"CAP_KILL": 5, "CAP_SYS_PTRACE": 19}
@@ -71,10 +71,11 @@ def _hand_over(file: NodeFile, paths: Sequence[Path]) -> bool:
         found = [path for path in dict.fromkeys(paths) if private_mounts.exists(path)]
         needed = [str(path) for path in found if not any(path in other.parents for other in found)]
         probe = SERVER_USER.wrap_command(["sh", "-c", CAN_USE, "sh", file.data, *needed], paths)
-        done = subprocess.run(probe, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        done = start_command(probe, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        output, _ = done.communicate()
         if done.returncode == 0:
             return True
-        reason = (done.stdout + done.stderr).strip() or f"cannot write to {file.data}"
+        reason = output.strip() or f"cannot write to {file.data}"
     except (OSError, SystemExit) as error:
         reason = str(error)
     if choice == NOBODY:

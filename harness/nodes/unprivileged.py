@@ -12,11 +12,13 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
 from . import private_mounts
 from .configuration import write_secret_file
+from .end_with_parent import kill_self_when_parent_exits
 
 
 class UnprivilegedUser(msgspec.Struct, frozen=True):
@@ -82,3 +84,16 @@ class UnprivilegedUser(msgspec.Struct, frozen=True):
         sys.exit(
             f"{self.server} does not run as root: create a user named {self.names[0]}, or run chaos as another user"
         )
+
+
+def start_command(words: Sequence[str], **options: Any) -> subprocess.Popen[Any]:
+    """Start a command that ends with this process. The child makes its private mounts without a new interpreter."""
+    has_mounts = private_mounts.__file__ in words[2:3]
+
+    def prepare() -> None:
+        kill_self_when_parent_exits()
+        if has_mounts:
+            private_mounts.apply_plan(*words[3:])
+
+    command = words[4:] if has_mounts else words
+    return subprocess.Popen(command, stdin=subprocess.DEVNULL, preexec_fn=prepare, **options)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import random
-import resource
 import time
 from collections import Counter
 from collections.abc import Hashable
 from functools import partial
+from itertools import combinations
 from pathlib import Path
 
 import msgspec
@@ -32,7 +32,7 @@ from .candidates import generate_candidates, rewind
 from .checking import Assessment, StateChecker
 from .explanation import explain
 from .findings import store_finding
-from .recordings import Recording
+from .recordings import Recording, count_intact
 from .reopening import Reopener, run_with_reopener
 from .results import Cause
 
@@ -65,7 +65,6 @@ class JobResult(msgspec.Struct, kw_only=True):
     recording: int
     states: int = 0
     checks: int = 0
-    cpu_seconds: float = 0.0
     written_bytes: int = 0
     files: list[str] = []
     found: list[tuple[Cause, Finding, str]] = []
@@ -79,19 +78,14 @@ class JobResult(msgspec.Struct, kw_only=True):
 
 
 def run_job(job: Job) -> JobResult:
-    began_s, result = _measure_cpu_s(), JobResult(search=job.search, recording=job.number)
+    result = JobResult(search=job.search, recording=job.number)
     try:
         # A server keeps its password in its files.
         with reuse_secrets():
             _Work(job, result).run()
     except KeyboardInterrupt:
         result.interrupted = True
-    result.cpu_seconds = round(_measure_cpu_s() - began_s, 2)
     return result
-
-
-def _measure_cpu_s() -> float:
-    return sum(sum(resource.getrusage(who)[:2]) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
 
 
 class _Work:
@@ -145,30 +139,40 @@ class _Work:
             self._result.found.append((cause, finding, str(best.folder)))
 
     def _reduce_run(self, outcome: Outcome, symptom: str) -> Outcome:
-        """Return a run without the recording's fault if that shows the anomaly too, and record the steps."""
-        fault, last = (self._job.spec.schedule or Schedule()).faults
-        steps, hits = [f"{fault.kind} {' '.join(f'{k}={v}' for k, v in fault.params.items())}".strip()], 0
-        harmless = msgspec.structs.replace(last, at_ms=fault.at_ms, start_when=fault.start_when)
-        for faults in ((harmless, last), (fault, last)):
-            spec = msgspec.structs.replace(self._job.spec, schedule=Schedule(faults))
+        """Return the run with the fewest of the recording's faults that shows the anomaly, and record its steps."""
+        *faults, last = (self._job.spec.schedule or Schedule()).faults
+        needed, hits = faults, 0
+        for kept in (each for size in range(len(faults) + 1) for each in combinations(faults, size)):
+            # A pause takes the place of a fault, so that the store receives as many writes.
+            padded = [
+                each
+                if each in kept
+                else msgspec.structs.replace(last, at_ms=each.at_ms, start_when=each.start_when)
+                for each in faults
+            ]
+            spec = msgspec.structs.replace(self._job.spec, schedule=Schedule((*padded, last)))
             again = execute_spec(spec, root=self._job.root)
             assert again.folder is not None
             hits = int(symptom in map(identify_anomaly, again.result.anomalies))
-            if hits and fault not in faults:
-                outcome, steps = again, []
+            if hits and len(kept) < len(faults):
+                outcome, needed = again, list(kept)
                 break
             store.remove_run_directory(again.folder)
             if again.result.interrupted:
                 self._result.interrupted = True
                 break
         assert outcome.folder is not None
+        steps = [" ".join([each.kind, *(f"{k}={v}" for k, v in each.params.items())]) for each in needed]
         write_reproduction(outcome.folder, Reproduction(symptom.partition(":")[0], [steps], 1, hits))
         return outcome
 
     async def _check_states(self, recording: Recording, checking_s: float, reopener: Reopener) -> None:
         checker, rules = StateChecker(recording, reopener), recording.plan.spec.config[DISK_MODEL.name]
-        control = await checker.calibrate(rewind(recording, rules, len(recording.log), Loss()))
-        if control.symptom or control.doubt:
+        control = await checker.calibrate(rewind(recording, rules, count_intact(recording.log), Loss()))
+        is_wrong = control.symptom and not control.observation.timed_out  # A hang has inflated the timeout.
+        if is_wrong and not ((once := await checker.check(control.candidate)).symptom or once.doubt):
+            await self._follow_up(checker, control)  # The copy works, so the second recovery is at fault.
+        elif control.symptom or control.doubt:
             failure = control.observation.failure
             what = control.doubt or (failure.describe() if failure else "it returns wrong data")
             self._doubt(
@@ -192,6 +196,7 @@ class _Work:
 
     async def _follow_up(self, checker: StateChecker, first: Assessment) -> None:
         recording = checker.recording
+        is_reused = recording.plan.system.embedded
         if first.symptom and (self._is_excused(recording, first) or self._count_if_known(first)):
             return
         # A driver that has opened other states may be at fault, and so may a busy machine.
@@ -200,7 +205,7 @@ class _Work:
             self._doubt(found.doubt, recording.folder)
         elif found.symptom and not (self._is_excused(recording, found) or self._count_if_known(found)):
             await self._report_state(checker, found)
-        elif first.symptom and not found.symptom and not first.observation.timed_out:
+        elif is_reused and first.symptom and not found.symptom and not first.observation.timed_out:
             reason = f"a crash state showed {first.symptom}, but not when a new process opened it"
             self._doubt(f"{reason}: check that the driver's `close` releases everything", recording.folder)
 
@@ -222,7 +227,7 @@ class _Work:
     def _count_if_known(self, found: Assessment) -> bool:
         cause = _get_cause(found)
         alike = [each for each in self._known if each.symptom == cause.symptom]
-        known = next((each for each in alike if each.explains(cause)), None)
+        known = next((each for each in self._known if each.explains(cause)), None)
         known = known or (alike[0] if len(alike) >= MAX_CAUSES else None)
         if known is not None:
             self._matches.setdefault(known, set()).add((found.candidate.model.position, found.candidate.loss))
@@ -239,7 +244,13 @@ class _Work:
         if self._count_if_known(reduced):
             return
         again = await checker.check(reduced.candidate, restarts=reduced.script.restarts, is_fresh=True)
-        found, is_minimal = (again, is_minimal) if again.symptom == found.symptom else (found, False)
+        if again.symptom != found.symptom:
+            again = await checker.check(found.candidate, restarts=found.script.restarts, is_fresh=True)
+            is_minimal = False
+        if again.symptom != found.symptom:
+            self._doubt(f"a crash state showed {found.symptom} twice, but not a third time", recording.folder)
+            return
+        found = again
         notes = (
             []
             if is_minimal

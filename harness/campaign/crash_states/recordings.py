@@ -19,7 +19,7 @@ from ...disk.layer import LOG, read_summaries
 from ...run.crash_state import Script
 from ...run.execute import Outcome
 from ...run.overtime import OVERTIME
-from ...run.plan import Plan
+from ...run.plan import Plan, resolve_plan
 
 WRITES = (40, 80, 80, 160, 640)
 """The numbers of writes before a recording's fault. Short recordings have small states, which are quick to check,
@@ -29,14 +29,14 @@ WRITES_AFTER = 40
 MAX_WAIT_MS, TRIGGER_WAIT_MS = 20_000, 2_000
 FAULTS = ("kill-at-file", "power-at-file", "disk-error", "kill-at-file", "disk-error", "disk-full")
 """The fault of each recording, in turn."""
-PLAIN_WRITES = frozenset({"write", "put", "add", "append", "txn"})
+PLAIN_WRITES = frozenset({"write", "put", "add", "append", "send", "txn"})
 """The operations that succeed whatever the store holds."""
 PROBE_CHOICES = 5
 
 
 def plan_recording(spec: Spec, number: int) -> Spec:
-    """Return the run for a recording. Its one fault makes the store recover while the layer is recording, so that
-    the crash points also cover recovery, and what follows a disk error.
+    """Return the run for a recording. Its fault makes the store recover while the layer is recording, so that the
+    crash points also cover recovery, and what follows a disk error.
     """
     rng = random.Random(f"{spec.seed}:recording")
     writes = rng.choice(WRITES[: 2 + number])
@@ -44,21 +44,36 @@ def plan_recording(spec: Spec, number: int) -> Spec:
     is_posix = spec.settings.get(DISK_MODEL.name) == "posix"
     kinds = [kind for kind in FAULTS if not (is_posix and kind == "power-at-file")]
     # This short pause only keeps the run going until the store has accepted writes again.
-    last = Fault(at_ms=300, kind="pause", selector="all", duration_ms=1, start_when=_wait(WRITES_AFTER))
-    schedule = Schedule((_draw_fault(kinds[number % len(kinds)], writes, rng), last))
+    last = Fault(at_ms=400, kind="pause", selector="all", duration_ms=1, start_when=_wait(WRITES_AFTER))
+    fault = _draw_fault(kinds[number % len(kinds)], writes, rng)
+    schedule = Schedule((*_draw_maintenance(spec, rng), fault, last))
     return msgspec.structs.replace(
         spec,
         nemesis="none",
         schedule=schedule,
-        time_limit_ms=400,
-        settings={OVERTIME.name: 3 * MAX_WAIT_MS}
+        time_limit_ms=500,
+        settings={OVERTIME.name: 5 * MAX_WAIT_MS}
         | spec.settings
         | {DISK_LAYER.name: True, DISK_LOG_KEEP.name: True},
     )
 
 
+def _draw_maintenance(spec: Spec, rng: random.Random) -> list[Fault]:
+    """Return a clean restart or an admin action, at which a server writes checkpoints and replaces files.
+
+    The workload itself does that for an embedded store.
+    """
+    system = resolve_plan(spec).system
+    action = rng.choice([None, *sorted(system.admin_actions)])
+    kind, params = ("admin", {"action": action}) if action else ("stop", {})
+    fault = Fault(
+        at_ms=0, kind=kind, selector="all", duration_ms=50, params=params, start_when=_wait(WRITES_AFTER)
+    )
+    return [] if system.embedded else [fault]
+
+
 def _draw_fault(kind: str, writes: int, rng: random.Random) -> Fault:
-    fault = Fault(at_ms=0, kind=kind, selector="all", duration_ms=200, start_when=_wait(writes))
+    fault = Fault(at_ms=100, kind=kind, selector="all", duration_ms=200, start_when=_wait(writes))
     if kind == "disk-full":
         return fault
     # With `any`, `nth` counts distinct pairs of operation and kind of file, so that rare ones are chosen too.
@@ -135,6 +150,12 @@ class Recording:
     def cut_history(self, position: int) -> Sequence[Op]:
         """Return the writes and faults that the harness had recorded at a crash point."""
         return self._events[: self.count_events(position)]
+
+
+def count_intact(log: Sequence[operations.Operation]) -> int:
+    """Return the number of operations before the first failed fsync, after which even a complete copy may lack data."""
+    failed = (at for at, each in enumerate(log) if isinstance(each, operations.Sync) and each.failed)
+    return next(failed, len(log))
 
 
 def _is_read(operation: Operation) -> bool:

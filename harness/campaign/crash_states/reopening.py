@@ -7,12 +7,14 @@ import contextlib
 import logging.handlers
 import os
 import random
+import re
 import shlex
 import shutil
 import tempfile
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -45,12 +47,16 @@ T = TypeVar("T")
 Populate = Callable[[Path], object]
 """Writes a state into an empty directory."""
 
-MIN_TIMEOUT_S, TIMEOUT_FACTOR = 10.0, 20
-"""A store hangs if it takes this many times as long as on its intact files, and at least `MIN_TIMEOUT_S`."""
-POLL_S = 0.02
+MIN_TIMEOUT_S, TIMEOUT_FACTOR = 10.0, 8
+"""A store hangs if it takes this many times as long as two starts on intact files, and at least `MIN_TIMEOUT_S`."""
+SCREENING_SHARE = 0.25
+"""The share of the timeout after which a state is suspected. Only its confirmation waits for all of it."""
+POLL_S, RETRY_S = 0.02, 0.2
 INTEGRITY_CHECK = "checks its integrity"
 MEMORY_DIRECTORY, MIN_FREE_BYTES = Path("/dev/shm"), 2 << 30
 MAX_ERROR_LENGTH, MAX_LOG_RECORDS = 300, 10_000
+_CLIENT_EXCEPTION = re.compile(r"^(Indeterminate|DefiniteFailure): ")
+"""Matches the client's prefix, with which one error would get another signature in a read than in a start."""
 
 
 class Observation(msgspec.Struct, frozen=True):
@@ -78,8 +84,10 @@ class Reopener(ABC):
     def __init__(self, plan: Plan) -> None:
         self._plan, self._config = plan, plan.spec.config
         self.node = plan.topology.founders[0].name
-        self.timeout_s = self._config["ready.timeout.ms"] / 1000
+        # A script has up to two starts, each followed by reads.
+        self.timeout_s = 4 * self._config["ready.timeout.ms"] / 1000
         self._activity = ""
+        self._patience_s = 0.0
 
     async def calibrate(self, populate: Populate, script: Script) -> Observation:
         """Observe an intact state, and derive the timeout from how long that takes."""
@@ -91,11 +99,14 @@ class Reopener(ABC):
     async def observe(self, populate: Populate, script: Script, *, is_fresh: bool = False) -> Observation:
         """Run the script on a state. With `is_fresh`, no process that has seen another state takes part."""
         steps: list[tuple[Invocation, Completion]] = []
+        # A finding is confirmed in a fresh process. A server that is only slow or still loading then gets more time.
+        self._patience_s = self.timeout_s / 3 if is_fresh and not self._plan.system.embedded else 0.0
         if is_fresh:
             await self._kill()
         await self._prepare(populate)
         try:
-            await await_with_timeout(self._run(script, steps), self.timeout_s, simulated=False)
+            timeout_s = self.timeout_s * (1 if is_fresh else SCREENING_SHARE)
+            await await_with_timeout(self._run(script, steps), timeout_s, simulated=False)
         except TimeoutError:
             failed, timed_out = _Failed(f"hangs when it {self._activity}"), True
         except _Failed as error:
@@ -125,11 +136,20 @@ class Reopener(ABC):
     ) -> None:
         client = self._create_client()
         await self._attempt("accepts a client", client.open)
+        deadline_s = time.monotonic() + self._patience_s
         for op in script:
             activity = "is read" if op.f.startswith("final") else "is written to"
-            done = await self._attempt(activity, lambda op=op: client.invoke(op))  # type: ignore[misc]
+            invoke = partial(client.invoke, op)
+            done = await self._attempt(activity, invoke)
+            # A write with an unknown outcome cannot be repeated, because it might take effect twice.
+            while done.type != "ok" and (activity == "is read" or done.type == "fail"):
+                if time.monotonic() >= deadline_s:
+                    break
+                await asyncio.sleep(RETRY_S)
+                done = await self._attempt(activity, invoke)
             if done.type != "ok":
-                raise _Failed(f"fails when it {activity}", str(done.error))
+                error = _CLIENT_EXCEPTION.sub("", str(done.error))
+                raise await self._find_exit() or _Failed(f"fails when it {activity}", error)
             steps.append((op, done))
         await self._attempt("closes a client", client.close)
 
@@ -349,17 +369,19 @@ class _ServerReopener(Reopener):
 
 
 def _replace_content(data: Path, populate: Populate) -> None:
-    """Put a state into a server's data directory, and give it to the directory's owner."""
-    owner = data.stat()
+    """Put a state into a server's data directory. Each entry gets the owner of the one that it replaces."""
+    parent, owners = data.stat(), {child.name: child.lstat() for child in data.iterdir()}
     for child in data.iterdir():
         if child.is_dir() and not child.is_symlink():
             shutil.rmtree(child)
         else:
             child.unlink()
     populate(data)
-    data.chmod(owner.st_mode)
-    for path in data.rglob("*") if os.geteuid() == 0 else ():
-        os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
+    data.chmod(parent.st_mode)
+    for child in data.iterdir() if os.geteuid() == 0 else ():
+        owner, actual = owners.get(child.name, parent), child.lstat()
+        for path in (child, *child.rglob("*")) if actual.st_uid != owner.st_uid else ():
+            os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
 
 def run_with_reopener(plan: Plan, work: Callable[[Reopener], Awaitable[T]]) -> T:

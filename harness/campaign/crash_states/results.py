@@ -20,8 +20,12 @@ class Cause(msgspec.Struct, frozen=True):
 
     def explains(self, other: Cause) -> bool:
         """Return True if `other` is the same finding. A signature identifies its cause, but wrong data does not."""
-        if self.symptom != other.symptom or self.symptom != WRONG_DATA:
-            return self.symptom == other.symptom
+        if self.symptom != other.symptom:
+            # A store words its error after the place where it notices the damage.
+            is_alike = self.symptom.partition(":")[0] == other.symptom.partition(":")[0]
+            return is_alike and bool(self.damage) and self.damage == other.damage
+        if self.symptom != WRONG_DATA:
+            return True
         # A cause without damage would explain every state, although most losses also have causes of their own.
         return self.damage <= other.damage if self.damage else not other.damage
 
@@ -40,7 +44,6 @@ class StateSearch(msgspec.Struct, kw_only=True):
     """The number of distinct states that were opened. Each was checked at one or more crash points."""
     checks: int = 0
     seconds: float = 0.0
-    cpu_seconds: float = 0.0
     written_bytes: int = 0
     files: list[str] = []
     """The kinds of file that the store wrote."""

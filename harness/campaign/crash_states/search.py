@@ -20,8 +20,8 @@ from ...nodes.end_with_parent import kill_self_when_parent_exits
 from ...run import store
 from ...run.plan import Plan
 from ..engine import Budget
-from ..explore.branching.journal import SearchJournal
-from ..explore.enumeration.variants import Choice, Variants
+from ..explore.journal import SearchJournal
+from ..explore.variants import Choice, Variants
 from ..journal import hash_run_spec_and_chaos_version
 from .jobs import Job, JobResult, run_job
 from .recordings import plan_recording
@@ -41,7 +41,7 @@ def find_obstacle(plan: Plan) -> str:
         return "crash states need a single node (--nodes 1)"
     if plan.spec.backend != "local":
         return "crash states need --on local"
-    if not plan.workload.repeatable_final_reads:
+    if not (plan.workload.repeatable_final_reads or plan.workload.reads_crash_states):
         return f"workload '{plan.spec.workload}' cannot repeat its final reads on each crash state"
     try:
         check_layer_support()
@@ -135,7 +135,6 @@ class CrashStateSearch:
         result.recordings += 1
         result.states += record.states
         result.checks += record.checks
-        result.cpu_seconds = round(result.cpu_seconds + record.cpu_seconds, 2)
         result.written_bytes += record.written_bytes
         result.files = sorted({*result.files, *record.files})
         result.remarks = list(dict.fromkeys([*result.remarks, *record.remarks]))

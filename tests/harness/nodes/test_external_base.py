@@ -100,5 +100,7 @@ def test_nodes_in_erlang_find_each_other(tmp_path: Path, monkeypatch: pytest.Mon
             return asking.makefile("rb").read(size)
 
     assert said(REGISTER, b"r1", 2) == bytes((REGISTERED, 0))
+    # Each incarnation of a node needs its own process IDs.
+    assert len({said(REGISTER, b"r1", 6) for _ in range(3)}) > 1
     assert said(ASK, b"r2", 4) == struct.pack("!BBH", TOLD, 0, PORTS["r2"][1])
     assert said(ASK, b"r3", 2) == bytes((TOLD, 1))

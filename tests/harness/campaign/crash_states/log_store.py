@@ -21,6 +21,7 @@ def sync_directory():
 
 
 def recover():
+    """Replay the log, and return True if its end is torn."""
     with open(f"{directory}/log", "a+b") as file:
         file.seek(0)
         end = 0
@@ -32,10 +33,24 @@ def recover():
                 break
             data.update(json.loads(text))
             end += len(line)
+        is_torn = file.tell() > end
         if bug != "keeps-torn-tail":
             file.truncate(end)
         os.fsync(file.fileno())
     sync_directory()
+    return is_torn
+
+
+def forget_at_second_start():
+    """Empty the log, but only in a copy of the directory, so that the recording itself is valid."""
+    with open(f"{directory}/starts", "a+") as file:
+        file.seek(0)
+        starts = file.read().splitlines()
+        if directory in starts and directory != starts[0]:
+            os.truncate(f"{directory}/log", 0)
+        file.write(f"{directory}\n")
+        file.flush()
+        os.fsync(file.fileno())
 
 
 def write(name, mode, changes, *, sync=True):
@@ -58,7 +73,11 @@ for line in sys.stdin:
                     if (home.read() or directory) != directory:
                         sys.exit("fatal: the store has moved")
                     home.write(directory * (home.tell() == 0))
-            recover()
+            if bug == "forgets-at-second-start":
+                forget_at_second_start()
+            is_torn = recover()
+        case "get" | "scan" if is_torn and bug == "exits-in-read":
+            sys.exit("fatal: the index is stale")
         case "get":
             response["value"] = data.get(request["key"])
         case "scan":

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from chaos_harness.harness.api.disk_faults import matches_path
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.crash_states import jobs, recordings
 from chaos_harness.harness.run.crash_state import read_crash_state
@@ -96,6 +97,19 @@ def test_write_after_a_bad_recovery_is_read_after_another_restart(search, monkey
     assert read_crash_state(Path(folder)).script.restarts
 
 
+def test_loss_in_the_second_recovery_of_a_complete_copy_is_a_finding(search):
+    result = search("forgets-at-second-start")
+    [(cause, _, folder)] = result.found
+    assert (cause.damage, result.inconclusive) == (set(), None)
+    assert read_crash_state(Path(folder)).script.restarts
+
+
+def test_exit_during_a_read_is_reported_with_the_stores_message(search):
+    [(_, finding, _)] = search("exits-in-read").found
+    assert "exits when it is read" in finding.summary
+    assert "the index is stale" in finding.summary
+
+
 def test_finding_says_that_it_needs_the_posix_model(search):
     found = search("no-directory-sync", **{"disk.model": "posix"}).found
     notes = {cause.damage: read_crash_state(Path(folder)).notes for cause, _, folder in found}
@@ -134,3 +148,43 @@ def test_explore_finds_the_unsynced_deletion_of_sqlites_journal(tmp_path):
 def test_test_without_crash_states_is_rejected(options, reason, tmp_path):
     done = invoke("explore", "--strategy", "states", *options, "--out", tmp_path)
     assert (done.exit_code, reason in done.output) == (2, True), done.output
+
+
+@pytest.mark.parametrize(
+    ("system", "settings", "log"),
+    [
+        ("etcd", {"election-timeout": 100, "heartbeat-interval": 20, "etcd.timeout.ms": 1000}, "*.wal"),
+        pytest.param("zookeeper", {}, "log.*", marks=pytest.mark.campaign),
+        pytest.param("postgres", {}, "postgres/pg_wal/*", marks=pytest.mark.campaign),
+    ],
+)
+def test_server_that_does_not_sync_its_log_fails(system, settings, log, tmp_path, monkeypatch):
+    if system == "etcd" and shutil.which("etcd") is None:
+        pytest.skip("etcd is not installed")
+    report = jobs._Work._report_state
+
+    async def report_and_stop(work, checker, found):
+        await report(work, checker, found)
+        if work._result.found:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(jobs, "REDUCTION_S", 0)
+    monkeypatch.setattr(jobs._Work, "_report_state", report_and_stop)
+    monkeypatch.setattr(jobs, "MIN_CHECKING_S", math.inf)
+    monkeypatch.setattr(recordings, "WRITES", (8,))
+    monkeypatch.setattr(recordings, "WRITES_AFTER", 8)
+    settings = settings | {"disk.ignore.fsync": log, "storage.max.bytes": 3000}
+    spec = Spec(
+        system=system,
+        workload="storage",
+        backend="local",
+        nodes=1,
+        concurrency=1,
+        settings=settings,
+        accept=("failed-recovery:lock-file-is-empty",),
+    )
+    result = jobs.run_job(jobs.Job("", 0, recordings.plan_recording(spec, 0), tmp_path, math.inf, ()))
+    [(cause, _, folder)] = result.found
+    assert any(matches_path(log, damage.partition(" ")[2]) for damage in cause.damage)
+    done = invoke("replay", folder, "--out", tmp_path / "again")
+    assert done.exit_code == 1, done.output
