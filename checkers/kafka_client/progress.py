@@ -143,6 +143,8 @@ def _find_stalled_partitions(
     newest: dict[str, tuple[str, Op]] = {}
     # By reader, partition and value. Reading a record again is not progress.
     first_read_ns: dict[str, dict[str, dict[str, int]]] = {}
+    # The steps of each reader's recent transactions. One that has only sent had no chance to read.
+    steps: dict[str, set[str]] = {}
     for op in operations:
         if op.type == "invoke" or op.time > period.end_ns:
             continue
@@ -150,6 +152,8 @@ def _find_stalled_partitions(
             newest |= {partition: (value, op) for partition, value in _list_writes(op)}
         if op.f in ("poll", "txn", "dequeue"):
             reader = "the group" if op.f == "dequeue" else _name_client(op, concurrency)
+            if op.f == "txn" and period.end_ns - op.time <= STALL_S * SECOND_NS:
+                steps.setdefault(reader, set()).update(step[0] for step in op.value or ())
             partitions = first_read_ns.setdefault(reader, {})
             for partition, value in _list_reads(op):
                 partitions.setdefault(partition, {}).setdefault(value, op.time)
@@ -158,7 +162,7 @@ def _find_stalled_partitions(
     ):
         times = partitions.get(partition, {})
         idle_ns = period.end_ns - max(times.values(), default=-math.inf)
-        if value not in times and idle_ns > STALL_S * SECOND_NS:
+        if value not in times and idle_ns > STALL_S * SECOND_NS and steps.get(reader) != {"send"}:
             yield _Stall(reader, f"stopped reading {partition}", write)
 
 

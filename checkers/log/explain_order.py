@@ -164,15 +164,16 @@ def explain_aborted_read(place: ExplanationContext, finding: Finding, ops: list[
         f"{finding.partition} offset {finding.offset}: {format_value(finding.value)} was read by process {ops[-1].process} by "
         f"{format_seconds(ops[-1].time)}, although its send had definitely failed ({why})"
     )
-    writing = place.find_operation_that_wrote_value(finding.partition, finding.value)
-    beats = (
-        []
-        if writing is None
-        else build_timeline_steps_for_send(place, finding.partition, finding.value, writing, None)
-    )
-    return _build_explanation(
-        place, finding, summary, beats + _build_timeline_step_for_read(place, finding, ops), ops
-    )
+    return _explain_send_and_read(place, finding, summary, ops)
+
+
+def _explain_send_and_read(
+    place: ExplanationContext, finding: Finding, summary: str, ops: list[Op]
+) -> Explanation:
+    beats = _build_timeline_step_for_read(place, finding, ops)
+    if (writing := place.find_operation_that_wrote_value(finding.partition, finding.value)) is not None:
+        beats = build_timeline_steps_for_send(place, finding.partition, finding.value, writing, None) + beats
+    return _build_explanation(place, finding, summary, beats, ops)
 
 
 def explain_phantom_read(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
@@ -181,15 +182,7 @@ def explain_phantom_read(place: ExplanationContext, finding: Finding, ops: list[
         f"{finding.partition} offset {finding.offset}: process {ops[-1].process} read {format_value(finding.value)} by "
         f"{format_seconds(ops[-1].time)}, {why}"
     )
-    writing = place.find_operation_that_wrote_value(finding.partition, finding.value)
-    beats = (
-        []
-        if writing is None
-        else build_timeline_steps_for_send(place, finding.partition, finding.value, writing, None)
-    )
-    return _build_explanation(
-        place, finding, summary, beats + _build_timeline_step_for_read(place, finding, ops), ops
-    )
+    return _explain_send_and_read(place, finding, summary, ops)
 
 
 def _build_timeline_step_for_read(

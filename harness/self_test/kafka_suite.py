@@ -16,7 +16,7 @@ from ..api.error_response import ERROR_RESPONSE
 from ..api.guarantee import ALLOWED, BLAMED, CHECKERS, QUIET_PERIODS, RECOVERY, RECOVERY_S
 from ..api.history.history import History
 from ..api.results import Verdict
-from ..api.schedule import Fault, Schedule
+from ..api.schedule import Condition, Fault, Schedule
 from ..api.spec import Spec
 from ..drivers.kafka import PRODUCER_SAFETY
 from ..run.execute import Outcome
@@ -30,7 +30,10 @@ COMMON: Mapping[str, Any] = {
     "delivery.timeout.ms": 6_000,
     "transaction.timeout.ms": 8_000,
     "final.timeout.ms": 60_000,
+    "overtime.ms": 60_000,
 }
+STARTED = Condition("writes", count=10, timeout_ms=30_000, otherwise="continue")
+"""The first fault waits for this, so that a slow start cannot use up the faults."""
 ONE_BROKER: Mapping[str, Any] = {"replication.factor": 1, "min.insync.replicas": 1}
 PATIENT: Mapping[str, Any] = {"op.timeout.ms": 35_000, "driver.resend.ms": 30_000}
 """Keeps a client that hangs or reports errors until a quiet period has ended, because a new one would recover."""
@@ -245,18 +248,23 @@ GUARANTEES: Mapping[str, Guarantee] = {
             _errors(4, 2, request="Produce", error="MESSAGE_TOO_LARGE"),
             _errors(7, 9, request="Produce", when="before"),
         ),
-        tolerated=NOT_IDEMPOTENT,
+        tolerated=NOT_IDEMPOTENT | {"client-stuck"},  # `recovery` tests whether the producer works again
         violations=LOST | {"aborted-read"},
         checkers=("reported-failures",),
     ),
     "recovery": Guarantee(
-        description="Producers and consumers work again after an outage or a restart",
+        description="Producers and consumers work again after a rejected record, an outage or a restart",
         workload="produce",
         role="both",
         clients=2,
-        seconds=48,
+        seconds=56,  # leaves the broker 12 s to restart
         rate=15,
-        faults=(_errors(3, 8, request="Produce"), _fault("kill", "brokers", 28, 1)),
+        faults=(
+            # Only a permanent error makes a send fail in a library that retries forever.
+            _errors(2, 1, request="Produce", error="MESSAGE_TOO_LARGE"),
+            _errors(3.5, 7.5, request="Produce"),
+            _fault("kill", "brokers", 28, 1),
+        ),
         quiet_periods=2,
         settings={**PATIENT, "produce.batch.records": 3},
         violations=STUCK,
@@ -325,6 +333,7 @@ def build_spec(
         "driver.role": guarantee.role,
     }
     scope = {name: value for name, value in scope.items() if value}
+    first = [msgspec.structs.replace(fault, start_when=STARTED) for fault in guarantee.faults[:1]]
     return Spec(
         system=system,
         workload=guarantee.workload,
@@ -335,7 +344,7 @@ def build_spec(
         time_limit_ms=guarantee.seconds * 1000,
         seed=seed,
         settings={**COMMON, **replication, **scope, **guarantee.settings, **settings},
-        schedule=Schedule(guarantee.faults) if guarantee.faults else None,
+        schedule=Schedule((*first, *guarantee.faults[1:])) if guarantee.faults else None,
         driver=driver,
     )
 
@@ -345,7 +354,13 @@ def choose_second_run(guarantee: Guarantee, outcome: Outcome) -> Guarantee | Non
     if list_violations(guarantee, outcome) == ("client-stuck",):
         return extend_recovery(guarantee)
     undecided = {result.checker for result in outcome.result.results if result.verdict is Verdict.UNKNOWN}
-    if "fencing" not in undecided or guarantee.faults or outcome.result.anomalies:
+    if outcome.result.anomalies:
+        return None
+    if "client-progress" in undecided:
+        # A slow restart has shortened the last quiet period.
+        patient = extend_recovery(guarantee)
+        return msgspec.structs.replace(patient, seconds=patient.seconds + RECOVERY_S)
+    if "fencing" not in undecided or guarantee.faults:
         return None
     # Stalls grow with the timeout, which gives each successor more time to start.
     settings = {**guarantee.settings, "transaction.timeout.ms": 2 * COMMON["transaction.timeout.ms"]}

@@ -206,11 +206,14 @@ version, or None where the protocol wants no response (acks=0)."""
 
 
 class Service(Protocol):
-    """A broker subsystem that handles requests."""
+    """A broker subsystem that handles requests. By default, it has no background work to start or stop."""
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         """Return a mapping from API key to (supported versions, handler)."""
         ...
 
-    async def start(self) -> None: ...
-    async def stop(self) -> None: ...
+    async def start(self) -> None:
+        return None
+
+    async def stop(self) -> None:
+        return None

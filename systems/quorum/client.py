@@ -68,6 +68,9 @@ class StoreClient:
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
         self._addresses = [cluster.address(node.name, client=host) for node in cluster.topology.nodes]
+        self._names = [node.name for node in cluster.topology.nodes]
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
         digits = "".join(c for c in host if c.isdigit())
         self._at = int(digits) if digits else hash_to_ring_position(host)
         self._connection: Connection | None = None
@@ -79,7 +82,8 @@ class StoreClient:
         Raises `DefiniteFailure`, `StoreError` or OSError (which includes timeouts).
         """
         if self._connection is None:
-            address = self._addresses[self._at % len(self._addresses)]
+            position = self._at % len(self._addresses)
+            self.node, address = self._names[position], self._addresses[position]
             try:
                 async with asyncio.timeout(self._timeout_s):
                     self._connection = Connection(*await asyncio.open_connection(address.host, address.port))

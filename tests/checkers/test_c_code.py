@@ -14,8 +14,6 @@ import pytest
 from chaos_harness.checkers.transactions import loops
 from chaos_harness.harness import native
 
-pytestmark = pytest.mark.native
-
 SANITIZED = bool(os.environ.get("CHAOS_TEST_SANITIZERS"))
 needs_sanitizers = pytest.mark.skipif(not SANITIZED, reason="run by `make check-sanitizers`")
 each_source = pytest.mark.parametrize(
@@ -28,7 +26,7 @@ def test_the_sources_are_found() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.skipif(SANITIZED or not shutil.which("cc"), reason="no C compiler, or a sanitizer run")
+@pytest.mark.skipif(not shutil.which("cc"), reason="no C compiler")
 @each_source
 def test_it_compiles_without_warnings(source: Path, tmp_path: Path) -> None:
     command = [
@@ -45,6 +43,7 @@ def test_it_compiles_without_warnings(source: Path, tmp_path: Path) -> None:
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.native
 @needs_sanitizers
 @each_source
 def test_the_loaded_library_is_instrumented(source: Path) -> None:
@@ -57,6 +56,7 @@ def test_the_loaded_library_is_instrumented(source: Path) -> None:
     assert b"__ubsan_handle_" in path.read_bytes()
 
 
+@pytest.mark.native
 @needs_sanitizers
 @pytest.mark.parametrize(
     ("expression", "report"),
@@ -73,6 +73,7 @@ def test_a_deliberate_bug_aborts_the_process(tmp_path: Path, expression: str, re
     assert report in result.stderr
 
 
+@pytest.mark.native
 @pytest.mark.parametrize("dtype", ["float64", "uint64", "int32", "object", np.dtype("int64").newbyteorder()])
 def test_an_array_of_the_wrong_dtype_is_rejected(dtype: str | np.dtype[np.int64]) -> None:
     column = np.zeros(1, dtype=np.int64)

@@ -1,4 +1,4 @@
-"""The driver for confluent-kafka with one deliberate bug, which is named after the guarantee that it breaks."""
+"""The driver for confluent-kafka with the deliberate bugs in its arguments, each named after the guarantee that it breaks."""
 
 import sys
 import uuid
@@ -9,7 +9,7 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "examples/drivers/kafka/pytho
 from confluent_driver import Driver
 from protocol import declare, serve
 
-BUG = sys.argv[1]
+BUGS = sys.argv[1:]
 
 
 class Broken(Driver):
@@ -21,31 +21,34 @@ class Broken(Driver):
     def open_producer(self, producer, config):
         self.config = dict(config)
         is_transactional, is_idempotent = "transactional.id" in config, config["enable.idempotence"] == "true"
-        if BUG == "acks" and not is_idempotent:
+        if is_idempotent:
+            # With more, librdkafka itself duplicates records.
+            config["max.in.flight.requests.per.connection"] = "1"
+        if "acks" in BUGS and not is_idempotent:
             config["acks"] = "1"
-        elif BUG == "idempotence" and not is_transactional:
+        if "idempotence" in BUGS and not is_transactional:
             config["enable.idempotence"] = "false"
-        elif BUG == "fencing" and is_transactional:
+        if "fencing" in BUGS and is_transactional:
             config["transactional.id"] += uuid.uuid4().hex
         super().open_producer(producer, config)
 
     def produce(self, producer, records, interval_ms):
         # Without idempotence, librdkafka keeps the order only if it gets one record at a time.
-        is_serial = BUG != "ordering" and self.config["enable.idempotence"] == "false"
+        is_serial = "ordering" not in BUGS and self.config["enable.idempotence"] == "false"
         outcomes = []
         for batch in [[record] for record in records] if is_serial else [records]:
             outcomes += super().produce(producer, batch, interval_ms)
-        if ("transaction-recovery" if "transactional.id" in self.config else "recovery") == BUG:
+        if ("transaction-recovery" if "transactional.id" in self.config else "recovery") in BUGS:
             self.failure = self.failure or next((each for each in outcomes if each["type"] != "ok"), None)
-            return [self.failure or outcome for outcome in outcomes]
-        if BUG == "failures":
+            outcomes = [self.failure or outcome for outcome in outcomes]
+        if "failures" in BUGS:
             return [
                 each | {"type": "ok"} if "TOO_LARGE" in each.get("error", "") else each for each in outcomes
             ]
         return outcomes
 
     def send_offsets(self, producer, consumer, group, offsets):
-        if BUG == "group-fencing":
+        if "group-fencing" in BUGS:
             # The metadata of a consumer that has not joined has no generation.
             if 0 not in self.clients:
                 self.open_consumer(0, self.consumer_config)
@@ -53,13 +56,13 @@ class Broken(Driver):
         super().send_offsets(producer, consumer, group, offsets)
 
     def abort_transaction(self, producer):
-        (super().commit_transaction if BUG == "atomicity" else super().abort_transaction)(producer)
+        (super().commit_transaction if "atomicity" in BUGS else super().abort_transaction)(producer)
 
     def open_consumer(self, consumer, config):
         self.consumer_config = dict(config)
-        if BUG == "read-committed":
+        if "read-committed" in BUGS:
             config["isolation.level"] = "read_uncommitted"
-        elif BUG == "group-recovery" and "group.id" in config:
+        if "group-recovery" in BUGS and "group.id" in config:
             config["error_cb"] = self.give_up
         super().open_consumer(consumer, config)
 
@@ -68,7 +71,7 @@ class Broken(Driver):
 
     def poll(self, consumer, timeout_ms, max_records):
         records = super().poll(consumer, timeout_ms, max_records)
-        if BUG == "failover" and records and consumer not in self.members:
+        if "failover" in BUGS and records and consumer not in self.members:
             topic = self.clients[consumer].list_topics(records[0]["topic"]).topics[records[0]["topic"]]
             leaders = {number: partition.leader for number, partition in topic.partitions.items()}
             self.leaders = self.leaders or leaders
@@ -77,7 +80,7 @@ class Broken(Driver):
 
     def commit_offsets(self, consumer, offsets):
         # The offset of the last record, where that of the next one is required.
-        shift = BUG == "rebalances"
+        shift = "rebalances" in BUGS
         super().commit_offsets(consumer, [o | {"offset": o["offset"] - shift} for o in offsets])
 
 

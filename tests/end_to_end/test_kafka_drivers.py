@@ -1,4 +1,4 @@
-"""The suite of `chaos client` fails a broken driver for each guarantee, and passes the driver without the bug."""
+"""The suite of `chaos client` fails a broken driver for each guarantee, and passes it with the bugs of the others."""
 
 import json
 import shlex
@@ -11,6 +11,16 @@ import pytest
 from chaos_harness.harness.self_test.kafka_suite import GUARANTEES
 
 pytestmark = [pytest.mark.real, pytest.mark.campaign]
+AFFECTED_BY = {
+    "acks": {"recovery"},
+    "fencing": {"atomicity"},
+    "group-fencing": {"atomicity"},
+    "recovery": {"failures", "failover"},
+    "failover": {"recovery"},
+    "transaction-recovery": {"atomicity"},
+    "group-recovery": {"rebalances"},
+}
+"""The bugs of other guarantees that a run can meet. The guide says why."""
 
 
 @pytest.mark.parametrize("broken", [True, False])
@@ -18,7 +28,8 @@ pytestmark = [pytest.mark.real, pytest.mark.campaign]
 def test_guarantee(tmp_path, guarantee, broken):
     pytest.importorskip("confluent_kafka")
     file = Path(__file__).with_name("broken_kafka_driver.py")
-    driver = shlex.join([sys.executable, str(file), guarantee if broken else "none"])
+    others = sorted(GUARANTEES.keys() - {guarantee, *AFFECTED_BY.get(guarantee, ())})
+    driver = shlex.join([sys.executable, str(file), *([guarantee] if broken else others)])
     command = [sys.executable, "-m", "chaos_harness", "client", driver, "--only", guarantee, "--json"]
     ran = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     [row] = json.loads(ran.stdout)["rows"]

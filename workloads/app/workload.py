@@ -304,6 +304,8 @@ def collapse_repeated_lines(log: str) -> str:
 class _Sender(Sender):
     """A sender of keyed input records that registers each acknowledged input as awaiting an output."""
 
+    node = None  # The broker ids of an existing cluster are not known.
+
     def __init__(
         self, log: Log, awaited: PendingOutputs, now_ns: Callable[[], int], session: ContractSession
     ) -> None:

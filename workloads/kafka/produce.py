@@ -44,6 +44,7 @@ class Produce(OneTopic):
     checkers = ("log", "availability")
     default_rate = 40.0
     default_concurrency = 6
+    reads_crash_states = True
 
     def __init__(self) -> None:
         self._reached: dict[int, dict[TopicPartition, int]] = {}

@@ -7,7 +7,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from .coordinator_log import OFFSETS, TRANSACTIONS, compute_coordinator_partition
 from .internal_topics import InternalTopics
@@ -17,7 +17,7 @@ _TOPICS = {0: OFFSETS, 1: TRANSACTIONS}
 _NO_COORDINATOR: dict[str, Any] = {"node_id": -1, "host": "", "port": -1}
 
 
-class FindCoordinator:
+class FindCoordinator(Service):
     """The service that locates a key's coordinator: the leader of the internal topic partition that the
     key hashes to.
     """
@@ -28,10 +28,6 @@ class FindCoordinator:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {FIND_COORDINATOR: (range(0, 6), self.on_find_coordinator)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_find_coordinator(self, context: RequestContext, request: Any) -> Any:
         key_type = getattr(request, "key_type", 0)

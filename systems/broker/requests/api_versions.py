@@ -9,7 +9,7 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 
 from ..control_plane.metadata import ELR_FEATURE, TRANSACTION_FEATURE
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 from .produce import PRODUCE
 
@@ -20,7 +20,7 @@ _CLIENT_NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 SUPPORTED_FEATURES = {TRANSACTION_FEATURE: (0, 2), ELR_FEATURE: (0, 1)}
 
 
-class ApiVersions:
+class ApiVersions(Service):
     """The service that answers ApiVersions requests. Its `table` callback returns all of the broker's
     request handlers, from which the supported versions are read.
     """
@@ -31,10 +31,6 @@ class ApiVersions:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {API_VERSIONS: (VERSIONS, self.on_api_versions)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_api_versions(self, context: RequestContext, request: Any) -> Any:
         """List the supported APIs. A request in an unsupported version gets an error response in version 0

@@ -8,7 +8,7 @@ from typing import Any, Final
 from kio.schema.errors import ErrorCode
 
 from ..control_plane.metadata import DEFAULT_ENTITY, QuotaEntity
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..quotas.entities import CLIENT_ID, USER
 
@@ -17,16 +17,12 @@ ADDRESS: Final = "ip"
 EXACT, DEFAULT, ANY = range(3)
 
 
-class DescribeQuotasService:
+class DescribeQuotasService(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {DESCRIBE_CLIENT_QUOTAS: (range(0, 2), self.on_describe_client_quotas)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_client_quotas(self, context: RequestContext, request: Any) -> Any:
         try:

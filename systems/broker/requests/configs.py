@@ -9,7 +9,7 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.settings import Setting
 from ..control_plane.topic_config import BROKER_KEYS, SETTINGS, is_legal_topic_name
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..settings import BROKER as BROKER_SETTINGS
 
@@ -23,16 +23,12 @@ _LISTS: Final = frozenset({"cleanup.policy", "log.cleanup.policy"})
 _LONGS: Final = frozenset({"retention.bytes", "log.retention.bytes", "flush.messages"})
 
 
-class Configs:
+class Configs(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {DESCRIBE_CONFIGS: (range(1, 5), self.on_describe_configs)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_configs(self, context: RequestContext, request: Any) -> Any:
         return messages.build_response(

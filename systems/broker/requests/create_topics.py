@@ -7,7 +7,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 
 CREATE_TOPICS = 19
@@ -15,7 +15,7 @@ FORWARDED_VERSION = 7
 _TIMEOUT_MS = 3000
 
 
-class CreateTopicsService:
+class CreateTopicsService(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
 
@@ -23,10 +23,6 @@ class CreateTopicsService:
         return {
             CREATE_TOPICS: (range(2, 8), self.on_create_topics),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_create_topics(self, context: RequestContext, request: Any) -> Any:
         timeout_ms = messages.to_milliseconds(request.timeout)

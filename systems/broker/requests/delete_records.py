@@ -8,7 +8,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
@@ -18,7 +18,7 @@ HIGH_WATERMARK = -1
 _NO_OFFSET = -1
 
 
-class DeleteRecords:
+class DeleteRecords(Service):
     """The DeleteRecords service.
 
     It responds only after every unfenced replica has advanced its log start, so that a new leader cannot
@@ -31,10 +31,6 @@ class DeleteRecords:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {DELETE_RECORDS: (range(0, 3), self.on_delete_records)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_delete_records(self, context: RequestContext, request: Any) -> Any:
         timeout_s = messages.to_milliseconds(request.timeout) / 1000

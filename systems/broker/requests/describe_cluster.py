@@ -8,7 +8,7 @@ from typing import Any, Final
 from kio.schema.errors import ErrorCode
 
 from ..control_plane.topic_config import is_legal_topic_name
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..replication.producer_state import ProducerEntry
 from ..replication.replicas import ReplicaManager
@@ -20,7 +20,7 @@ BROKERS: Final = 1
 CONTROLLERS: Final = 2
 
 
-class DescribeService:
+class DescribeService(Service):
     def __init__(self, broker: Broker, replicas: ReplicaManager) -> None:
         self._broker = broker
         self._replicas = replicas
@@ -30,10 +30,6 @@ class DescribeService:
             DESCRIBE_CLUSTER: (range(0, 2), self.on_describe_cluster),
             DESCRIBE_PRODUCERS: (range(0, 1), self.on_describe_producers),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_cluster(self, context: RequestContext, request: Any) -> Any:
         image = self._broker.image

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Handler, RequestContext
+from ..interfaces import Handler, RequestContext, Service
 from ..protocol import messages
 
 SASL_HANDSHAKE: Final = 17
@@ -25,7 +25,7 @@ _NO_RULES: Final = {
 }
 
 
-class DisabledFeatures:
+class DisabledFeatures(Service):
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {
             SASL_HANDSHAKE: (range(0, 2), self.on_sasl_handshake),
@@ -37,10 +37,6 @@ class DisabledFeatures:
             LIST_PARTITION_REASSIGNMENTS: (range(0, 1), self.on_list_partition_reassignments),
             DESCRIBE_USER_SCRAM_CREDENTIALS: (range(0, 1), self.on_describe_user_scram_credentials),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_sasl_handshake(self, context: RequestContext, request: Any) -> Any:
         return messages.build_response(context, error_code=ErrorCode.illegal_sasl_state, mechanisms=())

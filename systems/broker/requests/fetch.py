@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from kio.schema.errors import ErrorCode
 
 from ....harness.app import steps
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..protocol.server import Throttled
 from ..protocol.wire import Encoded, Streamed
@@ -53,7 +53,7 @@ class _Result(NamedTuple):
     leader: Leader | None = None
 
 
-class Fetch:
+class Fetch(Service):
     """The Fetch service. Only followers get fetch sessions (KIP-227); consumers get session id 0 and send
     full requests.
     """
@@ -66,10 +66,6 @@ class Fetch:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {FETCH: (VERSIONS, self.on_fetch)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_fetch(self, context: RequestContext, request: Any) -> Any:
         version = context.version

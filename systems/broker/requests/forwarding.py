@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 
 DELETE_TOPICS: Final = 20
@@ -28,16 +28,12 @@ _TIMEOUT_MS = 3000
 _TIMED_OUT = ErrorCode.request_timed_out
 
 
-class Forwarding:
+class Forwarding(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {key: (versions, self.forward_to_controller) for key, versions in VERSIONS.items()}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def forward_to_controller(self, context: RequestContext, request: Any) -> Any:
         timeout = getattr(request, "timeout", None)

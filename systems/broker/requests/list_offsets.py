@@ -11,7 +11,7 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..log.batch import parse_batch_header
 from ..log.records import find_record_by_time
 from ..protocol import messages
@@ -33,7 +33,7 @@ READ_COMMITTED = 1
 OFFSET_NOT_AVAILABLE_VERSION = 5
 
 
-class ListOffsets:
+class ListOffsets(Service):
     def __init__(self, broker: Broker, replicas: ReplicaManager) -> None:
         self._broker = broker
         self._replicas = replicas
@@ -43,10 +43,6 @@ class ListOffsets:
             LIST_OFFSETS: (range(1, 12), self.on_list_offsets),
             OFFSET_FOR_LEADER_EPOCH: (range(2, 5), self.on_offset_for_leader_epoch),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_list_offsets(self, context: RequestContext, request: Any) -> Any:
         read_committed = getattr(request, "isolation_level", 0) == READ_COMMITTED

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 from ..replication.partition import Partition
 from ..replication.replicas import ReplicaManager
@@ -16,7 +16,7 @@ DESCRIBE_LOG_DIRS: Final = 35
 UNKNOWN_BYTES: Final = -1
 
 
-class LogDirs:
+class LogDirs(Service):
     """The DescribeLogDirs service. A node has a single log directory, whose capacity is reported as
     unknown.
     """
@@ -27,10 +27,6 @@ class LogDirs:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {DESCRIBE_LOG_DIRS: (range(1, 5), self.on_describe_log_dirs)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_log_dirs(self, context: RequestContext, request: Any) -> Any:
         wanted = None

@@ -10,7 +10,7 @@ from kio.schema.errors import ErrorCode
 
 from ..control_plane.metadata import MetadataImage, PartitionState, TopicState
 from ..coordination.coordinator_log import OFFSETS, TRANSACTIONS
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 from .create_topics import create_topic
 
@@ -20,7 +20,7 @@ INTERNAL = frozenset({OFFSETS, TRANSACTIONS})
 NO_AUTHORIZED_OPERATIONS = -2147483648
 
 
-class Metadata:
+class Metadata(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._auto_create = bool(broker.env.config.get("auto.create.topics.enable", False))
@@ -29,10 +29,6 @@ class Metadata:
         return {
             METADATA: (range(0, 14), self.on_metadata),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_metadata(self, context: RequestContext, request: Any) -> Any:
         topics = await self._describe_requested_topics(context, request)

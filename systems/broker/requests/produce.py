@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import AppendResult, Broker, Handler, KafkaError, RequestContext
+from ..interfaces import AppendResult, Broker, Handler, KafkaError, RequestContext, Service
 from ..log.batch import CorruptBatch, parse_batch_header
 from ..observation.events import ProducerFenced
 from ..protocol import messages
@@ -59,7 +59,7 @@ class _PartitionWrite(NamedTuple):
     error: KafkaError | None = None
 
 
-class Produce:
+class Produce(Service):
     def __init__(self, broker: Broker, replicas: ReplicaManager, quotas: Quotas) -> None:
         self._broker = broker
         self._replicas = replicas
@@ -68,10 +68,6 @@ class Produce:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {PRODUCE: (VERSIONS, self.on_produce)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_produce(self, context: RequestContext, request: Any) -> Any:
         """Handle a Produce request. Verify a new transaction with its coordinator, append to all

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, RequestContext
+from ..interfaces import Broker, Handler, RequestContext, Service
 from ..protocol import messages
 from .metadata import describe_partition, describe_topic, describe_unknown_topic
 
@@ -18,16 +18,12 @@ PAGE: Final = 2000
 """Maximum number of partitions per response (Kafka's `max.request.partition.size.limit`)."""
 
 
-class TopicPartitions:
+class TopicPartitions(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {DESCRIBE_TOPIC_PARTITIONS: (range(0, 1), self.on_describe_topic_partitions)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_topic_partitions(self, context: RequestContext, request: Any) -> Any:
         image = self._broker.image

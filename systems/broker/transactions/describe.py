@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
-from ..interfaces import Broker, Handler, KafkaError, RequestContext
+from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from .coordinator import TransactionCoordinator
 from .state import State, Transaction
@@ -18,7 +18,7 @@ DESCRIBE_TRANSACTIONS: Final = 65
 LIST_TRANSACTIONS: Final = 66
 
 
-class TransactionDescriptions:
+class TransactionDescriptions(Service):
     def __init__(self, broker: Broker, coordinator: TransactionCoordinator) -> None:
         self._broker = broker
         self._coordinator = coordinator
@@ -28,10 +28,6 @@ class TransactionDescriptions:
             DESCRIBE_TRANSACTIONS: (range(0, 1), self.on_describe_transactions),
             LIST_TRANSACTIONS: (range(0, 2), self.on_list_transactions),
         }
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_describe_transactions(self, context: RequestContext, request: Any) -> Any:
         return messages.build_response(

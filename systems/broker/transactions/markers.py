@@ -16,7 +16,7 @@ from kio.schema.errors import ErrorCode
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
 from ..coordination.coordinator_log import OFFSETS
-from ..interfaces import AppendResult, Broker, Handler, KafkaError, LeaderPartition, RequestContext
+from ..interfaces import AppendResult, Broker, Handler, KafkaError, LeaderPartition, RequestContext, Service
 from ..protocol import messages
 from .state import Partition, Transaction
 
@@ -146,7 +146,7 @@ class OffsetsPartitions(Protocol):
         ...
 
 
-class MarkerReceiver:
+class MarkerReceiver(Service):
     """Writes markers into the partitions that this broker leads."""
 
     def __init__(self, broker: Broker, groups: OffsetsPartitions) -> None:
@@ -155,10 +155,6 @@ class MarkerReceiver:
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {WRITE_TXN_MARKERS: (_VERSIONS, self.on_write_txn_markers)}
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
 
     async def on_write_txn_markers(self, context: RequestContext, request: Any) -> Any:
         """Write the markers and respond after each one is replicated."""

@@ -38,13 +38,15 @@ class AiokafkaLog:
     the run configuration.
     """
 
-    def __init__(self, brokers: Sequence[Address], host: str, config: Mapping[str, Any]) -> None:
-        """Create the client. `brokers` lists the address at which this host reaches each broker."""
+    def __init__(
+        self, brokers: Sequence[Address], host: str, config: Mapping[str, Any], names: Mapping[int, str] = {}
+    ) -> None:
+        """`brokers` lists the address at which this host reaches each broker, and `names` has their names by id."""
         make_broker_order_deterministic()
         add_metadata_backoff()
         install_codecs()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
-        self._host = host
+        self._host, self._names = host, names
         self._config = _DEFAULTS | dict(config)
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
@@ -107,6 +109,7 @@ class AiokafkaLog:
             options,
             delivery_timeout_ms=delivery_ms,
             clock_offset_ms=config["producer.clock.offset.ms"],
+            names=self._names,
         )
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:

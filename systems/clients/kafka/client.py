@@ -18,4 +18,5 @@ def create_client(capability: str, cluster: Cluster, host: str, config: Mapping[
     if capability not in CAPABILITIES:
         raise KeyError(capability)
     brokers = cluster.topology.with_role("broker") or cluster.topology.nodes
-    return AiokafkaLog([cluster.address(node.name, client=host) for node in brokers], host, config)
+    addresses = [cluster.address(node.name, client=host) for node in brokers]
+    return AiokafkaLog(addresses, host, config, {node.id: node.name for node in brokers})

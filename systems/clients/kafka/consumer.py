@@ -53,7 +53,6 @@ class AiokafkaConsumer:
             }
         self._consumer = library(**options)
         self.group: str | None = options["group_id"]
-        self._subscribed = False
         self._joined: Member = _NO_MEMBER
         self._polled: Member = _NO_MEMBER
 
@@ -95,7 +94,6 @@ class AiokafkaConsumer:
         on_assigned: PartitionCallback = None,
         on_revoked: PartitionCallback = None,
     ) -> None:
-        self._subscribed = True
         if self._assignor is not None and self._membership is None:
             coordinator = self._consumer._coordinator
             self._membership = ConsumerMembership(coordinator, self._client_id, assignor=self._assignor)

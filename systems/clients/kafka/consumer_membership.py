@@ -222,7 +222,7 @@ class ConsumerMembership:
         """
         subscription = self._subscriptions.subscription
         before = subscription.assignment
-        self._subscriptions.assign_from_subscribed([_to_aiokafka_partition(p) for p in self._held])
+        self._subscriptions.assign_from_subscribed([LibraryPartition(*p) for p in self._held])
         after = subscription.assignment
         for partition in sorted(after.tps & before.tps) if before is not None else ():
             state = before.state_value(partition)
@@ -233,7 +233,7 @@ class ConsumerMembership:
     def _notify_rebalance_listener(self, what: str, partitions: Iterable[TopicPartition]) -> None:
         listener = self._subscriptions.listener
         if listener is not None:
-            getattr(listener, what)([_to_aiokafka_partition(p) for p in partitions])
+            getattr(listener, what)([LibraryPartition(*p) for p in partitions])
 
     def _group_partitions_by_topic_id(
         self, partitions: Iterable[TopicPartition]
@@ -283,9 +283,7 @@ class ConsumerMembership:
                 for index, offset, _, metadata, code, _ in answers:
                     self._raise_for_error_code(code, again=True)
                     if offset >= 0:
-                        found[_to_aiokafka_partition(TopicPartition(topic, index))] = OffsetAndMetadata(
-                            offset, metadata
-                        )
+                        found[LibraryPartition(topic, index)] = OffsetAndMetadata(offset, metadata)
         return found
 
     def _raise_for_error_code(self, code: int, *, again: bool) -> None:
@@ -312,7 +310,3 @@ class _ReadMembership(NamedTuple):
     """
 
     membership: Member
-
-
-def _to_aiokafka_partition(partition: TopicPartition) -> LibraryPartition:
-    return LibraryPartition(*partition)

@@ -21,7 +21,7 @@ from aiokafka.protocol.types import (
 
 from ....harness.api.capabilities import TopicPartition
 from .flexible import TAGS, FlexibleHeaders
-from .protocol import COMMITTED_OFFSETS, OFFSETS_TO_COMMIT
+from .protocol import COMMITTED_OFFSETS, OFFSETS_TO_COMMIT, PARTITION_ERRORS, PARTITIONS_BY_TOPIC
 
 _TEXT = CompactString("utf-8")
 _UNCHANGED = -1
@@ -79,8 +79,6 @@ class ConsumerGroupHeartbeatResponse_v1(Response):
 
 
 class ConsumerGroupHeartbeatRequest_v1(FlexibleHeaders, RequestStruct):
-    API_KEY = 68
-    API_VERSION = 1
     RESPONSE_TYPE = ConsumerGroupHeartbeatResponse_v1
     SCHEMA = Schema(
         ("group_id", _TEXT),
@@ -146,31 +144,19 @@ class OffsetCommitResponse_v9(Response):
     API_VERSION = 9
     SCHEMA = Schema(
         ("throttle_time_ms", Int32),
-        (
-            "topics",
-            CompactArray(
-                ("topic", _TEXT),
-                ("partitions", CompactArray(("partition", Int32), ("error_code", Int16), TAGS)),
-                TAGS,
-            ),
-        ),
+        ("topics", CompactArray(("topic", _TEXT), ("partitions", PARTITION_ERRORS), TAGS)),
         TAGS,
     )
 
 
 class OffsetCommitRequest_v9(FlexibleHeaders, RequestStruct):
-    API_KEY = 8
-    API_VERSION = 9
     RESPONSE_TYPE = OffsetCommitResponse_v9
     SCHEMA = Schema(
         ("group_id", _TEXT),
         ("member_epoch", Int32),
         ("member_id", _TEXT),
         ("group_instance_id", _TEXT),
-        (
-            "topics",
-            OFFSETS_TO_COMMIT,
-        ),
+        ("topics", OFFSETS_TO_COMMIT),
         TAGS,
     )
 
@@ -204,10 +190,7 @@ class OffsetFetchResponse_v9(Response):
             "groups",
             CompactArray(
                 ("group_id", _TEXT),
-                (
-                    "topics",
-                    COMMITTED_OFFSETS,
-                ),
+                ("topics", COMMITTED_OFFSETS),
                 ("error_code", Int16),
                 TAGS,
             ),
@@ -217,8 +200,6 @@ class OffsetFetchResponse_v9(Response):
 
 
 class OffsetFetchRequest_v9(FlexibleHeaders, RequestStruct):
-    API_KEY = 9
-    API_VERSION = 9
     RESPONSE_TYPE = OffsetFetchResponse_v9
     SCHEMA = Schema(
         (
@@ -227,10 +208,7 @@ class OffsetFetchRequest_v9(FlexibleHeaders, RequestStruct):
                 ("group_id", _TEXT),
                 ("member_id", _TEXT),
                 ("member_epoch", Int32),
-                (
-                    "topics",
-                    CompactArray(("topic", _TEXT), ("partitions", CompactArray(Int32)), TAGS),
-                ),
+                ("topics", PARTITIONS_BY_TOPIC),
                 TAGS,
             ),
         ),
@@ -298,8 +276,6 @@ class MetadataResponse_v12(Response):
 
 
 class MetadataRequest_v12(FlexibleHeaders, RequestStruct):
-    API_KEY = 3
-    API_VERSION = 12
     RESPONSE_TYPE = MetadataResponse_v12
     SCHEMA = Schema(
         ("topics", CompactArray(("topic_id", Uuid), ("topic", _TEXT), TAGS)),

@@ -18,6 +18,7 @@ from ....harness.api.capabilities import EndOffset, TopicPartition
 
 _LATEST = -1
 _HIGH_WATERMARK = 0
+_PARTITIONS = Array(("partition", Int32), ("current_leader_epoch", Int32), ("timestamp", Int64))
 
 
 class ListOffsetsRequest_v4(RequestStruct):
@@ -27,16 +28,7 @@ class ListOffsetsRequest_v4(RequestStruct):
     SCHEMA = Schema(
         ("replica_id", Int32),
         ("isolation_level", Int8),
-        (
-            "topics",
-            Array(
-                ("topic", String("utf-8")),
-                (
-                    "partitions",
-                    Array(("partition", Int32), ("current_leader_epoch", Int32), ("timestamp", Int64)),
-                ),
-            ),
-        ),
+        ("topics", Array(("topic", String("utf-8")), ("partitions", _PARTITIONS))),
     )
 
 

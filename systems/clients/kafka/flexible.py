@@ -38,8 +38,13 @@ TAGS = ("tags", TaggedFields)
 
 class FlexibleHeaders:
     """A mixin that makes a Kafka request and its response use the header format with tagged fields
-    (KIP-482). List it before `RequestStruct` in the base classes.
+    (KIP-482). List it before `RequestStruct` in the base classes. The request takes its API key and version
+    from its `RESPONSE_TYPE`.
     """
+
+    def __init_subclass__(cls: Any) -> None:
+        cls.API_KEY, cls.API_VERSION = cls.RESPONSE_TYPE.API_KEY, cls.RESPONSE_TYPE.API_VERSION
+        super().__init_subclass__()
 
     def build_request_header(self, correlation_id: int, client_id: str) -> Any:
         return RequestHeader_v2(self, correlation_id=correlation_id, client_id=client_id)

@@ -353,12 +353,8 @@ class Consumer(AIOKafkaConsumer):
         found = {}
         for topic, answers, *_ in response.topics:
             for answer in answers:
-                index, offset, code = (
-                    answer[0],
-                    answer[1],
-                    _get_partition_error_code(answer, response.API_VERSION),
-                )
-                self._raise_for_error_code(code)
+                index, offset, *_ = answer
+                self._raise_for_error_code(_get_partition_error_code(answer, response.API_VERSION))
                 if offset >= 0:
                     found[TopicPartition(topic, index)] = OffsetAndMetadata(offset, "")
         return found

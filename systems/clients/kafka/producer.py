@@ -27,8 +27,11 @@ class AiokafkaProducer:
         *,
         delivery_timeout_ms: int,
         clock_offset_ms: int = 0,
+        names: Mapping[int, str] = {},
     ) -> None:
-        self._library = library
+        self._library, self._names = library, names
+        self.node: str | None = None
+        """The broker to which the last produce request was sent, since the last call of `send`."""
         self._options = dict(options)
         self._delivery_timeout_s = delivery_timeout_ms / 1000
         self._clock_offset_ms = clock_offset_ms
@@ -44,6 +47,13 @@ class AiokafkaProducer:
         # aiokafka expires a batch after one request timeout, so it never retries; the Java client retries
         # until delivery.timeout.ms. (With idempotence, aiokafka retries indefinitely.)
         self._producer._message_accumulator._batch_ttl = self._delivery_timeout_s
+        send_request = self._producer._sender._send_produce_req
+
+        def record_broker(node_id: int, batches: Any) -> Any:
+            self.node = self._names.get(node_id)
+            return send_request(node_id, batches)
+
+        self._producer._sender._send_produce_req = record_broker
         async with translate_aiokafka_errors():
             await self._producer.start()
 
@@ -56,6 +66,7 @@ class AiokafkaProducer:
         partition: int | None = None,
         headers: Sequence[tuple[str, bytes]] = (),
     ) -> Sent:
+        self.node = None
         await self._refresh_metadata_if_needed(topic, partition)
         try:
             # aiokafka's C extension reads the system clock directly, which would bypass this host's clock.

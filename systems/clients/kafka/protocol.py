@@ -55,6 +55,8 @@ COMMITTED_OFFSETS = CompactArray(
     TAGS,
 )
 """Schema of the offsets in an OffsetFetch response, grouped by topic, for flexible versions."""
+PARTITIONS_BY_TOPIC = CompactArray(("topic", _TEXT), ("partitions", CompactArray(Int32)), TAGS)
+PARTITION_ERRORS = CompactArray(("partition", Int32), ("error_code", Int16), TAGS)
 
 
 class EndTxnResponse_v5(Response):
@@ -70,8 +72,6 @@ class EndTxnResponse_v5(Response):
 
 
 class EndTxnRequest_v5(FlexibleHeaders, RequestStruct):
-    API_KEY = 26
-    API_VERSION = 5
     RESPONSE_TYPE = EndTxnResponse_v5
     SCHEMA = Schema(
         ("transactional_id", _TEXT),
@@ -103,21 +103,12 @@ class TxnOffsetCommitResponse_v3(Response):
     API_VERSION = 3
     SCHEMA = Schema(
         ("throttle_time_ms", Int32),
-        (
-            "errors",
-            CompactArray(
-                ("topic", _TEXT),
-                ("partition_errors", CompactArray(("partition", Int32), ("error_code", Int16), TAGS)),
-                TAGS,
-            ),
-        ),
+        ("errors", CompactArray(("topic", _TEXT), ("partition_errors", PARTITION_ERRORS), TAGS)),
         TAGS,
     )
 
 
 class TxnOffsetCommitRequest_v3(FlexibleHeaders, RequestStruct):
-    API_KEY = 28
-    API_VERSION = 3
     RESPONSE_TYPE = TxnOffsetCommitResponse_v3
     SCHEMA = Schema(
         ("transactional_id", _TEXT),
@@ -127,10 +118,7 @@ class TxnOffsetCommitRequest_v3(FlexibleHeaders, RequestStruct):
         ("generation_id", Int32),
         ("member_id", _TEXT),
         ("group_instance_id", _TEXT),
-        (
-            "topics",
-            OFFSETS_TO_COMMIT,
-        ),
+        ("topics", OFFSETS_TO_COMMIT),
         TAGS,
     )
 
@@ -170,25 +158,17 @@ class OffsetFetchResponse_v7(Response):
     API_VERSION = 7
     SCHEMA = Schema(
         ("throttle_time_ms", Int32),
-        (
-            "topics",
-            COMMITTED_OFFSETS,
-        ),
+        ("topics", COMMITTED_OFFSETS),
         ("error_code", Int16),
         TAGS,
     )
 
 
 class OffsetFetchRequest_v7(FlexibleHeaders, RequestStruct):
-    API_KEY = 9
-    API_VERSION = 7
     RESPONSE_TYPE = OffsetFetchResponse_v7
     SCHEMA = Schema(
         ("consumer_group", _TEXT),
-        (
-            "topics",
-            CompactArray(("topic", _TEXT), ("partitions", CompactArray(Int32)), TAGS),
-        ),
+        ("topics", PARTITIONS_BY_TOPIC),
         ("require_stable", Boolean),
         TAGS,
     )

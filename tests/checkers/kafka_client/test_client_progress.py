@@ -109,6 +109,13 @@ def test_stalled_partition(reader):
     assert stalls(*before, write(12, "c"), read(21, "b")) == []
 
 
+def test_a_client_that_only_sent_has_not_stopped_reading():
+    write, read = FORMS["txn-0"]
+    before = write(1, "a"), read(2, "a"), write(11, "b")
+    assert stalls(*before, write(22, "c")) == []
+    assert stalls(*before, write(22, "c"), read(23, "a")) == ["txn-0 stopped reading t/0"]
+
+
 def dequeue(at, value, *, process=1):
     return operation(
         "dequeue", at, at, process=process, value=value, extra={"partition": "t/1"} if value else {}

@@ -39,6 +39,7 @@ def run_with(anomaly, guarantee, settings=None):
         ("acks", "duplicate", "pass"),
         ("ordering", "int-nonmonotonic-send", "fail"),
         ("ordering", "duplicate", "pass"),
+        ("failures", "stall", "unknown"),
         ("recovery", "client-stuck", "fail"),
         ("recovery", "lost-write", "unknown"),
     ],
@@ -63,6 +64,13 @@ def test_no_violation_is_blamed_on_the_settings_of_the_suite(name):
         assert (found.blame, found.permitted_by) == ("client", None)
 
 
+def test_only_the_first_fault_waits_for_the_clients_to_start():
+    spec = build_spec(GUARANTEES["idempotence"], "driver", "broker", {})
+    first, *others = ([each.condition for each in fault.start_conditions] for fault in spec.schedule.faults)
+    assert (first, any(others)) == (["writes"], False)
+    assert spec.settings["overtime.ms"] >= spec.schedule.faults[0].start_when.timeout_ms
+
+
 def test_a_setting_of_the_user_can_be_blamed():
     assert run_with("lost-write", "acks", {"acks": "1"})[1].permitted_by.setting == "acks"
 
@@ -73,7 +81,9 @@ def test_a_setting_of_the_user_can_be_blamed():
         ("fencing", "fencing", None, 48),
         ("fencing", "fencing", "eos-duplicate", None),
         ("fencing", "log", None, None),
-        ("recovery", "client-progress", "client-stuck", 108),
+        ("recovery", "client-progress", "client-stuck", 116),
+        ("recovery", "client-progress", None, 131),
+        ("recovery", "client-progress", "lost-write", None),
         ("recovery", "liveness", "producer-stuck", None),
     ],
 )
@@ -88,8 +98,9 @@ def test_second_run(name, checker, anomaly, seconds):
 
 def test_extended_recovery_lengthens_only_the_quiet_periods():
     longer = extend_recovery(GUARANTEES["recovery"])
-    assert [(fault.at_ms, fault.duration_ms) for fault in longer.faults] == [(3_000, 8_000), (58_000, 1_000)]
-    assert (longer.seconds, longer.settings["driver.recovery.ms"]) == (108, 45_000)
+    spans = [(fault.at_ms, fault.duration_ms) for fault in longer.faults]
+    assert spans == [(2_000, 1_000), (3_500, 7_500), (58_000, 1_000)]
+    assert (longer.seconds, longer.settings["driver.recovery.ms"]) == (116, 45_000)
     assert longer.settings["op.timeout.ms"] > longer.settings["driver.resend.ms"] > 45_000
 
 

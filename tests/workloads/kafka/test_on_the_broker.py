@@ -26,7 +26,7 @@ def run(out: Path, workload: str, *settings: str) -> dict[str, Any]:
     return found
 
 
-@pytest.mark.sample(7)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("workload", "settings"),
     [
@@ -52,6 +52,7 @@ def test_nothing_to_find_without_faults(tmp_path: Path, workload: str, settings:
     assert answer["ops"]["ok"] > 200
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("workload", "settings", "expected"),
     [

@@ -97,6 +97,7 @@ def test_exactly_once_modes(tmp_path: Path, url: str, mode: str) -> None:
     assert (answer["verdict"], answer["reason"], answer["anomalies"]) == ("valid", None, [])
 
 
+@pytest.mark.campaign
 @pytest.mark.real
 def test_a_plain_insert_repeats(tmp_path: Path, url: str) -> None:
     settings = ("--set", "sink.mode=insert", "--set", "sink.crash.probability=0.2")

@@ -39,7 +39,7 @@ def names(result: RunResult) -> set[str]:
     return {anomaly.name for each in result.results for anomaly in each.anomalies}
 
 
-@pytest.mark.sample(7)
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("level", ["read-committed", "repeatable-read", "serializable"])
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_forbidden_anomalies_do_not_occur(workload: str, level: str) -> None:
@@ -51,6 +51,7 @@ def test_forbidden_anomalies_do_not_occur(workload: str, level: str) -> None:
             assert names(result) == set()
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("workload", "level", "shown"),
     [

@@ -27,12 +27,18 @@ class LogClient:
     def __init__(self, handlers: Mapping[str, Handler], parts: tuple[Part, ...]) -> None:
         self._handlers = dict(handlers)
         self._parts = parts
+        self.node: str | None = None
+        """The broker that served the last operation, if its component knows of a single one."""
 
     async def open(self) -> None:
         return None
 
     async def invoke(self, op: Invocation) -> Completion:
-        return await self._handlers[op.f](op)
+        handler = self._handlers[op.f]
+        try:
+            return await handler(op)
+        finally:
+            self.node = getattr(getattr(handler, "__self__", None), "node", None)
 
     async def close(self) -> None:
         for part in self._parts:

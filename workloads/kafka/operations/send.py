@@ -45,6 +45,10 @@ class Sender:
         self._log = log
         self._producer: Producer | None = None
 
+    @property
+    def node(self) -> str | None:
+        return getattr(self._producer, "node", None)
+
     async def send(self, op: Invocation) -> Completion:
         if self._producer is None:
             producer = self._log.producer()
