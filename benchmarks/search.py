@@ -1,16 +1,24 @@
 """Compares `chaos explore` with `--nemesis any` at equal CPU time, on bugs that random faults miss.
 
     python benchmarks/search.py --half held-out --cpu-seconds 600 --journals searches/
+    python benchmarks/search.py --compare ../chaos-0.3 ../chaos-0.4 .
 
 Both methods get the workload, settings and cluster size of a bug's directed test, but not its schedule, rate or
 nemesis. A run with an anomaly is repeated without the bug, and counts only if the repetition has no anomaly. If it
 does not count, the search goes on, and `--nemesis any` stops. With `--journals`, a later call with a larger budget continues where this one ended.
+
+`--compare` measures the searches of several checkouts, each with its own `.venv` and its own copy of this program. It
+tries every entry once with each of two fixed seeds, stores each outcome at once in `search.json`, and skips those
+that are already there.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
+import subprocess
 import time
+from itertools import product
 from pathlib import Path
 
 import msgspec
@@ -36,6 +44,8 @@ coordinator-serves-without-lease stale-group-coordinator-acks compaction-drops-l
 abd-tag-reuse-after-restart async-read-repair failed-write-reported-as-fail
 """.split()  # noqa: SIM905
 HALVES = {"development": MISSED[::2], "held-out": MISSED[1::2], "all": MISSED}
+COMPARED_SEEDS, COMPARED_CPU_SECONDS = (0, 1), 90
+OUTCOMES = Path(__file__).with_suffix(".json")
 
 
 def main() -> None:
@@ -50,7 +60,12 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--cores", type=int)
     parser.add_argument("--journals", type=Path, help="A directory for journals and found runs.")
+    parser.add_argument("--compare", nargs="*", type=Path, metavar="CHECKOUT")
+    parser.add_argument("--outcomes", type=Path, default=OUTCOMES, help="The file of --compare.")
     asked = parser.parse_args()
+    if asked.compare is not None:
+        compare_checkouts(asked.compare, asked.outcomes)
+        return
     if asked.journals:
         asked.journals.mkdir(parents=True, exist_ok=True)
     for name in asked.names or HALVES[asked.half]:
@@ -64,6 +79,28 @@ def main() -> None:
             if failing and not asked.control and list_anomalies(remove_bug(failing, spec, safe)):
                 outcome = "unrelated"
             print(f"{name:<42} {method:<8} {outcome:<9} {seconds:5.0f} s  {anomalies}", flush=True)
+
+
+def compare_checkouts(checkouts: list[Path], path: Path) -> None:
+    """Run the missing pairs of entry and seed, and print the counts of all commits in the file."""
+    outcomes: dict[str, dict[str, str]] = json.loads(path.read_text()) if path.exists() else {}
+    for seed, name, checkout in product(COMPARED_SEEDS, MISSED, checkouts):
+        commit = read_output(checkout, "git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*")
+        if f"{name} {seed}" not in outcomes.setdefault(commit, {}):
+            options = f"--methods explore --cores 1 --seed {seed} --cpu-seconds {COMPARED_CPU_SECONDS}"
+            line = read_output(checkout, ".venv/bin/python", "benchmarks/search.py", name, *options.split())
+            outcomes[commit][f"{name} {seed}"] = " ".join(line.split()[2:5])
+            path.with_suffix(".tmp").write_text(json.dumps(outcomes, indent=1) + "\n")
+            path.with_suffix(".tmp").replace(path)
+    for commit, pairs in outcomes.items():
+        # A search stops only between jobs, so it can exceed its budget.
+        words = [outcome.split() for outcome in pairs.values()]
+        found = sum(word == "found" and int(seconds) <= COMPARED_CPU_SECONDS for word, seconds, _ in words)
+        print(f"{commit}: {found} found, in {len(pairs)} of {len(COMPARED_SEEDS) * len(MISSED)} pairs")
+
+
+def read_output(checkout: Path, *command: str) -> str:
+    return subprocess.run(command, cwd=checkout, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
 def list_anomalies(spec: Spec) -> str:

@@ -138,6 +138,8 @@ class Guarantees:
 class Installation:
     """How an external program is obtained, and what it requires of its machine."""
 
+    needs_shutdown: bool = True
+    """False if local nodes are killed at the end of a run, because they would wait for peers that have stopped."""
     programs: Mapping[str, str] | None = None
     """For systems that run external programs: maps each required executable to the Debian package that
     provides it.

@@ -142,6 +142,8 @@ class Workload(ABC):
     """True if every final operation is a read that a new client can repeat. The runner then repeats them at
     each of `System.list_read_replicas`.
     """
+    reads_crash_states: bool = False
+    """True if the final reads can be repeated on a crash state, although not at each replica."""
     can_run_unthrottled: bool = True
     """False if the workload computes with `Test.rate` other than through `Rate`, which rules out `--rate max`."""
     independent_clients: bool = False

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import time
 from pathlib import Path
-from typing import Any
 
 import click
 import msgspec
@@ -21,15 +22,16 @@ from ..campaign.coverage import describe_how_to_reach, select_situations_of_work
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
-from ..campaign.explore.search import Exploration, Step
-from ..campaign.runs import describe_unrecovered_run
+from ..campaign.explore.search import Exploration
+from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
 from ..run.config_parsing import parse_duration_ms
 from ..run.execute import Outcome, load_stored_run_outcome
-from .crash_states import describe_scope, print_state_search
+from .crash_states import describe_scope, describe_state_finding, print_state_search
 from .progress import Progress
+from .unused_options import print_warning
 
-BAR_WIDTH = 40
+Details = list[tuple[str, str]]
 
 
 def write_report_if_invalid(outcome: Outcome) -> tuple[str, ...]:
@@ -50,7 +52,7 @@ def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> 
             return bool(exploration.found)
 
         exploration = run_branching_search(spec, budget, root=out.resolve(), observe=observe)
-    return report_exploration(exploration, spec, as_json)
+    return report_exploration(exploration, spec, as_json, out)
 
 
 def draw_search_progress(progress: Progress, exploration: Exploration) -> None:
@@ -66,24 +68,37 @@ def format_search_progress(exploration: Exploration) -> str:
     return f"searching: {format_count(exploration.runs, 'run')} finished, found {names or 'no anomaly yet'}"
 
 
-def report_exploration(exploration: Exploration, spec: Spec, as_json: bool) -> int:
-    """Write the reports of the kept runs, print the result of a search and return the exit code."""
+def report_exploration(exploration: Exploration, spec: Spec, as_json: bool, out: Path | None = None) -> int:
+    """Write the reports of the kept runs and the search's page in `out`, print the result and return the exit code."""
     # One run is kept per anomaly. Test whether a setting caused it, and rewrite its report.
     for folder in dict.fromkeys(folder for _, folder in exploration.found if folder):
         origin = f"found by a search of {format_count(exploration.runs, 'run')} (chaos explore)"
         try_write_report(Path(folder), load_stored_run_outcome(Path(folder)), origin=origin)
+    findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
+    findings.sort(key=lambda each: severity_sort_key(each[0].name))
+    verdict = format_verdict(exploration)
+    if out is not None:
+        from ...reports.exploration import write_search_page  # Jinja takes long to import.
+
+        title = f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
+        page = out.resolve() / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.html"
+        try:
+            write_search_page(page, exploration, title, verdict, findings)
+            exploration.page = str(page)
+        except OSError as error:
+            print_warning(f"cannot write {page}: {error.strerror}")
     if as_json:
         click.echo(msgspec.json.encode(exploration).decode())
     else:
-        own = (
-            exploration.found[: -len(states.found) or None] if (states := exploration.crash_states) else None
-        )
+        _print_findings(findings, is_branching=exploration.strategy == "branch")
         if exploration.strategy != "states":
-            shown = exploration if own is None else msgspec.structs.replace(exploration, found=own)
-            _print_summary(shown, registry.load("systems", spec.system), spec)
-        if states:
-            print_state_search(states)
-        click.echo(format_verdict(exploration))
+            # The coverage matters only if there is no finding, because it qualifies that result.
+            if not findings:
+                _print_coverage(exploration, spec)
+            _print_effort(exploration)
+        if exploration.crash_states:
+            print_state_search(exploration.crash_states)
+        click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
     if exploration.interrupted:
         return INTERRUPTED
     if exploration.found:
@@ -127,20 +142,8 @@ def format_verdict(exploration: Exploration) -> str:
     return f"unknown: {result}, " + ("but all were inconclusive" if count else "so increase the budget")
 
 
-def _print_summary(exploration: Exploration, system: Any, spec: Spec) -> None:
-    """Print the findings. The coverage matters only if there are none, because it qualifies that result."""
-    if exploration.found:
-        _print_findings(exploration)
-    else:
-        _print_coverage(exploration, system, spec)
-    _print_effort(exploration)
-
-
-def _print_coverage(exploration: Exploration, system: Any, spec: Spec) -> None:
-    most = max(1, max((step.points for step in exploration.curve), default=1))
-    for step in _downsample_coverage_curve(exploration.curve):
-        bar = "█" * max(1, step.points * BAR_WIDTH // most)
-        click.echo(f"{step.runs:>6} runs {step.seconds:>7.1f} s  {step.points:>4} distinct states  {bar}")
+def _print_coverage(exploration: Exploration, spec: Spec) -> None:
+    system = registry.load("systems", spec.system)
     reached = sorted(exploration.reached.items(), key=lambda item: (item[1], item[0]))
     if reached:
         click.echo("situations (runs), rarest first: " + ", ".join(f"{name} {n}" for name, n in reached))
@@ -163,8 +166,11 @@ def _print_effort(exploration: Exploration) -> None:
     if exploration.sequences:
         rate = 60 * exploration.sequences / max(exploration.sequence_seconds, 0.01)
         click.echo(
-            f"{exploration.sequences} sequences, {rate:.1f} per minute of cluster time (without confirmations)"
+            f"{exploration.sequences} sequences, {rate:.1f} per minute of cluster time (without confirmations); "
+            f"clusters at once: {exploration.clusters}"
         )
+    if exploration.patterns:
+        click.echo(f"known patterns tried: {', '.join(exploration.patterns)}")
     if exploration.inconclusive is not None:
         reason, folder = exploration.inconclusive
         unit = "branch" if exploration.strategy == "branch" else "run"
@@ -176,24 +182,32 @@ def _print_effort(exploration: Exploration) -> None:
         )
 
 
-def _print_findings(exploration: Exploration) -> None:
+def _list_details(exploration: Exploration, number: int) -> Details:
+    """Return the labelled lines that describe a finding, in the terminal and on the page."""
+    (finding, folder), states = exploration.found[number], exploration.crash_states
+    lines, command = [("signature", finding.signature)] if finding.signature else [], "shrink"
+    if states and (position := number - len(exploration.found)) >= -len(states.found):
+        lines, command = lines + describe_state_finding(states.found[position]), "replay"
+    for reproduction in exploration.reproductions[number : number + 1]:
+        label = "steps" if reproduction.is_minimal else "ran"
+        lines += [(label, line) for line in reproduction.describe_steps()]
+        lines, command = [*lines, ("hits", reproduction.describe_hit_rate())], "report --markdown"
+    if exploration.patterns and command != "replay":
+        pattern = exploration.origins.get(folder or "")
+        lines += [("origin", f"the known pattern {pattern.describe()}" if pattern else "not a known pattern")]
+    path = folder and shorten_path(folder)
+    return [*lines, ("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")] if path else lines
+
+
+def _print_findings(findings: list[tuple[Finding, str | None, Details]], *, is_branching: bool) -> None:
     explained: set[str] = set()
-    numbered = sorted(enumerate(exploration.found), key=lambda each: severity_sort_key(each[1][0].name))
-    for number, (finding, folder) in numbered:
+    for finding, folder, details in findings:
         click.secho(f"{finding.name}: {finding.summary}", fg="red")
-        if finding.signature:
-            click.echo(f"  signature  {finding.signature}")
-        if exploration.strategy == "branch" and folder and folder not in explained:
+        if is_branching and folder and folder not in explained:
             explained.add(folder)
             _print_needed_steps(finding.name, Path(folder))
-        for reproduction in exploration.reproductions[number : number + 1]:
-            for line in reproduction.describe_steps():
-                click.echo(f"  steps  {line}")
-            click.echo(f"  hits   {reproduction.describe_hit_rate()}")
-        if folder:
-            path = shorten_path(folder)
-            command = "chaos report --markdown" if exploration.reproductions else "chaos shrink"
-            click.echo(f"  kept   {path}\n  next   {command} {shlex.quote(path)}")
+        for label, text in details:
+            click.echo(f"  {label:<6} {text}")
 
 
 def _print_needed_steps(name: str, folder: Path) -> None:
@@ -205,9 +219,3 @@ def _print_needed_steps(name: str, folder: Path) -> None:
     for anomaly in [each for each in outcome.result.anomalies if each.name == name][:1]:
         for line in format_anomaly(msgspec.to_builtins(anomaly))[1:]:
             click.echo(line)
-
-
-def _downsample_coverage_curve(curve: list[Step]) -> list[Step]:
-    """Return about a dozen evenly spaced points of the coverage curve, always including the last."""
-    stride = max(1, len(curve) // 12)
-    return [step for at, step in enumerate(curve) if at % stride == 0 or at == len(curve) - 1]

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 
 from ..api.errors import UserError
 from ..api.settings import ANY
@@ -14,16 +15,20 @@ from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
+from ..campaign.explore.branching.variants import choose_fault_kinds
+from ..campaign.explore.enumeration.repertoire import build_pattern_runs
 from ..campaign.explore.enumeration.search import EnumeratingSearch
+from ..campaign.explore.patterns import BUNDLED, read_patterns
 from ..campaign.explore.search import Exploration, Search
 from ..campaign.journal import Journal, is_journal_of_runs
 from ..campaign.process_pool import ProcessPool
 from ..campaign.resolution import build_test_from_user_options
 from ..run import store
+from ..run.plan import resolve_plan
 from ..run.random_settings import mark_random_settings
 from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
-from .exploration import BAR_WIDTH, draw_search_progress, report_exploration, write_report_if_invalid  # noqa: F401
+from .exploration import draw_search_progress, report_exploration, write_report_if_invalid
 from .help_sections import SectionedCommand
 from .progress import Progress
 from .unused_options import warn_about_ineffective_flags
@@ -35,13 +40,17 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 
 @click.command("explore", cls=SectionedCommand)
 @options.with_test_options(BRANCHING_DEFAULTS, without=("seeds", "expect", "situations", "episodes"))
-@click.option("--budget", default="10m", show_default=True, help="Wall-clock time limit.")
+@click.option("--budget", default="10m", show_default=True, help="Wall-clock time limit, after downloads.")
 @click.option(
     "--runs",
     type=click.IntRange(min=1),
     help="Maximum number of runs. The branches from one checkpoint count as one run.",
 )
-@click.option("--cores", type=click.IntRange(min=1), help="Number of parallel runs.  [default: all cores]")
+@click.option(
+    "--cores",
+    type=click.IntRange(min=1),
+    help="Number of parallel runs.  [default: all cores, or as many real clusters as the load permits]",
+)
 @click.option(
     "--strategy",
     type=click.Choice(["branch", "enumerate", "mutate", "states"]),
@@ -53,15 +62,24 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
     "--executor",
     default=LOCAL,
     show_default=True,
-    help="Where to run the branches: local or dask://host:port.",
+    help="Where to run the branches or clusters: local or dask://host:port.",
 )
+@click.option(
+    "--patterns",
+    "pattern_files",
+    type=click.Path(path_type=Path),
+    multiple=True,
+    metavar="FILE",
+    help="Also try the sequences of steps in this TOML file first. Repeatable.",
+)
+@click.option("--no-known-patterns", is_flag=True, help="Leave out the patterns that come with chaos.")
 @click.option(
     "--keep",
     type=click.Path(path_type=Path),
     metavar="FOLDER",
     help="Save the schedules that increased coverage in this directory.",
 )
-@options.with_out_option("Parent directory for the first run that shows each anomaly.")
+@options.with_out_option("Parent directory for the search's page and the first run that shows each anomaly.")
 @options.add_journal_option
 @options.add_json_option
 @options.add_debug_option
@@ -76,26 +94,34 @@ def command(
     as_json: bool,
     strategy: str | None = None,
     executor: str = LOCAL,
+    pattern_files: tuple[Path, ...] = (),
+    no_known_patterns: bool = False,
 ) -> int:
     """Search for anomalies until the budget is spent.
 
     In simulation, keep a checkpoint whenever a run reaches a new state, and try many short continuations from the
     rarest states. On a real cluster, try short sequences of steps, such as "isolate the leader, then kill the new
-    one". Both searches reduce a finding to the steps that it needs. For an embedded store or a single server, record
+    one". Both searches begin with known patterns, and reduce a finding to the steps that it needs. For an embedded store or a single server, record
     the file operations, and reopen the store on the states that a power loss could leave.
 
     The nemesis limits the kinds of fault. Settings that you have not set are varied within the same guarantees. A
     test that allows neither search, such as a real cluster with --nemesis, --schedule or --time-limit, is searched by
     mutating fault schedules, by default those of partition+kill+pause for 30 s.
 
-    The command prints the growth of coverage, the situations (coverage points) that were never reached, the anomalies
-    found, and the verdict as its last line. The exit code is 1 if it found an anomaly. It is 3 if every run was
+    The command writes an HTML page, and prints the anomalies found or else the situations (coverage points) that were
+    never reached, with the verdict as its last line. The exit code is 1 if it found an anomaly. It is 3 if every run was
     inconclusive, or if no mutated run reached the situations that the nemesis targets.
     """
     is_chosen, strategy = strategy is not None, _choose_strategy(given, strategy, journal)
     test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
     spec = mark_random_settings(options.print_chosen_defaults(test).to_run_spec())
-    limit = Budget(options.parse_duration_ms(budget, "--budget") / 1000, runs)
+    seconds = options.parse_duration_ms(budget, "--budget") / 1000
+    patterns = read_patterns(pattern_files if no_known_patterns else (*pattern_files, BUNDLED), spec.system)
+    plan = resolve_plan(msgspec.structs.replace(spec, nemesis="none"))
+    for source in (plan.system.distribution, plan.system.jars):
+        if source is not None and spec.backend == "local" and executor == LOCAL:
+            source.locate_directory(plan.spec.config)  # The budget starts after the download.
+    limit = Budget(seconds, runs)
     states = None
     if strategy == "states" or (strategy == "enumerate" and not is_chosen and keep is None):
         states = plan_state_search(
@@ -110,7 +136,7 @@ def command(
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
         observe = partial(draw_search_progress, progress)
         if states and (strategy == "states" or states.is_embedded):
-            for flag in ("--executor", "--time-limit", "--nemesis", "--keep"):
+            for flag in ("--executor", "--time-limit", "--nemesis", "--keep", "--patterns"):
                 warn_about_ineffective_flags(flag, "with --strategy states")
             exploration = search_states(states, progress)
         elif strategy == "branch":
@@ -122,17 +148,24 @@ def command(
                 cores=cores,
                 journal=journal,
                 observe=observe,
+                patterns=build_pattern_runs(spec, choose_fault_kinds(plan, spec.nemesis), patterns),
             )
         elif strategy == "enumerate":
-            for flag in ("--executor", "--time-limit", *(() if states else ("--cores",))):
-                warn_about_ineffective_flags(flag, "with --strategy enumerate")
+            warn_about_ineffective_flags("--time-limit", "with --strategy enumerate")
             varies_nodes = "nodes" not in parse_test_options(given, Test)
             sequences = EnumeratingSearch(
-                spec, limit, out.resolve(), varies_nodes=varies_nodes, journal=journal, observe=observe
+                spec,
+                limit,
+                out.resolve(),
+                varies_nodes=varies_nodes,
+                journal=journal,
+                patterns=patterns,
+                observe=observe,
             )
-            exploration = search_states_beside(states, sequences.run) if states else sequences.run()
+            run = partial(sequences.run, executor, 1 if states else cores)
+            exploration = search_states_beside(states, run) if states else run()
         else:
-            warn_about_ineffective_flags("--executor", "with --strategy mutate")
+            warn_about_ineffective_flags("--executor --patterns", "with --strategy mutate")
             engine = Engine(
                 ProcessPool(cores, of_command=True),
                 root=out.resolve(),
@@ -144,7 +177,7 @@ def command(
             exploration = Search(spec, engine, observe).run()
     if keep is not None:
         _save_novel_schedules(keep, exploration)
-    return report_exploration(exploration, spec, as_json)
+    return report_exploration(exploration, spec, as_json, out)
 
 
 def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:

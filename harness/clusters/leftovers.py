@@ -74,15 +74,12 @@ def _find_leftover_processes() -> Iterable[Leftover]:
             continue
         if run is not None:
             printable = os.fsencode(command).decode(errors="replace").strip()
-            yield Leftover(f"process {pid} ({printable[:60]})", run, _make_process_killer(pid))
+            yield Leftover(f"process {pid} ({printable[:60]})", run, partial(_kill, pid))
 
 
-def _make_process_killer(pid: int) -> Callable[[], None]:
-    def kill_leftover_process() -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGKILL)
-
-    return kill_leftover_process
+def _kill(pid: int) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGKILL)
 
 
 def _find_leftover_disk_images() -> Iterable[Leftover]:
@@ -113,9 +110,7 @@ def _find_leftover_namespaces() -> Iterable[Leftover]:
         named = NAMESPACE.match(name)
         if named is not None:
             yield Leftover(
-                f"network namespace {name}",
-                named[1],
-                _make_cleanup_command_callback("ip", "netns", "delete", name),
+                f"network namespace {name}", named[1], partial(_run, "ip", "netns", "delete", name)
             )
 
 
@@ -130,7 +125,7 @@ def _find_leftover_firewall_rules() -> Iterable[Leftover]:
                 yield Leftover(
                     f"{tool} rule {line[3:]}",
                     named[1],
-                    _make_cleanup_command_callback(tool, "-w", "-t", table, "-D", *words),
+                    partial(_run, tool, "-w", "-t", table, "-D", *words),
                 )
 
 
@@ -143,10 +138,7 @@ def _command_lines(*command: str) -> list[str]:
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
 
 
-def _make_cleanup_command_callback(*command: str) -> Callable[[], None]:
-    def run_cleanup_command() -> None:
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise OSError(f"{' '.join(command)}: {done.stderr.strip()}")
-
-    return run_cleanup_command
+def _run(*command: str) -> None:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise OSError(f"{' '.join(command)}: {done.stderr.strip()}")

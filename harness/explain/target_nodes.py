@@ -12,6 +12,8 @@ from ..api.history.history import History
 from ..api.results import Anomaly, Result, TimelineEntry
 
 MAX_PAIRS_IN_SUMMARY = 3
+SELF_REPORTING = ("broker", "quorum")
+"""The systems whose explanations name the serving nodes already, from the nodes' own events."""
 
 
 def annotate_target_nodes(result: Result, history: History) -> Result:

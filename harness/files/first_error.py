@@ -49,6 +49,7 @@ _GIVES_UP = re.compile(r'(?i)exiting|abort|fatal|unrecoverable|during startup|in
 _EXCEPTION = re.compile(
     r"(?:Caused by: |Exception in thread .*?\" )?((?:[\w$]+\.)*((?:[A-Z][\w$]*)?(?:Error|Exception)\w*)(?::.*|$))"
 )
+COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _TRACEBACK = "Traceback (most recent call last):"
 _CONTINUATION = re.compile(r"\s|$|Caused by: |goroutine \d|\[signal |created by |[\w./*()\[\]-]+\(.*\)$")
 _JAVA_FRAME = re.compile(r"\s+at (?:\S+/)?((?:[\w$]+\.)*?([\w$]+\.[\w$<>]+))\(")
@@ -61,30 +62,7 @@ _RUNTIME = re.compile(
 _RUST_PANIC = re.compile(r"panicked at (\S+?)\.rs:[\d:]+$")
 _JSON_MESSAGE = re.compile(r'"(?:msg|message|error)":\s*"((?:[^"\\]|\\.)*)"')
 _VARIABLE = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*'|`[^`]*`)|\[[^\]]*\]|\S*[\d/\\]\S*|\b\w+(?:\.\w+){2,}""")
-_MONTHS = frozenset(
-    [
-        "jan",
-        "feb",
-        "mar",
-        "apr",
-        "may",
-        "jun",
-        "jul",
-        "aug",
-        "sep",
-        "oct",
-        "nov",
-        "dec",
-        "mon",
-        "tue",
-        "wed",
-        "thu",
-        "fri",
-        "sat",
-        "sun",
-        "utc",
-    ]
-)
+_DATE_WORD = re.compile("jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|mon|tue|wed|thu|fri|sat|sun|utc")
 
 _ENVIRONMENT = {
     "one of its ports was in use": r"address already in use|EADDRINUSE|BindException",
@@ -161,7 +139,7 @@ def name_message(message: str) -> str:
     message = " ".join(_JSON_MESSAGE.findall(message)).replace('\\"', '"') or message
     message = re.sub(r'\b(?:msg|err|error)="([^"]*)"', r"\1", message[:MAX_PARSED_LENGTH])
     words = re.findall(r"[^\W\d_]{2,}", _VARIABLE.sub(" ", _LEVEL.sub(" ", message)).lower())
-    return "-".join([word for word in words if word not in _MONTHS][:MAX_WORDS])
+    return "-".join([word for word in words if not _DATE_WORD.fullmatch(word)][:MAX_WORDS])
 
 
 def report_wrapper_failure(
@@ -199,7 +177,7 @@ def _select_final_entries(log: str) -> list[tuple[int, list[str]]]:
 def _split_entries(log: str) -> Iterator[list[str]]:
     """Yield the lines of each log entry. A stack trace belongs to the line before it."""
     entry: list[str] = []
-    for line in (line[:MAX_PARSED_LENGTH].rstrip() for line in log.splitlines()):
+    for line in (COLOUR.sub("", line[:MAX_PARSED_LENGTH]).rstrip() for line in log.splitlines()):
         ends_traceback = entry[:1] == [_TRACEBACK] and entry[-1].startswith(" ")
         explains = len(entry) == 1 and (
             _RUST_PANIC.search(entry[0]) or (_LEVEL.search(entry[0]) and _EXCEPTION.match(line))

@@ -25,6 +25,8 @@ _FAILURE = re.compile(
     r"|^(Caused by: |Exception in thread .*\" )?(java\.lang\.)?AssertionError\b"  # Java, Python
 )
 """Matches the first line of a panic, a failed assertion or a segmentation fault."""
+_FAILURE_WORDS = ("panic", "fatal ", "trap: ", "signal", "assertion")
+"""Every match of `_FAILURE` contains one of these. Looking for them is much faster than the search."""
 
 
 class LogGrowth(msgspec.Struct, frozen=True):
@@ -52,7 +54,7 @@ class LogLine(msgspec.Struct, frozen=True):
 
 def is_panic(line: str) -> bool:
     """Return True for the first line of a panic, a failed assertion or a segmentation fault."""
-    return _FAILURE.search(line) is not None
+    return any(map(line.lower().__contains__, _FAILURE_WORDS)) and _FAILURE.search(line) is not None
 
 
 def read_log_growth(folder: Path) -> dict[str, list[LogGrowth]]:

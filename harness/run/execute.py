@@ -53,6 +53,7 @@ from .exit_causes import ExitCauses
 from .fault_windows import effective_spans
 from .nemesis_selection import list_requested_fault_kinds
 from .node_data import remove_node_data
+from .overtime import OVERTIME
 from .plan import Plan, resolve_plan
 from .run_paths import expand_run_directory_placeholder
 from .run_secrets import (
@@ -243,6 +244,7 @@ def check_and_explain(
         for each in recording.problems
     ]
     begun_ns, ended_ns = recording.phases.main_ns or 0, recording.phases.main_end_ns or 0
+    waited_ms = min(sum(wait.seconds for wait in recording.waits) * 1000, spec.config.get(OVERTIME.name, 0))
     context = CheckContext(
         system=spec.system,
         workload=spec.workload,
@@ -251,7 +253,7 @@ def check_and_explain(
         events=recording.events,
         options=options or {},
         concurrency=spec.concurrency,
-        main_end_ns=min(ended_ns, begun_ns + spec.time_limit_ms * 1_000_000),
+        main_end_ns=min(ended_ns, begun_ns + int((spec.time_limit_ms + waited_ms) * 1_000_000)),
     )
     nemesis_on = scheduled > 0 or spec.nemesis != "none"
     result = compute_verdict(

@@ -107,6 +107,14 @@ class ExitMonitor:
         """True if a recorded failure already says why the cluster cannot recover."""
         return any(failure and not self._cluster.running(node) for node, failure in self.lost.items())
 
+    @property
+    def blocks_schedule(self) -> bool:
+        """True if the next fault waits for a healthy cluster, although a node is lost."""
+        latest = self._injector.pacer.waits[-1:]
+        return self.explains_outage and any(
+            (w.condition, w.outcome) == ("healthy", "run-ended") for w in latest
+        )
+
     def handle_exit(self, event: NodeEvent) -> None:
         ended = self._cluster.get_last_exit(event.node)
         if ended is None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ..api.deadlines import cancel_and_await_tasks
 from ..api.failures import FAILED_RECOVERY, Failure
 from ..api.generators import Generator
+from ..api.guarantee import ALLOWED, BLAMED, read_names
 from ..api.history.history import HistoryWriter
 from ..api.workload import Test
 from ..drivers.system import KAFKA, DrivenSystem
@@ -54,7 +55,9 @@ class HealthChecks:
         self._writer, self._problem, self._cluster = writer, problem, test.cluster
         self._simulated = plan.spec.backend == "sim"
         self._pool = test.system.pool if isinstance(test.system, DrivenSystem) else None
-        if self._pool is not None:
+        # A guarantee of `chaos client` may test for stuck clients itself, or leave that to another guarantee.
+        scope = read_names(test.config, ALLOWED) + read_names(test.config, BLAMED)
+        if self._pool is not None and "client-stuck" not in scope:
             self._pool.max_suspects = MAX_SUSPECTS
         self.stalls = StallMonitor(plan, self._cluster, writer.ops, recording.failures, self._find_doubt)
         self.generator: Generator | None = None

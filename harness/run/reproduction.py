@@ -10,6 +10,8 @@ from ..api.errors import UserError
 from . import store
 
 FILE = "reproduction.json"
+NOT_REDUCED = "not reduced: the following ran before the anomaly, which may need only a part or none of it"
+PARTLY_REDUCED = "not fully reduced: the following reproduced the anomaly, which may not need every step"
 
 
 class Reproduction(msgspec.Struct, frozen=True):
@@ -20,10 +22,13 @@ class Reproduction(msgspec.Struct, frozen=True):
     runs: int
     hits: int
     version: int = 1
+    is_minimal: bool = True
+    """False if the reduction was not completed, so that the anomaly may not need some of the steps."""
 
     def describe_steps(self) -> list[str]:
-        """Return one line for each sequence."""
-        return [", then ".join(steps) or "no fault is needed" for steps in self.sequences]
+        """Return one line for each sequence, after a warning if they are not known to be the anomaly's steps."""
+        lines = [", then ".join(steps) or "no fault is needed" for steps in self.sequences]
+        return lines if self.is_minimal else [PARTLY_REDUCED if self.hits else NOT_REDUCED, *lines]
 
     def describe_hit_rate(self) -> str:
         if not self.runs:

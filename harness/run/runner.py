@@ -46,7 +46,7 @@ from .burst_worker import BurstWorker
 from .checklist.app_monitor import AppMonitor
 from .checklist.results import Execution
 from .checklist.scenario_runner import INCOMPLETE, ScenarioRunner
-from .exit_monitor import ExitMonitor, describe_unexpected_exit
+from .exit_monitor import SURVIVAL_S, ExitMonitor, describe_unexpected_exit
 from .health_checks import HealthChecks
 from .plan import Plan
 from .workers import Worker
@@ -532,7 +532,8 @@ class Runner:
             is_late = cluster.now_ns() >= end_ns and not (faults.done() and stalls.is_undecided())
             if is_complete or self._interrupt.requested or is_late:
                 return True
-            if not self._simulated and self._exits is not None and self._exits.has_crashed_enough:
+            exits = None if self._simulated else self._exits
+            if exits is not None and (exits.has_crashed_enough or exits.blocks_schedule):
                 return True
             assert self._writer is not None
             self._recording.history_full = len(self._writer.ops) >= max_events
@@ -680,6 +681,8 @@ class Runner:
                     await self._exits.settle()
                 if self._is_hopeless:
                     return False
+                if self._is_outage_explained and not self._simulated:
+                    timeout_ms = min(timeout_ms, 1000 * SURVIVAL_S)
                 async with self._exits.until_exit() if self._exits else contextlib.nullcontext():
                     return await self._await_with_timeout(
                         self._await_and_record_any_error("recovery", system.recovered(cluster)), timeout_ms

@@ -37,7 +37,7 @@ TIMEOUT = Scope("harness")(
 READ, WRITE = "read", "write"
 GROUPS = (
     {OPEN: OPEN}
-    | dict.fromkeys(("read", "get", "final-read", "final-get"), READ)
+    | dict.fromkeys(("read", "get", "receive", "final-read", "final-get"), READ)
     | dict.fromkeys(("write", "put", "add", "send", "enqueue", "publish", "txn", "transfer"), WRITE)
 )
 """The operations that a healthy system does not keep rejecting, unlike a compare-and-set or a request for a lock."""

@@ -25,7 +25,7 @@ from ..api.formatting import format_value
 from ..api.history.history import History
 from ..api.results import NO_FINAL_READ, Anomaly, Result, Verdict, combine_verdicts, ignore_low_coverage
 from ..explain.guard import explaining
-from ..explain.target_nodes import annotate_target_nodes
+from ..explain.target_nodes import SELF_REPORTING, annotate_target_nodes
 from ..faults.tolerance import Excess
 from ..files.server_logs import LogLine
 from ..histories.normalize.booleans import separate_booleans
@@ -341,7 +341,7 @@ def _run_checker_and_catch_errors(
         problems.append(Problem(f"{name}: {reason}", trace, code="checker-error"))
         return Result(checker=name, verdict=Verdict.UNKNOWN, reason=reason)
     with explaining(warnings):
-        return annotate_target_nodes(result, history)
+        return result if context.system in SELF_REPORTING else annotate_target_nodes(result, history)
     return result  # type: ignore[unreachable]  # `explaining` swallows exceptions.
 
 

@@ -23,8 +23,8 @@ from ..api.cluster import ClientFactory, ClientHost
 from ..api.errors import PROGRAMMING_ERRORS, UserError, find_user_line_in_traceback
 from ..api.generators import Context, Generator, Wait
 from ..api.history.history import HistoryWriter
+from ..api.history.ops import FINAL_AT, TIMEOUT
 from ..api.history.ops import PHASE_ENDED as PHASE_ENDED
-from ..api.history.ops import TIMEOUT
 from ..api.workload import Client, Completion, Invocation, Test, Workload, fail, info
 from ..faults.injector import ProblemCallback
 
@@ -107,7 +107,8 @@ class Worker:
             return
         extra = {**op.extra, **done.extra}
         if isinstance(node := getattr(client, "node", None), str):
-            extra["node"] = node
+            # The client of a read at one replica does not know that all its addresses lead there.
+            extra["node"] = extra.get(FINAL_AT, node)
         type: Any = done.type
         self._writer.append(
             self._process, type, op.f, key=op.key, value=done.value, error=done.error, extra=extra

@@ -3,3 +3,4 @@
 import re
 
 PROCESS_PATTERN = re.compile(r"process \S+")
+BAR_WIDTH = 40

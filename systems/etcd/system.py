@@ -83,7 +83,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     settings = (ETCD.setting, *SETTINGS, FAKETIME)
     explored_settings: Mapping[str, Sequence[Value]] = {
         "heartbeat-interval": (50,),
-        "election-timeout": (500,),
+        "election-timeout": (500, 250, 250),
         "snapshot-count": (100_000, 100, 10),
         COMPACTION_BATCH.name: (0, 10, 10),
         BACKEND_BATCH.name: (0, 5),
@@ -93,7 +93,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     }
     declared_events = (State,)
     changes = frozenset({"hand-over", "join", "leave", "replace"})
-    exits_when_removed = syncs_writes = True
+    exits_when_removed, syncs_writes, needs_shutdown = True, True, False
     serves_with = "majority"
     admin_actions: Mapping[str, str] = {
         "compact": "discards all revisions before the member's current one, on every member",

@@ -35,6 +35,8 @@ class NatsServer:
         return (self._executable, "--config", str(path))
 
     async def look(self) -> State | None:
+        if len(self._file.topology.nodes) == 1:
+            return State("leader", term=1)
         groups = await asyncio.to_thread(self._fetch_raft_groups)
         for group in groups.values():
             return State(str(group["state"]).lower(), term=int(group["term"]))
@@ -60,6 +62,14 @@ def build_configuration(file: NodeFile) -> dict[str, Any]:
     login = file.credentials
     peer = f"{login.user}:{login.peer_secret}@" if login.peer_secret else ""
     clients = {"authorization": {"users": [{"user": login.user, "password": login.password}]}}
+    cluster = {
+        "name": "chaos",
+        "listen": _format_address(route.listen),
+        # Servers pass this address on to each other. Any other would bypass network faults.
+        "advertise": _format_address(route.peers[file.name]),
+        "routes": [f"nats://{peer}{_format_address(route.peers[node.name])}" for node in peers],
+        **({"authorization": {"user": login.user, "password": login.peer_secret}} if peer else {}),
+    }
     return {
         **(clients if login.password else {}),
         "server_name": file.config.get(SERVER_NAME, file.name),
@@ -69,14 +79,7 @@ def build_configuration(file: NodeFile) -> dict[str, Any]:
             "store_dir": str(Path(file.data) / "store"),
             "sync_interval": file.config["sync_interval"],
         },
-        "cluster": {
-            "name": "chaos",
-            "listen": _format_address(route.listen),
-            # Servers pass this address on to each other. Any other would bypass network faults.
-            "advertise": _format_address(route.peers[file.name]),
-            "routes": [f"nats://{peer}{_format_address(route.peers[node.name])}" for node in peers],
-            **({"authorization": {"user": login.user, "password": login.peer_secret}} if peer else {}),
-        },
+        **({"cluster": cluster} if len(peers) > 1 else {}),
         "accounts": {"$SYS": {"users": [{"user": ADMIN, "password": login.password or ADMIN}]}},
     }
 

@@ -14,6 +14,7 @@ from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
+from ...harness.api.formatting import format_count
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.system import Change
@@ -83,11 +84,11 @@ class NatsSystem(HomogeneousSystem, SingleLeaderSystem):
                 f"sync_interval={config['sync_interval']}: expected always, or a duration such as 10s or 2m"
             )
         servers = len(topology.founders)
-        if servers < 2:
-            raise UserError(f"--nodes {servers}: a JetStream cluster needs at least 2 servers")
+        if servers == 1 < len(topology.nodes):
+            raise UserError("--nodes 1: a standalone server cannot have spares: raise --nodes")
         if config["replication.factor"] > servers:
             raise UserError(
-                f"replication.factor={config['replication.factor']}: the cluster has only {servers} servers: lower it, or raise --nodes"
+                f"replication.factor={config['replication.factor']}: the cluster has only {format_count(servers, 'server')}: lower it, or raise --nodes"
             )
 
     def _get_administrator(self, cluster: Cluster) -> Administrator:

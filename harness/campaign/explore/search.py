@@ -5,7 +5,7 @@ coverage.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import count
 
 import msgspec
@@ -17,11 +17,12 @@ from ...run.plan import resolve_plan
 from ...run.reproduction import Reproduction
 from ..coverage import required_situations
 from ..crash_states.results import MIN_STATES, StateSearch
-from ..engine import Engine, delete_run_directory
+from ..engine import Budget, Engine, delete_run_directory
 from ..journal import hash_run_spec_and_chaos_version
 from ..runs import Finding, RunLine
 from ..tally import Tally
 from .mutations import mutate_schedule
+from .patterns import Pattern
 from .points import Point, get_coverage_point_names, reached_points
 
 FRESH_SEED_FRACTION = 0.3
@@ -86,6 +87,36 @@ class Exploration(msgspec.Struct, kw_only=True):
     """The search of crash states, alone (`states`) or beside `enumerate`. Its findings are also at the end of `found`."""
     unrecovered: tuple[str, str | None] | None = None
     """The reason and the directory of the first inconclusive run in which the system did not recover."""
+    clusters: int = 0
+    """With `enumerate`, the largest number of clusters that ran at once."""
+    tried: dict[str, int] = {}
+    """How often each sequence or, with `branch`, each action was tried."""
+    patterns: dict[str, int] = {}
+    """How often each known pattern was tried. One that the test does not support is left out."""
+    origins: dict[str, Pattern] = {}
+    """The known pattern that led to a finding, by the finding's run directory."""
+    time: dict[str, float] = {}
+    """The seconds spent on each activity. Those of clusters that ran at once add up."""
+    page: str = ""
+    """The path of the search's HTML page."""
+
+    def count(
+        self, tried: Iterable[str] = (), reached: Iterable[str] = (), patterns: Iterable[str] = ()
+    ) -> None:
+        for counts, names in ((self.tried, tried), (self.reached, reached), (self.patterns, patterns)):
+            for name in names:
+                counts[name] = counts.get(name, 0) + 1
+
+    def add_time(self, **seconds: float) -> None:
+        self.time |= {name: round(self.time.get(name, 0) + value, 2) for name, value in seconds.items()}
+
+    def extend_curve(self, budget: Budget, points: int) -> None:
+        self.seconds = round(budget.elapsed_seconds, 2)
+        self.curve.append(Step(self.runs, self.seconds, points, len(self.reached)))
+
+    def finish(self, budget: Budget, situations: Iterable[str]) -> None:
+        self.seconds = round(budget.elapsed_seconds, 2)
+        self.never = [name for name in situations if name not in self.reached]
 
     @property
     def is_conclusive(self) -> bool:

@@ -18,6 +18,7 @@ from ...api.masking import mask_secrets_in_text
 from ...nodes import control
 from ...nodes.cpu_time import ThreadTimes, read_thread_times
 from ...nodes.end_with_parent import kill_self_when_parent_exits
+from ...nodes.fork_server import Forked
 from ...nodes.process_tree import (
     iter_process_tree,
     read_process_state,
@@ -100,10 +101,12 @@ class NodeProcess:
         self, folder: Path, log: Path, run: str, *, before: Callable[[], None] = kill_self_when_parent_exits
     ) -> None:
         self._before = before
+        self.fork: Callable[[list[str], dict[str, str], int], Forked | None] = lambda *_: None
+        """Starts a command with its environment and log faster than `Popen` does, or returns None."""
         self._folder = folder
         self._log, self._log_offset = log, 0
         self._run = run
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | Forked | None = None
         self._standing = control.PersistentRequests()
         self._missed = False
         self._end_is_news = False
@@ -131,10 +134,12 @@ class NodeProcess:
         self._end_is_news = True
         self._resend_requests()
 
-    def _spawn_process(self, command: list[str], environment: dict[str, str]) -> subprocess.Popen[bytes]:
+    def _spawn_process(
+        self, command: list[str], variables: dict[str, str]
+    ) -> subprocess.Popen[bytes] | Forked:
         with self._log.open("ab") as log:
             self._log_offset = log.tell()
-            return subprocess.Popen(
+            return self.fork(command, variables, log.fileno()) or subprocess.Popen(
                 command,
                 stdin=subprocess.PIPE,
                 stdout=log,
@@ -142,7 +147,7 @@ class NodeProcess:
                 # Use a separate session so that Ctrl-C only reaches the harness.
                 start_new_session=True,
                 preexec_fn=self._before,
-                env={**os.environ, **environment, RUN_ID_VARIABLE: self._run},
+                env={**os.environ, **variables, RUN_ID_VARIABLE: self._run},
                 bufsize=0,
             )
 

@@ -34,6 +34,8 @@ def fingerprint_files(directory: Path, names: Iterable[str]) -> dict[str, Finger
 def _fingerprint_file(path: Path) -> Fingerprint:
     blocks = {}
     with path.open("rb", buffering=0) as file:
+        # Read-ahead would put preallocated space into the page cache, where it no longer counts as a hole.
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
         offset = 0
         while (start := _seek_data(file.fileno(), offset)) is not None:
             start -= start % BLOCK

@@ -21,7 +21,6 @@ from ...api.topology import NodeInfo
 from ...nodes import control
 from ...nodes.external import STARTED, poll_node_and_emit_state_changes
 from ...nodes.process import NodeEventWriter
-from .attached import attach_to_container_streams
 from .bind_mounts import BindMountCopies
 from .engine import convert_docker_errors
 from .node import DockerNode
@@ -71,12 +70,7 @@ class CustomImageNode(DockerNode):
                     )
         if self._container is None:
             self._container = await asyncio.to_thread(self._create_from_image, container)
-        self._streams = await attach_to_container_streams(
-            self._container, self._append_container_output_to_log
-        )
-        with convert_docker_errors(f"start node {self.name}"):
-            await asyncio.to_thread(self._container.start)
-        self.begun.set()
+        await self._start_container()
         events = NodeEventWriter(msgspec.structs.replace(file, events=str(self._place / "events.jsonl")))
         version = str(getattr(attended, "version", ""))
         events.write_event(STARTED, Listening(*file.peers[file.name], file.incarnation, version).fields())

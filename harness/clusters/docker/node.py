@@ -201,14 +201,18 @@ class DockerNode(NodeHandle):
     async def start(self, file: NodeFile) -> None:
         (self._place / "environment.json").write_bytes(encode_node_environment_file(file))
         (self._place / "environment.json").chmod(0o644)
+        streams = await self._start_container()
+        for request in self.standing.requests_in_force:
+            await streams.send(control.encode(request))
+
+    async def _start_container(self) -> ContainerStreams:
         self._streams = await attach_to_container_streams(
             self._container, self._append_container_output_to_log
         )
         with convert_docker_errors(f"start node {self.name}"):
             await asyncio.to_thread(self._container.start)
         self.begun.set()
-        for request in self.standing.requests_in_force:
-            await self._streams.send(control.encode(request))
+        return self._streams
 
     async def send_control(self, request: control.Request) -> None:
         if self.running:

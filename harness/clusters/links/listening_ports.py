@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import socket
 import struct
 from collections.abc import Iterator
@@ -38,6 +39,8 @@ def list_bound_sockets(pid: int | str) -> list[BoundSocket]:
 
 def _read_socket_table(pid: int | str, protocol: Protocol) -> Iterator[BoundSocket]:
     for table in (protocol, f"{protocol}6"):
+        if protocol == "tcp" and _is_empty(pid, table):
+            continue
         with contextlib.suppress(OSError), Path(f"/proc/{pid}/net/{table}").open() as lines:
             next(lines, None)
             for line in lines:
@@ -49,6 +52,14 @@ def _read_socket_table(pid: int | str, protocol: Protocol) -> Iterator[BoundSock
                 host, _, port = columns[LOCAL].partition(":")
                 if (place := _parse_ipv4_address(host)) is not None:
                     yield BoundSocket(protocol, Address(place, int(port, 16)), hears, int(columns[INODE]))
+
+
+def _is_empty(pid: int | str, table: str) -> bool:
+    """Ask the counters, because reading an empty TCP table makes the kernel walk all of its hash buckets."""
+    with contextlib.suppress(OSError):
+        counters = Path(f"/proc/{pid}/net/sockstat{table.removeprefix('tcp')}").read_text()
+        return re.search(rf"(?m)^{table.upper()}: inuse 0\b", counters) is not None
+    return False
 
 
 def _parse_ipv4_address(text: str) -> str | None:

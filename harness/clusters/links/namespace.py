@@ -43,7 +43,7 @@ class Namespace:
     def __init__(self) -> None:
         """Create the namespace. Raises `OSError` if this machine does not allow it."""
         self._outside = os.open(THREAD_NAMESPACE_PATH, os.O_RDONLY | os.O_CLOEXEC)
-        self._inside = -1
+        self.descriptor = -1
         self.addresses = _list_host_addresses()
         """The namespace's addresses other than the loopback addresses."""
         self._spare: list[socket.socket] = []
@@ -60,7 +60,7 @@ class Namespace:
 
     def _create_namespace(self) -> None:
         call_libc("unshare", NEW_NETWORK)
-        self._inside = os.open(THREAD_NAMESPACE_PATH, os.O_RDONLY | os.O_CLOEXEC)
+        self.descriptor = os.open(THREAD_NAMESPACE_PATH, os.O_RDONLY | os.O_CLOEXEC)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
             fcntl.ioctl(any_socket, SET_FLAGS, FLAGS.pack(b"lo", UP_AND_RUNNING))
             for number, address in enumerate(map(socket.inet_aton, self.addresses)):
@@ -71,7 +71,7 @@ class Namespace:
 
     def move_thread_into(self) -> None:
         """Move the calling thread into the namespace. A child process calls this before exec."""
-        call_libc("setns", self._inside, NEW_NETWORK)
+        call_libc("setns", self.descriptor, NEW_NETWORK)
 
     @contextlib.contextmanager
     def enter_temporarily(self) -> Iterator[None]:
@@ -108,10 +108,10 @@ class Namespace:
         """Release the namespace. Safe to call more than once."""
         while self._spare:
             self._spare.pop().close()
-        for end in (self._inside, self._outside):
+        for end in (self.descriptor, self._outside):
             if end >= 0:
                 os.close(end)
-        self._inside = self._outside = -1
+        self.descriptor = self._outside = -1
 
 
 def can_create_namespaces() -> bool:

@@ -22,6 +22,7 @@ from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 from ...api.topology import PROGRAM, Topology
 from ...nodes import stray_processes
+from ...nodes.fork_server import ForkServer
 from ...nodes.operating_system import is_linux
 from ...nodes.undo_watchdog import UndoWatchdog
 from ..handle import NodeHandle
@@ -104,6 +105,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         self._own: dict[str, LocalNode] = {}
         """The nodes that the harness starts itself, as opposed to external servers."""
         self._undoing = UndoWatchdog()
+        self._fork_server: ForkServer | None = None
         self._error_orders: dict[tuple[str, str], ErrorOrder | None] = {}
         self._stalls: dict[str, DiskStall] = {}
 
@@ -126,6 +128,12 @@ class LocalCluster(RealCluster[NodeHandle]):
             self._nodes[info.name] = self._own[info.name] = LocalNode(
                 info, self._system.command(), ports=ports, folder=self._folder, run=self.run_id
             )
+        # Only the bundled modules are known to have no effect when they are imported.
+        if self._own and is_linux() and " ".join(self._system.command()).startswith("-m chaos_harness."):
+            module, marker = self._system.command()[1], {RUN_ID_VARIABLE: self.run_id}
+            self._fork_server = ForkServer(module, self._folder, marker)
+            for node in self._own.values():
+                node.fork_from(self._fork_server)
         await self._create_disk_images(self._own, self._undoing)
         for name, disk in self._images.items():
             self._own[name].disk = str(disk.data.parent)
@@ -149,6 +157,8 @@ class LocalCluster(RealCluster[NodeHandle]):
         self._end_stalls()
         for node in self._own.values():
             node.program.kill_and_release_resources()
+        if self._fork_server is not None:
+            self._fork_server.close()
         stray_processes.kill_marked_processes(RUN_ID_VARIABLE, self.run_id)
         self._remove_disk_images(self._undoing)
         self._undoing.set_undo_command(self.run_id)
@@ -162,6 +172,8 @@ class LocalCluster(RealCluster[NodeHandle]):
 
     async def stop(self) -> None:
         self._end_stalls()
+        for name in () if self._system.needs_shutdown else self._own:
+            await self.kill(name)
         await super().stop()
 
     async def kill(self, node: str) -> Evidence:
@@ -182,6 +194,8 @@ class LocalCluster(RealCluster[NodeHandle]):
     async def stall_disk(self, node: str, *, stalled: bool) -> Evidence:
         if not stalled:
             return self._stalls.pop(node).end() if node in self._stalls else Evidence(True, felt=False)
+        if node in self._stalls and not self.running(node):
+            return Evidence(True, felt=False)  # One of two overlapping stalls has ended after the node did.
         if node not in self._own or not self.running(node):
             return Evidence(False, f"{node} is not a running process that chaos has started")
         if node not in self._stalls or not self._stalls[node].is_active:

@@ -12,6 +12,7 @@ from typing import Any
 from ...api.node import Address, NodeEvent
 from ...api.topology import NodeInfo
 from ...nodes.end_with_parent import kill_self_when_parent_exits
+from ...nodes.fork_server import Forked, ForkServer
 from ..agent.disk import Disk
 from ..agent.faketime_files import FaketimeFiles
 from ..agent.handlers import collect_request_handlers, is_port_open
@@ -49,6 +50,14 @@ class LocalNode(AgentManagedNode):
 
     def read_new_events(self) -> list[NodeEvent]:
         return self._events.read_new_events()
+
+    def fork_from(self, server: ForkServer) -> None:
+        def fork(command: list[str], environment: dict[str, str], log: int) -> Forked | None:
+            return server.fork(
+                command, environment, log, *([self.network.descriptor] if self.network else [])
+            )
+
+        self.program.fork = fork
 
     def _prepare_child_process(self) -> None:
         kill_self_when_parent_exits()

@@ -31,7 +31,7 @@ class PortReservations:
         """Reserve and return `count` free ports. Raises `UserError` if there are not enough."""
         taken: list[int] = []
         # Not seeded, because two runs with the same seed may execute concurrently.
-        for port in random.SystemRandom().sample(RANGE, len(RANGE)):
+        for port in random.Random().sample(RANGE, len(RANGE)):
             if len(taken) == count:
                 return taken
             if self._try_lock_port(port):

@@ -14,6 +14,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.history.python_values import parse_python_collection_literal
+from ...files.first_error import COLOUR
 from ..mapping.model import ROLES, HistoryMapping, format_field_value_as_lookup_key
 from ..mapping.vocabulary import LOG_TIME, MESSAGE_NAMES, TYPE_NAMES
 from ..normalize.events import Found
@@ -35,7 +36,6 @@ _EVENT_FIELDS: Final = frozenset(
 )
 """Fields that identify a record as an event. `name` is excluded because it may be the program's name."""
 _SLASHED_DATE: Final = re.compile(r"(\d{4})/(\d\d)/(\d\d)")
-_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
 
 
 def does_log_contain_history_events(text: str) -> bool:
@@ -190,7 +190,7 @@ def _parse_event_in_log_line(line: str, names: Sequence[str] = ()) -> dict[str, 
     """Return the history event embedded in a log line, or None. A date that precedes the event in the line
     is stored in the event under the key `LOG_TIME`.
     """
-    line = _COLOUR.sub("", line).rstrip()
+    line = COLOUR.sub("", line).rstrip()
     start = _START.search(line)
     if start is None:
         fields = _parse_fields(line)
@@ -206,7 +206,7 @@ def _parse_event_in_log_line(line: str, names: Sequence[str] = ()) -> dict[str, 
 
 
 def _parse_fields(line: str) -> dict[str, Any]:
-    line = _COLOUR.sub("", line).rstrip()
+    line = COLOUR.sub("", line).rstrip()
     fields = {name: parse_cell_preserving_decimals(value) for name, value in _FIELD.findall(line)}
     start = _FIELD.search(line)
     return _add_log_time(fields, line[: start.start()]) if start else fields

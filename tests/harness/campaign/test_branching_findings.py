@@ -10,9 +10,9 @@ from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch
-from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
-from chaos_harness.harness.campaign.explore.branching.reduction import reduce_faults
 from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
+from chaos_harness.harness.campaign.explore.journal import JobRecord, SearchJournal
+from chaos_harness.harness.campaign.explore.reduction import minimize
 from chaos_harness.harness.campaign.journal import hash_run_spec_and_chaos_version
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from tests.seeds import examples
@@ -29,14 +29,14 @@ def test_no_fault_of_a_reduced_run_can_be_removed(failing):
     def fails(faults):
         return faults == FAULTS or frozenset(map(FAULTS.index, faults)) in failing
 
-    kept, is_minimal = reduce_faults(FAULTS, fails, lambda: True)
+    kept, is_minimal = minimize(FAULTS, fails, lambda: True)
     assert is_minimal and fails(kept)
     assert not any(fails(kept[:number] + kept[number + 1 :]) for number in range(len(kept)))
 
 
 def test_a_reduction_that_runs_out_of_time_does_not_claim_to_be_minimal():
-    permits = iter((True, True, False))
-    assert reduce_faults(FAULTS, lambda faults: FAULTS[0] in faults, lambda: next(permits)) == (
+    permits = iter((True, False))
+    assert minimize(FAULTS, lambda faults: FAULTS[0] in faults, lambda: next(permits)) == (
         FAULTS[:3],
         False,
     )

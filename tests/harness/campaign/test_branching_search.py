@@ -23,15 +23,15 @@ from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpT
 from chaos_harness.harness.campaign.explore.branching.coverage import FeatureObserver
 from chaos_harness.harness.campaign.explore.branching.failovers import FailoverScheduler
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Discovery, Job
-from chaos_harness.harness.campaign.explore.branching.journal import JobRecord, SearchJournal
 from chaos_harness.harness.campaign.explore.branching.start import find_reason_against_branching
 from chaos_harness.harness.campaign.explore.branching.survey import Flow, Survey, survey_test
 from chaos_harness.harness.campaign.explore.branching.variants import (
     choose_fault_kinds,
-    choose_probabilities,
     choose_variant,
 )
-from chaos_harness.harness.campaign.explore.branching.workers import open_job_executor, run_job_in_worker
+from chaos_harness.harness.campaign.explore.journal import JobRecord, SearchJournal
+from chaos_harness.harness.campaign.explore.variants import choose_probabilities
+from chaos_harness.harness.campaign.explore.workers import open_job_executor, run_job_in_worker
 from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet, list_actions
 from chaos_harness.harness.faults.injector import validate_fault_schedule
 from chaos_harness.harness.run.execute import execute_and_check_planned_run, execute_spec

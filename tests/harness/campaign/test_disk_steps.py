@@ -3,6 +3,7 @@
 import json
 import random
 from collections import Counter
+from itertools import islice
 
 import pytest
 
@@ -10,15 +11,11 @@ from chaos_harness.harness.api.fault_kind import get_fault_kind
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.explore.enumeration import variants
 from chaos_harness.harness.campaign.explore.enumeration.disk_steps import draw_disk_sequences, pin_operations
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.campaign.explore.enumeration.schedules import Timing, build_batch
-from chaos_harness.harness.campaign.explore.enumeration.steps import (
-    PRIMITIVES,
-    Repertoire,
-    Step,
-    group_active,
-)
+from chaos_harness.harness.campaign.explore.grammar import Repertoire, group_active
+from chaos_harness.harness.campaign.explore.steps import PRIMITIVES, Step
 from chaos_harness.harness.disk import layer
 from chaos_harness.harness.run.plan import resolve_plan
 
@@ -34,7 +31,7 @@ RECOVERY = (
 
 
 def draw(repertoire, tries=()):
-    return draw_disk_sequences(repertoire, TIMING, 1_000, Counter(tries), random.Random(0))
+    return list(islice(draw_disk_sequences(repertoire, Counter(tries), random.Random(0)), 150))
 
 
 @pytest.mark.parametrize("changes", [{}, {"nodes": 1}, {"subject": None}, {"is_durable": False}])
@@ -84,5 +81,5 @@ def test_a_hit_is_repeated_by_the_reduction_and_avoided_by_later_runs():
 def test_only_a_third_party_server_on_a_machine_with_fuse_gets_disk_steps(monkeypatch, system, has_fuse):
     monkeypatch.setattr(layer, "list_requirements", lambda: [("FUSE", has_fuse, "install it")])
     plan = resolve_plan(Spec(system=system, workload="register", backend="local", nemesis="none"))
-    names = {step.name for step in variants.find_repertoire(plan, "any").primitives}
+    names = {step.name for step in find_repertoire(plan, "any").primitives}
     assert names & ON_LAYER == (ON_LAYER if has_fuse and system == "etcd" else set())

@@ -5,39 +5,61 @@ from __future__ import annotations
 import json
 import random
 from collections import Counter
-from itertools import pairwise
+from itertools import islice, pairwise
+from statistics import median
 
 import pytest
 from click.testing import CliRunner
 
+from chaos_harness.harness.api.history.history import HistoryWriter
+from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.explore.enumeration import reduction
 from chaos_harness.harness.campaign.explore.enumeration.features import generalize
 from chaos_harness.harness.campaign.explore.enumeration.frontier import Frontier
+from chaos_harness.harness.campaign.explore.enumeration.jobs import locate_anomaly
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import _is_safe, find_repertoire
 from chaos_harness.harness.campaign.explore.enumeration.schedules import Timing, build_batch
-from chaos_harness.harness.campaign.explore.enumeration.steps import (
-    PRIMITIVES,
+from chaos_harness.harness.campaign.explore.grammar import (
     Repertoire,
-    Step,
     group_active,
     has_majority,
-    list_extensions,
-    list_heals,
     list_next_steps,
 )
-from chaos_harness.harness.campaign.explore.enumeration.variants import Variants, _is_safe, find_repertoire
-from chaos_harness.harness.campaign.explore.enumeration.walks import draw_walks
 from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.explore.steps import PRIMITIVES, Step
+from chaos_harness.harness.campaign.explore.variants import Variants
 from chaos_harness.harness.cli.exploration import format_verdict
 from chaos_harness.harness.cli.explore import _choose_strategy
 from chaos_harness.harness.cli.group import chaos
+from chaos_harness.harness.run.nemesis_selection import parse_nemesis_names
 from chaos_harness.harness.run.plan import resolve_plan
+from chaos_harness.harness.run.reproduction import Reproduction
 
 REPERTOIRE = Repertoire(
     3, tuple(Step(name) for name, each in PRIMITIVES.items() if not each.on_layer), "orders/0"
 )
 TIMING = Timing(3000, 60_000, 100)
 ISOLATE, KILL, PAUSE = Step("isolate", "leader"), Step("kill", "previous"), Step("pause", "follower")
+
+
+def list_extensions(steps, repertoire):
+    """Return the sequences that add one step other than a repair, possibly after a repair."""
+    heals = [(*steps, step) for step in list_next_steps(steps, repertoire) if step.name == "heal"]
+    return [
+        (*start, step)
+        for start in (steps, *heals)
+        for step in list_next_steps(start, repertoire)
+        if step.name != "heal"
+    ]
+
+
+def draw(repertoire, count, frontier=None, is_walk=False):
+    frontier, tried = frontier or Frontier(), []
+    for steps in islice(frontier.draw(repertoire, TIMING, random.Random(0), is_walk), count):
+        frontier.count_try(repertoire.nodes, steps)
+        tried.append(steps)
+    return tried
 
 
 def test_extensions_leave_out_equivalent_and_unsafe_steps():
@@ -99,42 +121,41 @@ def test_power_losses_are_repeated_only_on_a_durable_cluster():
     )
 
 
-def test_frontier_starts_with_pairs_at_the_leader():
-    tried = Frontier().choose(REPERTOIRE, TIMING, 2_000, random.Random(0))
-    pairs = {
-        steps
-        for first in list_extensions((), REPERTOIRE)
-        for steps in list_extensions(first, REPERTOIRE)
-        if [step.target for step in steps] == ["leader", "previous"] and steps[1].name in ("power", "cut-out")
-    }
-    pairs = {steps for steps in pairs if PRIMITIVES[steps[0].name].lasts or steps[1].name == "power"}
-    assert len(pairs) > 10
-    assert pairs <= set(tried)
-    assert len(set(tried)) > 0.7 * len(tried)
-    assert 2_000 <= sum(map(TIMING.estimate_s, tried)) < 2_030
+def test_frontier_tries_every_first_step_and_rarely_repeats():
+    tried = draw(REPERTOIRE, 150)
+    assert {steps[:1] for steps in tried} == set(list_extensions((), REPERTOIRE))
+    assert len(set(tried)) > 0.9 * len(tried)
+    assert Counter(steps[0].target for steps in tried).most_common(1)[0][0] == "leader"
+
+
+def test_only_server_loses_power_only_if_it_is_durable():
+    single = REPERTOIRE._replace(nodes=1)
+    assert not any(step.name == "power" for steps in draw(single, 50) for step in steps)
+    assert draw(single._replace(primitives=(Step("power"),)), 1) == []
 
 
 def test_frontier_extends_rare_features():
-    few = (Step("cut-in"), Step("cut-out"), Step("kill"))
-
-    def find_first_extension(features):
-        frontier, parent = Frontier(), (Step("cut-in", "leader"), Step("cut-out", "previous"))
-        frontier.add(3, parent, features)
-        frontier.add(3, (Step("cut-out", "leader"), Step("cut-in", "previous")), range(100, 110))
-        chosen = frontier.choose(REPERTOIRE._replace(primitives=few), TIMING, 600, random.Random(0))
-        return next(rank for rank, steps in enumerate(chosen) if steps[:2] == parent and len(steps) > 2)
-
-    assert find_first_extension(range(50)) < find_first_extension([])
+    rare, common = (
+        (ISOLATE, PAUSE, Step("heal"), Step("kill", "leader")),
+        (PAUSE, Step("write"), Step("write")),
+    )
+    frontier = Frontier()
+    frontier.add(3, rare, range(20))
+    for _ in range(10):
+        frontier.add(3, common, range(100, 120))
+    tried = draw(REPERTOIRE, 40, frontier)
+    assert sum(steps[:4] == rare for steps in tried) > 3 > sum(steps[:3] == common for steps in tried)
 
 
 @pytest.mark.parametrize("nodes", [1, 3, 5])
 def test_walks_are_long_legal_and_use_few_primitives(nodes):
     repertoire = REPERTOIRE._replace(nodes=nodes, is_durable=True)
-    for steps in draw_walks(repertoire, TIMING, 300, random.Random(0)):
-        assert len(steps) > 10
-        assert len({step.name for step in steps} - {"heal"}) <= 3
+    walks = draw(repertoire, 20, is_walk=True)
+    assert all(walks) and median(map(len, walks)) > 10
+    for steps in walks:
+        assert len({step.name for step in steps} & PRIMITIVES.keys()) <= 3
         for position, step in enumerate(steps):
-            assert step in (*list_heals(steps[:position]), *list_next_steps(steps[:position], repertoire))
+            assert step in list_next_steps(steps[:position], repertoire)
         faults = build_batch([steps], repertoire, TIMING, 0).schedule.faults
         assert all(fault.duration_ms > 0 for fault in faults)
 
@@ -144,38 +165,53 @@ def test_reduction_finds_the_needed_steps(suspects):
     def shows_anomaly(sequences):
         return any({"isolate", "kill"} <= {step.name for step in steps} for steps in sequences)
 
-    batch = [(PAUSE,), (ISOLATE, KILL, Step("write"), PAUSE), (ISOLATE,)]
-    assert reduction.reduce_batch(batch, suspects, shows_anomaly) == (((ISOLATE, KILL),), 3, 3)
+    batch = ((PAUSE,), (ISOLATE, KILL, Step("write"), PAUSE), (ISOLATE,))
+    assert reduction.reduce_batch(batch, suspects, shows_anomaly) == (
+        ((ISOLATE, KILL),),
+        3,
+        3,
+        True,
+        batch[1:2],
+    )
 
 
 def test_removed_step_passes_its_target_on():
     def shows_anomaly(sequences):
         return Step("kill", "leader") in sequences[0] or sequences[0] == (ISOLATE, KILL)
 
-    assert reduction.reduce_batch([(ISOLATE, KILL)], [0], shows_anomaly).sequences == (
+    assert reduction.reduce_batch(((ISOLATE, KILL),), [0], shows_anomaly).sequences == (
         (Step("kill", "leader"),),
     )
 
 
-@pytest.mark.parametrize(("seconds", "repeats"), [(3, 4), (30, 2), (300, 1)])
-def test_slow_sequences_are_repeated_less(seconds, repeats):
-    runs = []
-    reduction.reduce_batch(
-        [(ISOLATE,)], [0], lambda each: bool(runs.append(each)), estimate_s=lambda steps: seconds
-    )
-    assert runs[0] == ((ISOLATE,),) * repeats
+def test_unfinished_reduction_is_not_minimal():
+    reduced = reduction.reduce_batch(((ISOLATE, KILL), (PAUSE,)), [0], lambda sequences: True, lambda: False)
+    assert reduced[:4] == (((ISOLATE, KILL),), 3, 3, False)
+
+
+@pytest.mark.parametrize(
+    ("read_s", "expected"), [((11, 12), (2, [1, 0])), ((19, 21), (3, [1, 0])), ((41, 42), (4, [0]))]
+)
+def test_sequences_after_the_anomaly_are_dropped(read_s, expected):
+    times_s = iter((1, 2, *read_s))
+    writer = HistoryWriter(None, lambda: next(times_s))
+    for f in ("write", "read"):
+        writer.append(0, "invoke", f, value=1)
+        writer.append(0, "ok", f, value=1)
+    anomaly = Anomaly(name="stale-read", summary="", ops=(0, 2))
+    assert locate_anomaly(anomaly, writer.to_history(), [0, 10, 20, 30], 40) == expected
 
 
 def test_anomaly_that_never_recurs_keeps_its_batch():
-    batch = [(PAUSE,), (ISOLATE,)]
-    assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (tuple(batch), 2, 0)
+    batch = ((PAUSE,), (ISOLATE,))
+    assert reduction.reduce_batch(batch, [1], lambda sequences: False) == (batch, 2, 0, False, ())
 
 
 def test_reduction_keeps_what_an_earlier_sequence_left_behind():
     def shows_anomaly(sequences):
         return any(PAUSE in first and ISOLATE in second for first, second in pairwise(sequences))
 
-    batch = [(KILL,), (KILL,), (KILL, PAUSE), (ISOLATE, KILL), (KILL,)]
+    batch = ((KILL,), (KILL,), (KILL, PAUSE), (ISOLATE, KILL), (KILL,))
     assert reduction.reduce_batch(batch, [3], shows_anomaly).sequences == ((PAUSE,), (ISOLATE,))
 
 
@@ -184,7 +220,7 @@ def test_reduction_keeps_what_an_earlier_sequence_left_behind():
     [
         ((ISOLATE, KILL), 2, {"kill", "power", "wipe"}),
         ((Step("power", "leader"), PAUSE), 0, {"power"}),
-        ((KILL, ISOLATE), 3, {"isolate", "cut-peers", "cut-in", "cut-out"}),
+        ((KILL, ISOLATE), 3, {"isolate", "cut-peers", "split", "cut-in", "cut-out"}),
         ((ISOLATE, KILL), 1, set()),
         ((), 3, set()),
     ],
@@ -229,6 +265,7 @@ def test_default_strategy(given, strategy):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(400)
 def test_search_finds_reduces_and_resumes(tmp_path):
     def explore():
         options = (
@@ -290,10 +327,29 @@ def test_takeover_withholds_the_healthy_nodes_until_writes_succeed():
     assert [(each.condition, each.otherwise) for each in pause.end_conditions] == [("writes", "continue")]
 
 
-def test_erased_disk_is_the_only_loss_of_its_sequence():
+@pytest.mark.parametrize(
+    ("nemesis", "expected"),
+    [
+        ("any", set()),
+        ("any+membership+bit-flip", {"leave", "bit-flip"}),
+        ("kill+truncate+upgrade", {"truncate"}),
+    ],
+)
+def test_optional_steps_need_their_nemesis_and_the_systems_support(nemesis, expected):
+    repertoire = find_repertoire(resolve_plan(Spec(system="quorum", workload="register")), nemesis)
+    assert {step.name for step in repertoire.primitives if not step.primitive.is_default} == expected
+
+
+def test_a_nemesis_selects_each_step():
+    names = {each.nemesis or each.kind for each in PRIMITIVES.values()}
+    assert set(parse_nemesis_names("+".join(names))) == names
+
+
+@pytest.mark.parametrize("loss", ["wipe", "leave", "bit-flip", "truncate"])
+def test_loss_of_synced_data_is_the_only_loss_of_its_sequence(loss):
     durable = REPLICATED._replace(is_durable=True)
-    assert (Step("wipe", "all"),) not in list_extensions((), durable)
-    for first, excluded in (("wipe", {"wipe", "power"}), ("power", {"wipe"})):
+    assert (Step(loss, "all"),) not in list_extensions((), durable)
+    for first, excluded in ((loss, {loss, "wipe", "power"}), ("power", {loss})):
         assert not excluded & {steps[-1].name for steps in list_extensions((Step(first, "leader"),), durable)}
 
 
@@ -306,7 +362,7 @@ def test_disks_are_erased_only_if_the_system_must_survive_it(system, workload, e
 
 
 def test_no_step_dominates_the_first_sequences():
-    tried = Frontier().choose(REPLICATED._replace(is_durable=True), TIMING, 900, random.Random(0))
+    tried = draw(REPLICATED._replace(is_durable=True), 100)
     last_steps = Counter(steps[-1].name for steps in tried)
     assert len(last_steps) > 8
     assert "takeover" in last_steps
@@ -314,9 +370,19 @@ def test_no_step_dominates_the_first_sequences():
 
 
 @pytest.mark.long
+@pytest.mark.timeout(400)
 def test_anomalies_that_need_no_fault_are_reduced_once(tmp_path):
     options = "--strategy enumerate --workload txn --set isolation.level=read_uncommitted --nemesis pause"
     options += " --rate 20 --clients 3 --runs 2 --json --out"
     result = CliRunner().invoke(chaos, ["explore", *options.split(), str(tmp_path)])
     (reproduction,) = json.loads(result.stdout)["reproductions"]
     assert not any(reproduction["sequences"])
+
+
+@pytest.mark.parametrize(
+    ("hits", "is_minimal", "first_line"),
+    [(0, False, "not reduced: "), (1, False, "not fully reduced: "), (1, True, "kill the leader")],
+)
+def test_steps_that_are_not_minimal_follow_a_warning(hits, is_minimal, first_line):
+    reproduction = Reproduction("stale-read", [["kill the leader"]], 3, hits, is_minimal=is_minimal)
+    assert reproduction.describe_steps()[0].startswith(first_line)

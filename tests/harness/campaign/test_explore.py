@@ -112,7 +112,9 @@ def test_findings_are_reported(tmp_path: Path) -> None:
     assert done.output.splitlines()[-1].startswith("invalid: found lost-write in 4 runs")
     [folder] = {Path(line.split()[1]) for line in done.output.splitlines() if line.startswith("  kept ")}
     assert "found by a search of 4 runs" in (folder / "report.html").read_text()
-    assert [entry for entry in (tmp_path / "runs").iterdir() if not entry.is_symlink()] == [folder]
+    [page] = (tmp_path / "runs").glob("search-*.html")
+    assert f'href="{folder.name}/report.html"' in page.read_text()
+    assert {entry for entry in (tmp_path / "runs").iterdir() if not entry.is_symlink()} == {folder, page}
     for path in (tmp_path / "kept").iterdir():
         msgspec.json.decode(path.read_bytes(), type=Schedule)
 

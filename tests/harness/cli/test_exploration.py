@@ -3,7 +3,7 @@
 import pytest
 
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.explore.branching.journal import SearchJournal
+from chaos_harness.harness.campaign.explore.journal import SearchJournal
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.cli.exploration import report_exploration
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -17,7 +18,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.nodes.process_tree import read_process_state
 from chaos_harness.harness.run.execute import Outcome, execute_spec
@@ -50,7 +51,12 @@ def node_processes(root: Path) -> list[int]:
 
 
 def test_killed_nodes_come_back_with_their_disks(tmp_path: Path) -> None:
-    outcome = run(tmp_path, nemesis="toy-kill")
+    # On a busy machine, a second kill at a fixed time could hit the node before it serves again.
+    served = (Condition("writes", count=3, timeout_ms=30_000),)
+    kills = [
+        Fault(at_ms=at, kind="kill", selector="n1", duration_ms=150, start_when=served) for at in (500, 1_500)
+    ]
+    outcome = run(tmp_path, schedule=Schedule(tuple(kills)), settings={"overtime.ms": 60_000})
     assert outcome.result.verdict is Verdict.VALID, outcome.result.reason
     assert outcome.result.faults["bitten"] == 2
     assert outcome.result.situations["node-served"] == 5
@@ -274,3 +280,14 @@ def wait_for(look: Any) -> int:
 
 def node_of(pid: int) -> str:
     return Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[-2].decode().split("/")[-2]
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("strace"), reason="needs root and strace")
+def test_overlapping_disk_stalls_end_after_the_node_has(tmp_path: Path) -> None:
+    faults = (
+        Fault(at_ms=300, kind="stall-disk", selector="n1", duration_ms=700),
+        Fault(at_ms=400, kind="stall-disk", selector="n1", duration_ms=700),
+        Fault(at_ms=700, kind="kill", selector="n1", duration_ms=700),
+    )
+    result = run(tmp_path, schedule=Schedule(faults), settings={"overtime.ms": 60_000}).result
+    assert result.verdict is Verdict.VALID, result.reason

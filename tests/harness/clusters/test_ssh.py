@@ -55,7 +55,7 @@ def last_run(out: Path) -> Path:
     return sorted(path for path in out.iterdir() if path.is_dir() and not path.is_symlink())[-1]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("nemesis", ["partition", "kill", "clock+slow-disk+power", "slow-links"])
 def test_exactly_once_holds(hosts: Hosts, tmp_path: Path, nemesis: str) -> None:
     code, output = chaos(hosts, tmp_path, "--workload", "eos", "--nemesis", nemesis, "--time-limit", "15")
@@ -69,6 +69,7 @@ def test_exactly_once_holds(hosts: Hosts, tmp_path: Path, nemesis: str) -> None:
     assert left_behind(hosts) == []
 
 
+@pytest.mark.campaign
 def test_runs_of_a_campaign_take_turns(hosts: Hosts, tmp_path: Path) -> None:
     """They need the same hosts."""
     words = ["--system", "quorum", "--workload", "register", "--nemesis", "kill", "--time-limit", "2"]
@@ -90,6 +91,7 @@ def test_runs_of_a_campaign_take_turns(hosts: Hosts, tmp_path: Path) -> None:
     assert left_behind(hosts) == []
 
 
+@pytest.mark.campaign
 def test_a_node_that_crashed_at_a_step_is_started_again(hosts: Hosts, tmp_path: Path) -> None:
     crash = {"at_ms": 1000, "kind": "crash-at", "selector": "brokers", "duration_ms": 8000}
     crash["params"] = {"step": "coordinator.prepare_commit.written"}

@@ -6,11 +6,15 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.columns import read_history_file_as_columns
 from chaos_harness.harness.api.history.history import History, convert_event_to_json_object
 from chaos_harness.harness.api.history.ops import Op
+from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.verdict import compute_verdict
 
 
@@ -72,3 +76,19 @@ def test_a_failed_explanation_keeps_the_verdict(monkeypatch) -> None:
     history = History(recorded("n1", "n1", "n2"))
     result = compute_verdict(history, CheckContext(), ("linearizable",), scheduled=None, strict=False)
     assert result.verdict == "invalid" and "ZeroDivisionError" in result.warnings[0]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("system", "workload", "f", "dead"), [("broker", "produce", "send", "b1"), ("quorum", "set", "add", "n1")]
+)
+def test_bundled_clients_record_the_node_that_served_them(system, workload, f, dead):
+    kill = Fault(at_ms=2_000, kind="kill", selector=dead, duration_ms=14_000)
+    spec = Spec(system=system, workload=workload, schedule=Schedule((kill,)), time_limit_ms=15_000, rate=10)
+    history = execute_spec(spec, root=None).history
+    killed = next(op.time for op in history.faults if op.type == "ok")
+    writes = [op for op in history.operations if op.f == f and op.outcome == "ok"]
+    before = {op.completion.extra["node"] for op in writes if op.end < killed}
+    after = {op.completion.extra["node"] for op in writes if killed < op.start < op.end < killed + 13e9}
+    assert dead in before
+    assert len(after) > 1 and dead not in after

@@ -125,3 +125,8 @@ def test_accepted_signature_hides_no_other():
 def test_pattern_that_is_invalid_or_matches_anything_is_rejected(pattern):
     with pytest.raises(UserError, match="intentional_exits"):
         IntentionalExit(pattern)
+
+
+def test_colours_are_not_quoted():
+    line = "2026-12-27 10:10:36 [error] <0.764.0> ** Generic server memory_monitor terminating"
+    assert find_first_error(f"\x1b[38;5;160m{line}\x1b[0m\n", 1).text == line

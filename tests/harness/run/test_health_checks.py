@@ -1,13 +1,16 @@
 """Stalls and inconsistent storage on real processes, each beside its nearest legal neighbour."""
 
 import json
+import shutil
 import sys
+import textwrap
 from pathlib import Path
 
 import pytest
 
 import chaos_harness
 from chaos_harness import Fault, Schedule, UserError
+from chaos_harness.harness.api.schedule import Condition
 from tests.command_line import invoke, spawn
 
 FILES = Path(__file__).parents[2] / "plugins" / "one_file"
@@ -71,6 +74,45 @@ def test_a_server_that_rejects_all_writes_has_stalled(run, tmp_path):
     assert "read-only mode" in result.anomalies[0].summary
     (stored,) = json.loads(invoke("check", tmp_path / "latest", "--json").stdout)["runs"]
     assert [anomaly["name"] for anomaly in stored["anomalies"]] == ["stall"]
+
+
+@slow
+@pytest.mark.skipif(shutil.which("redis-server") is None, reason="Redis is not installed")
+def test_a_queue_that_accepts_messages_but_delivers_none_has_stalled(tmp_path):
+    adapter = tmp_path / "mute.py"
+    adapter.write_text(
+        (FILES / "streams.py").read_text()
+        + textwrap.dedent("""
+            failover, processes, receive_before_restart = 0.2, set(), receive
+
+            def receive(server, queue):
+                processes.add(server.info()["run_id"])
+                if len(processes) > 1:
+                    raise DefiniteFailure("no leader")
+                return receive_before_restart(server, queue)
+        """)
+    )
+    result = chaos_harness.run(
+        system=str(adapter),
+        workload="messages",
+        nodes=1,
+        clients=2,
+        time_limit="2s",
+        schedule=Schedule(
+            (
+                Fault(
+                    at_ms=700,
+                    kind="kill",
+                    selector="n1",
+                    duration_ms=100,
+                    start_when=Condition("writes", count=20),
+                ),
+            )
+        ),
+        settings=QUICK | {"overtime.ms": 60_000, "final.timeout.ms": 5_000},
+        out=tmp_path,
+    )
+    assert "stall:reads" in signatures(result), result
 
 
 def test_a_server_that_rejects_writes_briefly_has_not(run):
@@ -145,6 +187,12 @@ def test_a_driver_is_tested_although_it_was_replaced(run, toml, reconnect):
     else:
         assert signatures(result) == {"stall:client-library"}, result
         assert result.anomalies[0].blame == "client"
+
+
+@slow
+def test_a_replaced_driver_is_not_tested_if_stuck_clients_are_allowed(run, toml):
+    result = run(RESTART, system=toml, reconnect=False, driver_allowed="client-stuck")
+    assert result.verdict == "valid", result
 
 
 @slow

@@ -58,6 +58,17 @@ def test_waiting_for_recovery_prevents_the_loss():
 
 
 @pytest.mark.long
+def test_a_wait_does_not_shorten_the_last_quiet_period(tmp_path):
+    late = Fault(
+        at_ms=0, kind="pause", selector="b1", duration_ms=100, start_when=Condition("writes", count=20)
+    )
+    outcome = run([late], 16, tmp_path, **{"overtime.ms": 60_000})
+    assert outcome.result.tested.waits[0].seconds > 1
+    checked = CliRunner().invoke(chaos, ["check", str(outcome.folder), "--checker", "client-progress"])
+    assert checked.exit_code == 0, checked.output
+
+
+@pytest.mark.long
 def test_one_blackout_is_blamed_on_the_setting():
     result = run([Fault(at_ms=2000, kind="power", selector="brokers", duration_ms=500)], 4).result
     assert result.excess is msgspec.UNSET

@@ -2,6 +2,5 @@
 
 `archive` keeps a checkpoint for every abstract state, and chooses the next one. A checkpoint is plain data: a
 seed, settings and the faults so far. `simulation` replays it once and forks many short branches, whose faults
-`branch` or `sequences` chooses and whose states `coverage` observes. `search` is the main loop, `workers` runs its
-jobs, and `reduction` removes the faults that a finding does not need.
+`branch` chooses and whose states `coverage` observes. `search` is the main loop.
 """

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from ....api.topology import PROGRAM, Topology
-from ....faults.actions import CLIENT, DURATION_MS, Action, group_hosts_by_role, list_actions
-from .delays import BRIEF_DURATION_MS, RARE_DELAY, list_delay_actions
+from ....faults.actions import CLIENT, Action, group_hosts_by_role, list_actions
+from .delays import list_delay_actions
 from .survey import Survey
 
 BACKGROUND_WEIGHT = 0.25
@@ -18,9 +18,6 @@ POWER_WEIGHT = 3.0
 LONG_DURATION_MS = (2_500, 15_000)
 LONG_SHARE = 0.8
 """The share of cuts, slow links and pauses that outlast the usual timeouts. Shorter ones rarely have an effect."""
-SPLIT, CLIENT_CUT = "split the network", "cut off clients"
-BACKGROUND_PROBABILITIES = {CLIENT_CUT: 0.35, RARE_DELAY: 0.35, "": 0.3, SPLIT: 0.15}
-"""How often a sequence runs with each kind of background fault. The empty name stands for all others."""
 
 
 def select_actions(topology: Topology, kinds: Collection[str], seed: int, survey: Survey) -> list[Action]:
@@ -58,30 +55,15 @@ def select_actions(topology: Topology, kinds: Collection[str], seed: int, survey
     return selected
 
 
-def group_background_actions(actions: Sequence[Action]) -> dict[str, list[Action]]:
-    """Return the actions that can last for a whole sequence, because they leave every node running. They are
-    grouped by the names in `BACKGROUND_PROBABILITIES`.
-    """
-    groups: dict[str, list[Action]] = {}
-    for action in actions:
-        is_isolation = action.kind == "partition" and len(action.roles) == 1
-        is_brief = action.duration_ms in (DURATION_MS, BRIEF_DURATION_MS)
-        if action.kind in ("partition", "slow", "slow-disk") and not is_isolation and not is_brief:
-            groups.setdefault(action.name if action.name in BACKGROUND_PROBABILITIES else "", []).append(
-                action
-            )
-    return groups
-
-
 def _list_group_actions(topology: Topology) -> Iterator[Action]:
     """Yield the actions that hit hosts of several roles, or all hosts of one."""
     hosts = group_hosts_by_role(topology)
     clients = hosts.pop(PROGRAM, None) or hosts.pop(CLIENT, [])
     servers = [name for names in hosts.values() for name in names]
     if len(servers) > 3:
-        yield Action(SPLIT, "partition", 1.0, partial(_build_split, list(hosts.values())), ())
+        yield Action("split the network", "partition", 1.0, partial(_build_split, list(hosts.values())), ())
     if clients and servers:
-        yield Action(CLIENT_CUT, "partition", 1.0, partial(_build_client_cut, clients, servers), ())
+        yield Action("cut off clients", "partition", 1.0, partial(_build_client_cut, clients, servers), ())
     if clients:
         yield Action("idle", "pause", 0.3, partial(_pick_all, clients), ())
     for role, names in hosts.items():

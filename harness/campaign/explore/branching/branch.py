@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -15,25 +15,14 @@ from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
 from .failovers import FailoverScheduler
 from .holds import HoldScheduler, list_holds
 from .jobs import TICK_MS, WARM_UP_MS, Branch, Discovery, Job
-from .sequences import StepSequence
-from .targets import Targets
 
 LENGTHS_MS = (3_000, 5_000, 8_000)
 MEAN_GAPS_MS = (600, 1_200, 2_000)
 EXTENSION_MS = 2_000
 """A branch continues for at least this long after a new state, up to `MAX_LENGTH_MS`."""
 MAX_LENGTH_MS = 11_000
-SEQUENCE_PROBABILITY, FIRST_SEQUENCE_PROBABILITY = 0.4, 0.55
-"""The share of branches that play a `StepSequence`, from a checkpoint and from the start. The others inject faults
-at random times, which hits narrow windows more often.
-"""
-LEADERLESS_SEQUENCE_PROBABILITY = 0.25
-"""The same for a leaderless store or an application. They have no failovers to wait for, and their narrow
-windows need many attempts.
-"""
-MAX_SEQUENCE_MS = 24_000
 FOCUS_PROBABILITY, FIRST_FOCUS_PROBABILITY = 0.25, 0.8
-"""The share of the other branches that repeat a few actions, from a checkpoint and from the start. A mix of all actions
+"""The share of branches that repeat a few actions, from a checkpoint and from the start. A mix of all actions
 keeps the cluster down for too long to hit a narrow window in its normal operation.
 """
 FOCUS_SIZES = (1, 1, 2, 2, 3)
@@ -61,34 +50,18 @@ CHECK_PROBABILITY = 0.15
 class BranchDriver:
     """Decides the faults of one branch, from the job's seed, the branch's number and the observed events."""
 
-    def __init__(
-        self,
-        job: Job,
-        number: int,
-        actions: Sequence[Action],
-        known: Collection[int],
-        tests_leaders: bool = True,
-    ) -> None:
+    def __init__(self, job: Job, number: int, actions: Sequence[Action], known: Collection[int]) -> None:
         rng = self._rng = random.Random(f"{job.seed}:{number}")
         self._failovers, self._holds = FailoverScheduler(actions, rng), HoldScheduler(actions, rng)
         self._known, self._start_ms, self._suspect = known, job.checkpoint.time_ms, job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
-        self._suspicious_ms, self._all_actions = job.checkpoint.suspicious_ms, actions
-        share = FIRST_SEQUENCE_PROBABILITY if is_first else SEQUENCE_PROBABILITY
-        self._is_sequence = bool(self._suspicious_ms) or (
-            not self._suspect and rng.random() < (share if tests_leaders else LEADERLESS_SEQUENCE_PROBABILITY)
-        )
-        self._sequence: Iterator[None] | None = None
-        is_focused = not self._is_sequence and rng.random() < (
-            FIRST_FOCUS_PROBABILITY if is_first else FOCUS_PROBABILITY
-        )
+        self._suspicious_ms = job.checkpoint.suspicious_ms
+        is_focused = rng.random() < (FIRST_FOCUS_PROBABILITY if is_first else FOCUS_PROBABILITY)
         if is_focused:
             chosen = rng.choices(actions, [action.weight for action in actions], k=rng.choice(FOCUS_SIZES))
             actions = [action._replace(weight=1.0) for action in chosen]
         self._actions = ActionSet(actions, job.action_weights, rng)
         length_ms = FOCUS_LENGTH_MS if is_focused and is_first else rng.choice(LENGTHS_MS)
-        if self._is_sequence:
-            length_ms = MAX_SEQUENCE_MS if is_first else MAX_LENGTH_MS
         self._until_ms = self._start_ms + length_ms
         self._latest_ms = job.checkpoint.spec.time_limit_ms - HEALED_MS
         self._limit_ms = min(self._start_ms + max(length_ms, MAX_LENGTH_MS), self._latest_ms)
@@ -116,8 +89,11 @@ class BranchDriver:
             if feature not in self._features:
                 self._record_feature(feature, now_ms, observer.suspect)
         is_start = now_ms == self._start_ms
-        if is_start and self._is_sequence:
-            self._sequence = self._play_sequence(injector, observer)
+        if is_start and self._suspicious_ms:
+            # The faults that lead to the suspicious state go on, and one more hinders a node that they hit.
+            hit = [fault.selector for fault in injector.faults]
+            self._start_fault(injector, hit, SUSPECT_TARGETING_ATTEMPTS)
+            self._wait_quietly(self._suspicious_ms + EXTENSION_MS)
         elif is_start:
             self._redraw_ends_of_active_faults(injector)
             self._holds.start_branch(injector, observer)
@@ -128,9 +104,6 @@ class BranchDriver:
             return
         if now_ms >= min(self._until_ms, self._limit_ms) or (observer.is_busy and injector.injected_ms):
             self._end_branch(injector, observer)
-        elif self._sequence is not None:
-            if now_ms >= self._quiet_until_ms and next(self._sequence, True):
-                self._until_ms = self._limit_ms = now_ms + TICK_MS
         elif is_start and self._suspect:
             self._start_fault(injector, [self._suspect], SUSPECT_TARGETING_ATTEMPTS)
         elif now_ms >= self._quiet_until_ms:
@@ -147,15 +120,6 @@ class BranchDriver:
             discoveries=tuple(self._discoveries),
             suspects=self._suspects,
         )
-
-    def _play_sequence(self, injector: TickedInjector, observer: FeatureObserver) -> Iterator[None]:
-        sequence = StepSequence(injector, observer, self._all_actions, self._rng, self._used)
-        if self._suspicious_ms:
-            yield from sequence.aggravate(until_ms=self._suspicious_ms + EXTENSION_MS)
-        else:
-            self._holds.start_branch(injector, observer)
-            yield from sequence.play(is_first=self._start_ms <= WARM_UP_MS)
-        self._needs_check |= sequence.has_exposed_state
 
     def _record_feature(self, feature: Feature, now_ms: int, suspect: str) -> None:
         self._features.add(feature)
@@ -185,7 +149,7 @@ class BranchDriver:
         ):
             self._wait_quietly(injector.now_ms + down_ms)
             return True
-        if self._sequence is None and any(feature.suspicious for feature in features):
+        if not self._suspicious_ms and any(feature.suspicious for feature in features):
             self._failovers.kill_random_nodes(injector)
         return False
 
@@ -218,10 +182,6 @@ class BranchDriver:
             name, fault = self._actions.choose_fault(injector.now_ms)
             if fault.selector in preferred and "step" not in fault.params:
                 break
-        if fault.kind == "power":
-            fault = msgspec.structs.replace(
-                fault, selector=Targets(injector).get_power_victim(fault.selector)
-            )
         injector.faults.append(fault)
         self._used.append(name)
 

@@ -10,7 +10,6 @@ from typing import Any
 from ....api.abstract_state import Feature
 from ....api.events import RuleBroken, get_event_kind
 from ....api.message_hold import HeldMessage, MessageHold
-from ....api.nemesis import get_failover_ms
 from ....api.node import NodeEvent
 from ....run.event_pairs import EventPairFinder
 from ....run.plan import Plan
@@ -37,7 +36,6 @@ class FeatureObserver:
     ) -> None:
         self._tracer, self._rare_kinds = tracer, rare_kinds
         self._cluster = cluster
-        self.failover_ms = get_failover_ms(plan.spec.config)
         self._model = plan.system.create_state_model(plan.topology)
         self._pairs = EventPairFinder(plan.system)
         self._events_read = 0
@@ -48,8 +46,6 @@ class FeatureObserver:
         self._suspicious_until_ms = -1
         self.event_nodes: list[str] = []
         """The nodes at which the last call of `collect_features` saw a delay or an event that is not `minor`."""
-        self.is_message_late = False
-        """True if the last call of `collect_features` saw a message being held, or a rare one delayed."""
         self._held: dict[HeldMessage, int] = {}
         """The number of ticks with an event at the sender or receiver of each message since it was held."""
         self._lost: set[MessageHold] = set()
@@ -82,7 +78,7 @@ class FeatureObserver:
 
     def collect_features(self, now_ms: int) -> list[Feature]:
         """Return the features since the previous call. Some may have been returned before."""
-        self.event_nodes, self.suspect, self.is_message_late = [], "", False
+        self.event_nodes, self.suspect = [], ""
         self.measure_load()
         self._track_delayed_messages()
         features = [
@@ -132,7 +128,6 @@ class FeatureObserver:
                 else:
                     self._held[hold.message] = 0
                     self.event_nodes.append(hold.message.source)
-                    self.is_message_late = True
 
     def _track_delayed_messages(self) -> None:
         now_ns = self._cluster.now_ns()
@@ -143,7 +138,6 @@ class FeatureObserver:
             if message[:3] not in self._in_flight and message.due_ns - now_ns >= MIN_DELAY_NS:
                 self._in_flight[message[:3]] = (message.due_ns, Counter())
                 self.event_nodes.append(message.source)
-                self.is_message_late |= message.kind in self._rare_kinds
 
     def _describe_overtaken_messages(self, event: NodeEvent) -> Iterator[Feature]:
         """Yield a feature for each delayed message whose sender or receiver has moved on since it was sent."""

@@ -22,7 +22,6 @@ HOLD_WEIGHT = 1.5
 HOLD_DURATION_MS = (10_000, 30_000)
 """A branch usually releases a held message earlier."""
 RARE_HOLD = "hold a rare message"
-RARE_DELAY = "delay rare messages"
 RARE_KIND_PROBABILITY = 0.3
 SHORT_LATENCY_MS, LONG_LATENCY_MS = (30, 1_000), (1_500, 9_000)
 RARE_LATENCY_MS = (2_500, 7_000)
@@ -73,7 +72,7 @@ def list_delay_actions(
         build = partial(_build_rare_hold, rare)
         yield Action(RARE_HOLD, MESSAGE_HOLD, HOLD_WEIGHT / 3, build, (), HOLD_DURATION_MS)
         build = partial(_build_rare_delay, rare)
-        yield Action(RARE_DELAY, "slow", UNSEEN_WEIGHT, build, (), RARE_DURATION_MS)
+        yield Action("delay rare messages", "slow", UNSEEN_WEIGHT, build, (), RARE_DURATION_MS)
     clients = hosts.get(PROGRAM) or hosts.get(CLIENT, [])
     for role in hosts:
         if clients and role not in (PROGRAM, CLIENT):

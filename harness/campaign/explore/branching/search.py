@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable, Mapping
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from functools import cache
+from itertools import count
 from pathlib import Path
 
 import msgspec
@@ -20,15 +22,17 @@ from ....run.plan import resolve_plan
 from ...engine import Budget, delete_run_directory
 from ...journal import hash_run_spec_and_chaos_version
 from ...runs import Finding, RunLine
-from ..search import Exploration, KeptRun, Step
+from ..journal import JobRecord, SearchJournal
+from ..patterns import Pattern, PatternRuns
+from ..reduction import minimize
+from ..search import Exploration, KeptRun
+from ..variants import choose_probabilities
+from ..workers import run_job_in_worker
 from .archive import Archive
 from .branch import HEALED_MS, LENGTHS_MS
 from .jobs import WARM_UP_MS, Branch, Checkpoint, Job, JobResult
-from .journal import JobRecord, SearchJournal
-from .reduction import reduce_faults
 from .simulation import build_run_spec
-from .variants import choose_fault_kinds, choose_probabilities, choose_variant
-from .workers import run_job_in_worker
+from .variants import choose_fault_kinds, choose_variant
 
 NEW_SIMULATION_PROBABILITY, SUSPICIOUS_NEW_SIMULATION_PROBABILITY = 0.55, 0.35
 """The share of jobs that start a simulation with a new seed and new settings, before and after the search has
@@ -37,8 +41,10 @@ seen a suspicious state.
 FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
 POLL_S = 0.5
-REDUCTION_GRACE_S = 15
-"""How long the reduction of a finding may take even if the budget is spent."""
+PATTERN_SHARE = 0.1
+"""The share of the budget for the patterns that name a system, as all bundled ones do."""
+REDUCTION_GRACE_S, MAX_REDUCTION_RUNS = 15, 80
+"""How long the reduction of a finding may take even if the budget is spent, and how many runs."""
 
 
 class BranchingSearch:
@@ -70,19 +76,34 @@ class BranchingSearch:
         self._exploration = Exploration(strategy="branch")
         self._next_job = 0
 
-    def run(self, executor: Executor, parallelism: int) -> Exploration:
-        """Run the search, after resuming from its journal. Raises `UserError` if a simulation cannot run."""
+    def run(self, executor: Executor, parallelism: int, patterns: PatternRuns = ()) -> Exploration:
+        """Try the run of each pattern, resume from the journal and search. Raises `UserError` if a run cannot start."""
         exploration = self._exploration
         try:
+            for pattern, spec in patterns:
+                self._try_pattern(pattern, spec)
             for record in self._journal.read_records():
                 self._next_job = max(self._next_job, record.number + 1)
                 self._record_job(record)
             self._run_jobs(executor, parallelism)
         except KeyboardInterrupt:
             exploration.interrupted = True
-        exploration.seconds = round(self._budget.elapsed_seconds, 2)
-        exploration.never = [name for name in self._plan.system.situations if name not in exploration.reached]
+        exploration.add_time(branches=exploration.cpu_seconds)
+        exploration.finish(self._budget, self._plan.system.situations)
         return exploration
+
+    def _try_pattern(self, pattern: Pattern, spec: Spec) -> None:
+        exploration, known, budget = self._exploration, len(self._exploration.found), self._budget
+        spent = max(budget.fraction_spent, (len(exploration.patterns) + 1) / (budget.max_runs or math.inf))
+        if spent <= (PATTERN_SHARE if pattern.system else 1):
+            run = self._store_run(spec)
+            exploration.count(patterns=[pattern.name])
+            exploration.add_time(patterns=run.wall_seconds)
+            if run.unrecovered and exploration.unrecovered is None:
+                exploration.unrecovered = (run.reason or "", run.dir)
+            else:
+                self._keep_reduced_runs(spec, run)
+            exploration.origins |= {folder or "": pattern for _, folder in exploration.found[known:]}
 
     def _run_jobs(self, executor: Executor, parallelism: int) -> None:
         running: dict[Future[bytes], tuple[int, Job]] = {}
@@ -142,8 +163,7 @@ class BranchingSearch:
             exploration.branches += 1
             exploration.checked += bool(branch.verdict)
             exploration.unknown += branch.verdict == "unknown"
-            for name in branch.situations:
-                exploration.reached[name] = exploration.reached.get(name, 0) + 1
+            exploration.count(branch.actions, branch.situations)
             if families := self._archive.add_branch(spec, branch):
                 exploration.kept.append(
                     KeptRun(_build_spec_of_branch(spec, branch), tuple(families), exploration.runs)
@@ -160,10 +180,7 @@ class BranchingSearch:
                 exploration.inconclusive = exploration.inconclusive or example
                 exploration.unrecovered = example if branch.unrecovered else exploration.unrecovered
         exploration.cpu_seconds = round(exploration.cpu_seconds + record.cpu_seconds, 2)
-        exploration.seconds = round(self._budget.elapsed_seconds, 2)
-        exploration.curve.append(
-            Step(exploration.runs, exploration.seconds, len(self._archive), len(exploration.reached))
-        )
+        exploration.extend_curve(self._budget, len(self._archive))
 
     def _is_new(self, name: str, blames_server: bool) -> bool:
         """Return True unless the anomaly is known. One that a setting explains must not hide a server's bug."""
@@ -208,11 +225,14 @@ class BranchingSearch:
             delete_run_directory(run)
 
     def _reduce(self, spec: Spec, finding: Finding) -> Spec | None:
-        """Return the run with as few faults as still cause the finding, or None if nothing was gained."""
+        """Return the run with as few faults as still cause the finding, or None if nothing was gained.
+
+        The seed, the settings and the times stay, because any other change gives a simulation another course.
+        """
         try_run, budget = self._try_run, self._budget
         if try_run is None or spec.schedule is None:
             return None
-        grace_until_s = budget.elapsed_seconds + REDUCTION_GRACE_S
+        began_s, runs = budget.elapsed_seconds, count()
 
         def shows_finding(faults: tuple[Fault, ...]) -> bool:
             # A server's bug must not be replaced by the same anomaly with a setting as its cause.
@@ -220,11 +240,14 @@ class BranchingSearch:
             found = try_run(msgspec.structs.replace(spec, schedule=Schedule(faults))).anomalies
             return any(each.identity == finding.identity and needed <= {*each.blame} for each in found)
 
-        faults, is_minimal = reduce_faults(
-            spec.schedule.faults,
-            shows_finding,
-            lambda: not budget.is_out_of_time or budget.elapsed_seconds < grace_until_s,
-        )
+        def may_continue() -> bool:
+            is_late = budget.is_out_of_time and budget.elapsed_seconds > began_s + REDUCTION_GRACE_S
+            return next(runs) < MAX_REDUCTION_RUNS and not is_late
+
+        self._observe(msgspec.structs.replace(self._exploration, reducing=finding.name))
+        needed = () if shows_finding(()) else spec.schedule.faults
+        faults, is_minimal = minimize(needed, shows_finding, may_continue)
+        self._exploration.add_time(reduction=budget.elapsed_seconds - began_s)
         if not is_minimal and faults == spec.schedule.faults:
             return None
         settings = {**spec.settings, needed_steps.SETTING.name: True} if is_minimal else spec.settings

@@ -17,7 +17,6 @@ from ....api.failures import identify_anomaly
 from ....api.results import Blame
 from ....api.schedule import Schedule
 from ....api.spec import Spec
-from ....api.topology import PROGRAM
 from ....faults.ticks import TickedInjector
 from ....run.execute import execute_and_check_planned_run
 from ....run.plan import resolve_plan
@@ -81,7 +80,6 @@ class _JobRunner:
         actions = select_actions(plan.topology, job.fault_kinds, plan.spec.seed, self._survey)
         tracer = JumpTracer(plan.system.list_user_packages(plan.spec.config))
         rare_kinds = list_rare_kinds(plan.topology, self._survey.flows)
-        tests_leaders = bool(plan.topology.subjects.get("leader")) and not plan.topology.with_role(PROGRAM)
         observer: FeatureObserver | None = None
         driver: BranchDriver | None = None
         branch: Branch | None = None
@@ -93,7 +91,7 @@ class _JobRunner:
                 observer.collect_features(injector.now_ms)
                 return
             if driver is None:
-                driver = BranchDriver(job, choose_branch(), actions, self._known, tests_leaders)
+                driver = BranchDriver(job, choose_branch(), actions, self._known)
             driver.advance(injector, observer)
             if injector.now_ms >= injector.end_ms:
                 branch = driver.summarize(injector)

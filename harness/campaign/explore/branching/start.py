@@ -12,10 +12,11 @@ from ...engine import Budget
 from ...executors import LOCAL
 from ...process_pool import After, ProcessPool
 from ...runs import RunLine
+from ..patterns import PatternRuns
 from ..search import Exploration
+from ..workers import open_job_executor
 from .search import MIN_TIME_LIMIT_MS, BranchingSearch
 from .variants import list_requested_kinds
-from .workers import open_job_executor
 
 
 def find_reason_against_branching(spec: Spec) -> str:
@@ -44,6 +45,7 @@ def run_branching_search(
     observe: Callable[[Exploration], bool | None] = lambda exploration: None,
     on_stored: Callable[[Spec, RunLine], None] = lambda spec, run: None,
     reduces: bool = True,
+    patterns: PatternRuns = (),
 ) -> Exploration:
     """Run a `BranchingSearch`, and store the runs that it keeps under `root`. `on_stored` receives each."""
     with ProcessPool(1) as pool, open_job_executor(executor, cores) as (jobs, parallelism):
@@ -65,4 +67,4 @@ def run_branching_search(
             try_run=try_run if reduces else None,
             on_kept=on_stored,
         )
-        return search.run(jobs, parallelism)
+        return search.run(jobs, parallelism, patterns)

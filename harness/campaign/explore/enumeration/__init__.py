@@ -1,8 +1,5 @@
-"""The search that `chaos explore` uses on real clusters: it enumerates short sequences of primitive steps.
+"""The search that `chaos explore` uses on real clusters, which cannot be branched.
 
-Alquraan et al. (OSDI 2018) found that most failures caused by partitions are deterministic and need only a few
-events, usually at the leader. Most runs therefore try the short sequences in the order of their likelihood
-(`frontier`), and the others take long random walks (`walks`) or make disks fail (`disk_steps`).
-One run tries a batch of sequences on the same
-cluster, and is an ordinary run with a schedule, which can be replayed and shrunk.
+One run tries a batch of sequences on the same cluster (`jobs`), and is an ordinary run with a schedule (`schedules`),
+which can be replayed and shrunk. `frontier` and `disk_steps` choose the sequences, and `search` is the main loop.
 """

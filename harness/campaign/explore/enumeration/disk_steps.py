@@ -15,34 +15,27 @@ from ....api.disk_faults import DISK_LAYER_KINDS, draw_crash_point, draw_error_p
 from ....api.history.history import History
 from ....api.schedule import Schedule
 from ....disk.losses import classify_path
-from .frontier import PRIMITIVE_WEIGHTS
-from .schedules import Timing
-from .steps import ADMIN, HEAL, PRIMITIVES, WRITE, Repertoire, Step, Steps, list_next_steps
+from ..grammar import Repertoire, list_next_steps
+from ..steps import ADMIN, HEAL, WRITE, Step, Steps
 
 MAX_ROUNDS = 3
 """How often one recovery is interrupted. The rounds share the time that the node needs to fall behind."""
 
 
-def draw_disk_sequences(
-    repertoire: Repertoire, timing: Timing, seconds: float, tries: Counter[str], rng: random.Random
-) -> list[Steps]:
-    """Return sequences that together take about `seconds`. `tries` counts the hits of earlier runs."""
+def draw_disk_sequences(repertoire: Repertoire, tries: Counter[str], rng: random.Random) -> Iterator[Steps]:
+    """Yield sequences without end, if the cluster supports any. `tries` counts the hits of earlier runs."""
     # A pair is worth another try now and then, because the moment and the lost writes vary.
     tried = sorted(hit for hit, count in tries.items() if rng.random() > 1 / (1 + count))
     situations = [each for each in _list_situations(repertoire) if each]
-    sequences: list[Steps] = []
-    while situations and sum(map(timing.estimate_s, sequences)) < seconds:
+    while situations:
         steps = rng.choice(rng.choice(situations))
         for _ in range(rng.randint(1, MAX_ROUNDS) if steps[-1:] == (Step(HEAL),) else 1):
             if choices := _list_disk_steps(steps, repertoire):
-                [step] = rng.choices(
-                    choices, [PRIMITIVE_WEIGHTS.get(PRIMITIVES[s.name].effect, 1) for s in choices]
-                )
+                step = rng.choice(choices)
                 steps = (*steps, _aim(step, steps, tried, rng), Step(HEAL))
-                if not PRIMITIVES[step.name].restarts:
+                if not step.primitive.restarts:
                     break
-        sequences.append(steps[:-1])
-    return sequences
+        yield steps[:-1]
 
 
 def _list_situations(repertoire: Repertoire) -> Iterator[list[Steps]]:
@@ -63,12 +56,8 @@ def _list_situations(repertoire: Repertoire) -> Iterator[list[Steps]]:
 def _list_disk_steps(steps: Steps, repertoire: Repertoire) -> list[Step]:
     """Return the disk faults that can hit the node which `steps` have prepared, or any one node."""
     targets = ("previous", "healed") if steps else ("leader", "follower", "any")
-    return [
-        step
-        for step in list_next_steps(steps, repertoire)
-        if step.name in PRIMITIVES and PRIMITIVES[step.name].on_layer
-        if step.target in targets or repertoire.nodes == 1
-    ]
+    legal = list_next_steps(steps, repertoire)
+    return [s for s in legal if s.primitive.on_layer and (s.target in targets or repertoire.nodes == 1)]
 
 
 def _aim(step: Step, before: Steps, tried: Sequence[str], rng: random.Random) -> Step:

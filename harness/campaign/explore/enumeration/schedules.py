@@ -10,31 +10,20 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ....api.disk_faults import DISK_LAYER_KINDS
+from ....api.nemesis import get_failover_ms
 from ....api.schedule import Condition, Fault, Schedule
 from ....faults.actions import draw_log_uniform
-from .steps import (
-    HEAL,
-    PRIMITIVES,
-    TAKEOVER,
-    WRITE,
-    Repertoire,
-    Step,
-    Steps,
-    group_active,
-    has_majority,
-    is_interruption,
-    replaces_leader,
-)
+from ....run.plan import Plan
+from ..grammar import Repertoire, group_active, has_majority, is_interruption, replaces_leader
+from ..steps import HEAL, TAKEOVER, WAIT, WRITE, Step, Steps
 
 GAP_MS = 100
 WRITES = 12
 """The writes that must be acknowledged after each step, so that the replicas differ."""
-BURST_S = 5
-RAMP_STEPS = 10
-RAMP_FAILOVERS = 3
-"""Latency grows to this multiple of the failover time, in steps that are too small to look like a failure. Old
-messages then keep arriving for some time after a new leader has begun to work.
-"""
+BURST_S, BURST_WRITES = 5, 250
+"""The step `write` waits for this many writes, or for those of this many seconds if the load is lower."""
+RAMP_STEPS, RAMP_FAILOVERS = 10, 3
+"""Latency grows to this multiple of the failover time, in steps that are too small to look like a failure."""
 TAKEOVER_FAILOVERS = 3
 """Nodes that have restarted or lost data may need several elections."""
 INTERRUPTION_MS = (5, 500)
@@ -49,19 +38,29 @@ class Timing(NamedTuple):
     rate: float
     restart_ms: int = 0
 
+    @property
+    def burst_writes(self) -> int:
+        """The writes of the step `write`. About half of a workload's operations are writes."""
+        return max(WRITES, int(min(BURST_WRITES, self.rate * BURST_S / 2)))
+
     def estimate_s(self, steps: Steps) -> float:
         """Return roughly how long a sequence takes, including the recovery from it."""
-        total_ms = float(self.failover_ms)
+        total_ms, burst_ms = float(self.failover_ms), 2_000 * self.burst_writes / max(1, self.rate)
         for step, following in pairwise((*steps, Step(HEAL))):
-            if step.name in PRIMITIVES and not is_interruption(step, following):
-                primitive = PRIMITIVES[step.name]
+            if (primitive := step.primitive).kind and not is_interruption(step, following):
                 failovers = (
                     RAMP_FAILOVERS + 1 if primitive.kind == "slow" else 1 if primitive.disables else 0.3
                 )
                 total_ms += failovers * self.failover_ms + primitive.restarts * self.restart_ms
-            total_ms += 1000 * BURST_S * (step.name == WRITE)
+            total_ms += burst_ms * (step.name == WRITE) + self.failover_ms * (step.name == WAIT)
             total_ms += (2 * self.failover_ms + self.restart_ms) * (step.name == TAKEOVER)
         return total_ms / 1000
+
+
+def get_timing(plan: Plan, restart_ms: int = 0) -> Timing:
+    config = plan.spec.config
+    failover_ms = plan.system.estimate_failover_ms(config) or get_failover_ms(config)
+    return Timing(failover_ms, int(config["recovery.timeout.ms"]), plan.spec.rate, restart_ms)
 
 
 class Batch(NamedTuple):
@@ -83,13 +82,9 @@ def build_batch(sequences: Sequence[Steps], repertoire: Repertoire, timing: Timi
 
 def _awaits_restart(steps: Steps, position: int) -> bool:
     """Return True if the step at `position` is a disk fault of the node that the step before it restarts."""
-    if (
-        not 0 < position < len(steps)
-        or steps[position - 1].name != HEAL
-        or steps[position].name not in PRIMITIVES
-    ):
+    if not 0 < position < len(steps) or steps[position - 1].name != HEAL:
         return False
-    return PRIMITIVES[steps[position].name].on_layer and steps[position].target in ("healed", "all")
+    return steps[position].primitive.on_layer and steps[position].target in ("healed", "all")
 
 
 class _Builder:
@@ -117,8 +112,10 @@ class _Builder:
                     self._wait_for_repair(done, steps[position + 1 :])
             elif step.name == WRITE:
                 self.now_ms += GAP_MS
-                count = max(WRITES, int(min(self._timing.rate, 2_000) * BURST_S / 2))
+                count = self._timing.burst_writes
                 self._pending.append(Condition("writes", "", count, "", 2_000 * BURST_S, "continue"))
+            elif step.name == WAIT:
+                self.now_ms += self._timing.failover_ms
             elif step.name == TAKEOVER:
                 self._add_takeover(position)
             else:
@@ -129,8 +126,8 @@ class _Builder:
         self.now_ms += GAP_MS
 
     def _add_primitive(self, step: Step, position: int) -> None:
-        primitive, first = PRIMITIVES[step.name], len(self.faults)
-        if primitive.forgets and not (step.name != "wipe" and self._repertoire.is_durable):
+        primitive, first = step.primitive, len(self.faults)
+        if primitive.loses_synced or (primitive.forgets and not self._repertoire.is_durable):
             self._pending.append(Condition("restored", timeout_ms=self._timing.recovery_ms))
         params = step.params
         if step.name in DISK_LAYER_KINDS:
@@ -141,7 +138,8 @@ class _Builder:
                 self._add_fault(primitive.kind, "previous" if number else self._select(step.target), params)
                 self.now_ms += latency_ms + GAP_MS
         else:
-            self._add_fault(primitive.kind, self._select(step.target), params)
+            selector = ("controllers-controller+" if step.name == "split" else "") + self._select(step.target)
+            self._add_fault(primitive.kind, selector, params)
         if primitive.lasts:
             self._active[position] = range(first, len(self.faults))
 
@@ -170,7 +168,7 @@ class _Builder:
         self._expect_writes(done, 1 if has_majority(done[:-1], self._repertoire.nodes) else 1 + recovery)
 
     def _wait_for_effect(self, done: Steps, rest: Steps) -> None:
-        step, primitive = done[-1], PRIMITIVES[done[-1].name]
+        step, primitive = done[-1], done[-1].primitive
         if step.name in DISK_LAYER_KINDS:
             self.now_ms += GAP_MS
             self._pending.append(
@@ -186,13 +184,10 @@ class _Builder:
             return
         # A node that is running, but cannot make progress, reacts only after its timeouts have expired.
         is_stuck = primitive.disables and not primitive.restarts
-        # A node whose messages are delayed notices even later.
-        is_delayed = step.target == "previous" and any(each.name.startswith("slow") for each in done[-2:-1])
-        self.now_ms += (
-            self._timing.failover_ms * (RAMP_FAILOVERS if is_delayed else 1) if is_stuck else GAP_MS
-        )
-        if replaces_leader(step) and has_majority(done, self._repertoire.nodes):
-            self._pending.append(self._expect("leader-changed", 0.5 if is_stuck else 2))
+        awaits_leader = replaces_leader(step) and has_majority(done, self._repertoire.nodes)
+        self.now_ms += self._timing.failover_ms if is_stuck and not awaits_leader else GAP_MS
+        if awaits_leader:
+            self._pending.append(self._expect("leader-changed", 1.5 if is_stuck else 2))
         self._expect_writes(done, 1 if is_stuck else 1.5)
 
     def _expect_writes(self, done: Steps, failovers: float) -> None:
@@ -202,16 +197,8 @@ class _Builder:
 
     def _add_fault(self, kind: str, selector: str, params: dict[str, Any]) -> None:
         conditions, self._pending = tuple(self._pending) or msgspec.UNSET, []
-        self.faults.append(
-            Fault(
-                at_ms=self.now_ms,
-                kind=kind,
-                selector=selector,
-                duration_ms=GAP_MS,
-                params=params,
-                start_when=conditions,
-            )
-        )
+        fault = Fault(at_ms=self.now_ms, kind=kind, selector=selector, duration_ms=GAP_MS, params=params)
+        self.faults.append(msgspec.structs.replace(fault, start_when=conditions))
 
     def _heal_except(self, kept: Sequence[int]) -> None:
         for step in [each for each in self._active if each not in kept]:
@@ -230,9 +217,10 @@ class _Builder:
 
     def _select(self, target: str) -> str:
         subject = self._repertoire.subject
+        others = f"followers({subject})" if self._repertoire.reports_followers else f"all-leader({subject})"
         return {
             "leader": f"leader({subject})",
-            "follower": f"one-of(followers({subject})-faulty)",
+            "follower": f"one-of({others}-faulty)",
             "former-leader": f"former-leader({subject})",
             "any": "one-of(all-faulty)",
         }.get(target, target)

@@ -10,7 +10,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.explore.enumeration.variants import find_repertoire
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.nodes.faketime import find_libfaketime
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.plan import resolve_plan

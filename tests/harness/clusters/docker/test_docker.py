@@ -98,10 +98,12 @@ def test_killed_nodes_come_back_with_their_disks(tmp_path: Path, engine: Any) ->
     assert of_this_process(engine) == []
 
 
+@pytest.mark.campaign
 def test_data_in_memory_is_lost(tmp_path: Path) -> None:
     assert run(tmp_path, nemesis="toy-kill", bugs=("amnesia",)).result.verdict is Verdict.INVALID
 
 
+@pytest.mark.campaign
 def test_a_paused_node_answers_late(tmp_path: Path) -> None:
     pause = Fault(at_ms=500, kind="pause", selector="n1", duration_ms=800)
     outcome = run(tmp_path, schedule=Schedule((pause,)))
@@ -221,6 +223,7 @@ def test_peer_traffic_is_slow_in_one_direction(tmp_path: Path, engine: Any) -> N
     with_cluster(scenario, tmp_path)
 
 
+@pytest.mark.campaign
 def test_a_node_dies_at_the_step_it_was_armed_at(tmp_path: Path) -> None:
     crash = Fault(at_ms=500, kind="crash-at", selector="n1", duration_ms=1_200, params={"step": "bag.add"})
     outcome = run(tmp_path, schedule=Schedule((crash,)))
@@ -320,6 +323,7 @@ def test_leftovers_are_removed_and_a_live_run_is_not(tmp_path: Path, engine: Any
     assert going_on.wait(timeout=60) == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
 def test_ctrl_c_and_sigterm_undo_all(tmp_path: Path, engine: Any, how: signal.Signals) -> None:
     asked = ["test", "--system", "toy-bag", "--workload", "bag", "--on", "docker", "--out", str(tmp_path)]

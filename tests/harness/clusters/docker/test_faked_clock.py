@@ -12,7 +12,8 @@ import pytest
 
 from chaos_harness.harness.api.history.history import read_history
 
-pytestmark = [pytest.mark.real, pytest.mark.heavy]
+# The image with libfaketime takes minutes to build.
+pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.campaign]
 
 AHEAD_MS = 3_600_000
 

@@ -177,7 +177,7 @@ def test_random_files_get_the_verdict_of_a_brute_force_search(tmp_path: Path) ->
     assert all(seen[kind] >= 5 for kind in ("valid", "invalid", "right", "refused")), seen
 
 
-@pytest.mark.long
+@pytest.mark.campaign
 @pytest.mark.timeout(900)
 def test_many_random_files_get_the_verdict_of_a_brute_force_search(tmp_path: Path) -> None:
     seen = check_random_files(range(60, 60 + count_cases(400)), tmp_path / "history")
@@ -255,7 +255,7 @@ def test_the_c_and_python_readers_agree_on_mutated_files(tmp_path: Path) -> None
 
 
 @needs_c
-@pytest.mark.long
+@pytest.mark.campaign
 @pytest.mark.timeout(900)
 def test_the_c_and_python_readers_agree_on_many_mutated_files(tmp_path: Path) -> None:
     compare_readers(range(60, 60 + count_cases(5_000)), tmp_path / "history")

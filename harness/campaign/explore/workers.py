@@ -1,6 +1,6 @@
 """Runs jobs in worker processes, on this machine or on Dask workers.
 
-A simulation needs a process with a fixed hash seed and no threads, so each thread of an executor hands its job
+A run needs a main thread, and a simulation also a fixed hash seed, so each thread of an executor hands its job
 to a subprocess, which is reused. The subprocess runs this module, and exits when its input is closed.
 """
 
@@ -13,13 +13,13 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
+from pkgutil import resolve_name
+from typing import get_type_hints
 
 import msgspec
 
-from ....run.determinism import HASH_SEED
-from ...executors import connect_to_dask, parse_dask_address
-from .jobs import Job, JobResult
-from .simulation import run_job
+from ...run.determinism import HASH_SEED
+from ..executors import connect_to_dask, parse_dask_address
 
 _idle: list[subprocess.Popen[bytes]] = []
 _started: list[subprocess.Popen[bytes]] = []
@@ -40,20 +40,27 @@ def open_job_executor(text: str, cores: int | None) -> Iterator[tuple[Executor, 
             _kill_workers()
 
 
-def run_job_in_worker(encoded: bytes) -> bytes:
-    """Run a JSON-encoded `Job` in a worker process, and return the encoded `JobResult`."""
+def run_job_in_worker(encoded: bytes, function: str = f"{__package__}.branching.simulation:run_job") -> bytes:
+    """Pass a JSON-encoded job to the named function in a worker process, and return the encoded result."""
     try:
         worker = _idle.pop()
     except IndexError:
         worker = _start_worker()
     assert worker.stdin is not None and worker.stdout is not None
     with contextlib.suppress(OSError, ValueError):
-        worker.stdin.write(encoded + b"\n")
+        worker.stdin.write(function.encode() + b" " + encoded + b"\n")
         worker.stdin.flush()
         if (line := worker.stdout.readline()).endswith(b"\n"):
             _idle.append(worker)
             return line
-    return msgspec.json.encode(JobResult(error="a worker of the search exited: see the error above"))
+    error = f"a worker of the search exited with code {worker.wait()}: see the error above, or lower --cores"
+    return msgspec.json.encode({"error": error, "dead_worker": worker.pid})
+
+
+def signal_workers(number: signal.Signals) -> None:
+    """Signal the workers of this process. A run stops as `chaos test` does, and an idle worker carries on."""
+    for worker in _started:
+        worker.send_signal(number)
 
 
 def _start_worker() -> subprocess.Popen[bytes]:
@@ -84,7 +91,10 @@ def main() -> None:
     with os.fdopen(os.dup(1), "wb") as results, open(os.devnull, "wb") as nowhere:  # noqa: PTH123
         os.dup2(nowhere.fileno(), 1)
         for line in sys.stdin.buffer:
-            results.write(msgspec.json.encode(run_job(msgspec.json.decode(line, type=Job))) + b"\n")
+            name, _, encoded = line.partition(b" ")
+            function = resolve_name(name.decode())
+            job = msgspec.json.decode(encoded, type=get_type_hints(function)["job"])
+            results.write(msgspec.json.encode(function(job)) + b"\n")
             results.flush()
 
 

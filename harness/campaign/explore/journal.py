@@ -1,15 +1,20 @@
-"""The journal from which an interrupted branching or enumerating search resumes. Each finished job appends a line of JSON."""
+"""The journal from which an interrupted search resumes. Each finished job appends a line of JSON."""
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 
-from ....api.errors import UserError
-from .jobs import Branch
+from ...api.errors import UserError
+from ...run.reproduction import Reproduction
+from ..runs import Finding
+from .branching.jobs import Branch
+from .patterns import Pattern
+from .steps import Steps
 
 Record = TypeVar("Record", bound=msgspec.Struct)
 
@@ -17,7 +22,7 @@ LINE_START = b'{"search":'
 
 
 class JobRecord(msgspec.Struct, frozen=True):
-    """A finished job. It holds no settings, which may be secret: `variant` is enough to derive them."""
+    """A finished job of the branching search. It holds no settings, which may be secret: `variant` is enough to derive them."""
 
     search: str
     """The hash of the search's options. Lines of other searches are ignored."""
@@ -27,6 +32,35 @@ class JobRecord(msgspec.Struct, frozen=True):
     cpu_seconds: float
     probabilities: dict[str, float] = {}
     """The workload's probabilities and shares that the search has changed in the variant."""
+
+
+class BatchRecord(msgspec.Struct, kw_only=True):
+    """A finished run of the enumerating search. A later record with the same `batch` replaces it."""
+
+    search: str
+    batch: int = -1
+    nodes: int = 0
+    sequences: list[tuple[Steps, list[int]]]
+    """The sequences that started, with their features."""
+    patterns: list[str] = []
+    start_s: float = 0.0
+    main_s: float = 0.0
+    overhead_s: float = 0.0
+    estimate_s: float = 0.0
+    """How long the sequences that started were expected to take."""
+    reduction_s: float = 0.0
+    situations: list[str] = []
+    unknown: tuple[str, str | None] | None = None
+    """The reason and the run directory, if the run was inconclusive."""
+    unrecovered: bool = False
+    found: list[tuple[Finding, str | None, Reproduction]] = []
+    origins: dict[str, Pattern] = {}
+    avoided: list[str] = []
+    """The primitives that later runs leave out, because the run's finding needs them."""
+    ignored: list[str] = []
+    """The anomalies that the run's finding showed without any fault. They would recur in every run."""
+    disk_hits: list[str] = []
+    """The kind of fault, the operation and the kind of file of each fault that reached a file operation."""
 
 
 class SearchJournal:
@@ -53,9 +87,10 @@ class SearchJournal:
                 file.seek(0)
                 line = b"\n"
                 for line in file:
-                    record = _decode_record(line, type)
-                    if record is not None and getattr(record, "search", None) == self.search:
-                        yield record
+                    with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+                        record = msgspec.json.decode(line, type=type)
+                        if getattr(record, "search", None) == self.search:
+                            yield record
                 if not line.endswith(b"\n"):
                     file.write(b"\n")
         except OSError as error:
@@ -69,10 +104,3 @@ class SearchJournal:
                 file.write(msgspec.json.encode(record) + b"\n")
         except OSError as error:
             raise UserError(f"cannot write {self._path}: {error.strerror}") from None
-
-
-def _decode_record(line: bytes, type: type[Record]) -> Record | None:
-    try:
-        return msgspec.json.decode(line, type=type)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return None

@@ -1,0 +1,100 @@
+"""The steps from which both searches and the known patterns build their sequences.
+
+Targets are roles instead of node names, so sequences that differ only in node names are the same sequence.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+
+HEAL, WRITE, WAIT, TAKEOVER, ADMIN = "heal", "write", "wait", "takeover", "admin"
+NEWEST = "newest"
+"""The target with which `heal` repairs the node that was hit last, instead of first."""
+
+
+class Primitive(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A fault of the given kind at a node. `text` describes it, with `{}` for the target."""
+
+    kind: str
+    text: str
+    params: dict[str, Any] = {}
+    disables: bool = False
+    """True if the node can no longer take part in a quorum."""
+    stops: bool = False
+    """True if the node's process does nothing until the step is healed."""
+    lasts: bool = True
+    """False if there is nothing to heal."""
+    forgets: bool = False
+    """True if the node loses data."""
+    on_layer: bool = False
+    """True if the step needs the disk layer, so that only the runs of `disk_steps` take it."""
+    nemesis: str = ""
+    """The name by which `--nemesis` selects the step, if that is not its kind."""
+    is_default: bool = True
+    """False if `--nemesis any` leaves the step out."""
+
+    @property
+    def loses_synced(self) -> bool:
+        """True if the node loses even the data that it has synced."""
+        return self.forgets and self.kind != "power" and not self.on_layer
+
+    @property
+    def restarts(self) -> bool:
+        return self.stops and self.kind != "pause"
+
+
+PRIMITIVES = msgspec.toml.decode(Path(__file__).with_suffix(".toml").read_bytes(), type=dict[str, Primitive])
+CONTROLS = {
+    HEAL: "repair the node that was hit {}",
+    WRITE: "wait for many writes",
+    WAIT: "wait as long as a failover takes",
+    TAKEOVER: "pause the healthy nodes, and repair the others",
+}
+TARGETS = {
+    "leader": "the leader",
+    "follower": "a follower",
+    "any": "a healthy node",
+    "all": "all nodes",
+    "previous": "the same node",
+    "healed": "the node that has just caught up",
+    "former-leader": "the former leader",
+    "most-behind": "the node that is furthest behind",
+}
+
+
+class Step(NamedTuple):
+    """One of `PRIMITIVES` at one of `TARGETS`, or one of `CONTROLS`."""
+
+    name: str
+    target: str = ""
+    action: str = ""
+    """The name of the admin action, or the parameters of a fault at a file operation, in JSON."""
+
+    @property
+    def primitive(self) -> Primitive:
+        """The step's fault. That of a control step has no kind and no effect."""
+        return PRIMITIVES.get(self.name) or Primitive("", CONTROLS[self.name], lasts=False)
+
+    @property
+    def params(self) -> dict[str, Any]:
+        if self.name == ADMIN and self.action:
+            return {"action": self.action}
+        return {**self.primitive.params, **json.loads(self.action or "{}")}
+
+    def describe(self) -> str:
+        params = self.params
+        return self.primitive.text.format(
+            TARGETS.get(self.target) or ("last" if self.target == NEWEST else "first"),
+            action=self.action,
+            moment=f"{params['delay_ms']} ms after" if "delay_ms" in params else params.get("when", "before"),
+            operation="the {operation} of {files}".format_map(params)
+            if "files" in params
+            else "a file operation",
+        )
+
+
+Steps = tuple[Step, ...]

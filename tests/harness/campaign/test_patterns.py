@@ -1,0 +1,121 @@
+"""Known patterns: their file, how they fit a cluster, and how the searches use them."""
+
+import json
+
+import msgspec
+import pytest
+
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import build_pattern_runs
+from chaos_harness.harness.campaign.explore.grammar import Repertoire
+from chaos_harness.harness.campaign.explore.patterns import BUNDLED, Pattern, read_patterns
+from chaos_harness.harness.campaign.explore.steps import PRIMITIVES, Step
+from chaos_harness.harness.campaign.explore.variants import Variants
+from chaos_harness.harness.faults.actions import FAULT_KINDS
+from chaos_harness.harness.run.execute import execute_spec
+from tests.command_line import invoke, spawn
+
+REPERTOIRE = Repertoire(3, tuple(map(Step, PRIMITIVES)), "group", True, ("n1", "n2", "n3"))
+GOOD = '[[pattern]]\nname = "mine"\nsteps = [\n  "kill leader",\n  "heal",\n  "admin healed compact",\n]\nsource = "INC-1"\n'
+
+
+def test_every_bundled_pattern_has_a_source_and_fits_three_nodes():
+    patterns = read_patterns([BUNDLED])
+    assert len(patterns) > 5
+    for pattern in patterns:
+        assert pattern.fit(REPERTOIRE) == pattern.sequence
+        assert pattern.system and pattern.bug in pattern.describe() and pattern.source in pattern.describe()
+
+
+@pytest.mark.parametrize(
+    ("changes", "targets"),
+    [
+        ({"nodes": 1}, ["all", "previous"]),
+        ({"subject": None}, ["any", "previous"]),
+        ({"primitives": (Step("stall-disk"), Step("kill"))}, []),
+        ({"nodes": 1, "is_durable": False}, []),
+    ],
+)
+def test_a_pattern_is_adapted_to_the_cluster_or_left_out(changes, targets):
+    pattern = Pattern("mine", "INC-1", ("stall-disk leader", "power previous"))
+    assert [step.target for step in pattern.fit(REPERTOIRE._replace(**changes))] == targets
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "message"),
+    [
+        (GOOD.replace("kill leader", "kil leader"), 4, "step 1, 'kil leader'"),
+        (GOOD.replace("kill leader", "kill previous"), 4, "use kill leader, kill follower, kill all"),
+        (GOOD.replace('"heal"', '"takeover"'), 5, "step 2"),
+        (GOOD.replace('"heal"', '""'), 5, "step 2"),
+        (GOOD.replace("source", "sourse"), 8, "unknown field `sourse`"),
+        (GOOD.replace('"INC-1"', "1"), 8, "Expected `str`"),
+        (GOOD + '[[pattern]]\nname = "other"\n', 9, "missing required field `source`"),
+        ('[[pattern]]\nname = "a"\nsource = "b"\n', 1, "either steps or faults"),
+        (GOOD + GOOD, 10, "another pattern is named 'mine'"),
+        ("\n" + GOOD.replace("[[pattern]]", "[[patterns]]"), 2, r"only \[\[pattern]] tables"),
+        ("", 1, r"only \[\[pattern]] tables"),
+        ('pattern = 1\ntext = """\n[[pattern]]\n"""', 2, r"only \[\[pattern]] tables"),
+    ],
+)
+def test_a_mistake_is_reported_with_its_line(tmp_path, text, line, message):
+    (tmp_path / "mine.toml").write_text(text)
+    with pytest.raises(UserError, match=f"mine.toml:{line}: .*{message}"):
+        read_patterns([tmp_path / "mine.toml"])
+
+
+@pytest.mark.long
+def test_a_syntax_error_ends_the_command(tmp_path):
+    (tmp_path / "mine.toml").write_text(GOOD.replace('"mine"', "mine"))
+    code, output = spawn("explore", "--patterns", tmp_path / "mine.toml", "--out", tmp_path / "runs")
+    assert code == 2 and len(output.splitlines()) == 1
+    assert "mine.toml" in output and "line 2" in output
+    assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+@pytest.mark.usefixtures("toy")
+@pytest.mark.parametrize("strategy", ["branch", "enumerate"])
+def test_a_finding_names_its_pattern(tmp_path, strategy):
+    text = (
+        '[[pattern]]\nname = "<b>"\nsteps = ["kill all"]\nsource = "INC-1"\nbug = "amnesia"\nfixed = "2.0"\n'
+    )
+    (tmp_path / "mine.toml").write_text(text)
+    test = "--system toy-bag --workload bag --bug amnesia --nemesis kill --rate 5 --runs 1 --cores 1 --json"
+    options = ["--patterns", tmp_path / "mine.toml", "--strategy", strategy, "--out", tmp_path]
+    done = invoke("explore", *test.split(), "--no-known-patterns", *options)
+    assert done.exit_code == 1, done.output
+    search = json.loads(done.stdout)
+    assert list(search["patterns"]) == ["<b>"]
+    assert search["origins"][search["found"][0][1]]["fixed"] == "2.0"
+    (page,) = tmp_path.glob("search-*.html")
+    assert "the known pattern &lt;b&gt;, which once exposed amnesia (INC-1; fixed in 2.0)" in page.read_text()
+    assert "<b>," not in page.read_text()
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("has_bug", [True, False])
+@pytest.mark.parametrize("bug", ["zombie-controller-not-fenced", "stale-broker-epoch-isr-join"])
+def test_the_brokers_patterns_expose_their_bugs(bug, has_bug):
+    (entry,) = [each for each in registry.load("systems", "broker").catalogue if each.name == bug]
+    spec = msgspec.structs.replace(
+        make_scripted_spec(entry, "broker", 0, wrong=has_bug), schedule=None, rate=0.0
+    )
+    patterns = [each for each in read_patterns([BUNDLED]) if bug in each.bug]
+    ((_, run),) = build_pattern_runs(spec, FAULT_KINDS, patterns)
+    assert execute_spec(run, root=None).result.verdict == ("invalid" if has_bug else "valid")
+
+
+def test_a_patterns_settings_replace_only_open_ones():
+    spec = Spec(system="etcd", workload="register", backend="local", settings={"snapshot-count": 500})
+    preferred = {"snapshot-count": 10, "etcd.requests.per.member": 7, "of.another.system": 1}
+    variant, unproven = Variants(spec, varies_nodes=False).choose(0, preferred)
+    assert [variant.settings.get(name) for name in preferred] == [500, 7, None]
+    assert ("etcd.requests.per.member", 7) in unproven
+    for settings, expected in ((preferred, False), ({"snapshot-count": 500}, True), ({}, False)):
+        assert Pattern("mine", "INC-1", settings=settings).has_settings_in(variant.settings) == expected
