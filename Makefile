@@ -2,6 +2,8 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/pytest $(TEST_FLAGS)
+# The number of examples that the Hypothesis tests draw in the slower tiers. See tests/conftest.py.
+PROFILE ?= large
 
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
@@ -59,14 +61,14 @@ check: $(VENV)/installed
 test-heavy: $(VENV)/installed
 	$(PYTEST) --timeout 600 -m "real and heavy and not campaign"
 
-# The tests of a file stay in one worker, because they share its servers.
+# Tests that share servers or an installation stay in one worker.
 test-real: $(VENV)/installed
-	$(PYTEST) -n 2 --dist loadfile --timeout 600 -m "real and not heavy and not campaign"
+	$(PYTEST) -n 2 --dist loadgroup --timeout 600 -m "real and not heavy and not campaign"
 
-# These tests only compute, so they get the CPU time that the real servers leave.
+# These tests only compute, so they get the CPU time that the real servers leave. WITHOUT excludes a marker.
 test-long: $(VENV)/installed
-	nice -n 5 $(PYTEST) -n 2 --dist worksteal --timeout 600 --hypothesis-profile large \
-		-m "(long or hypothesis) and not real and not campaign"
+	nice -n 5 $(PYTEST) -n 2 --dist worksteal --timeout 600 --hypothesis-profile $(PROFILE) \
+		-m "(long or hypothesis) and not real and not campaign$(if $(WITHOUT), and not $(WITHOUT))"
 
 check-long: $(VENV)/installed
 	$(MAKE) --no-print-directory --jobs=3 --keep-going --output-sync test-heavy test-real test-long
@@ -121,7 +123,7 @@ check-sanitizers: $(VENV)/installed
 	ASAN_OPTIONS=detect_leaks=0:abort_on_error=1:malloc_context_size=0:quarantine_size_mb=8 \
 	UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1 \
 	PYTHONMALLOC=malloc LD_PRELOAD="$$(gcc -print-file-name=libasan.so)" \
-	$(PYTEST) -n 2 --dist worksteal --max-worker-restart 0 --capture=sys --timeout 600 --hypothesis-profile large \
+	$(PYTEST) -n 2 --dist worksteal --max-worker-restart 0 --capture=sys --timeout 600 --hypothesis-profile $(PROFILE) \
 		-m "native and not campaign" $$(grep -rl --include='test_*.py' mark.native tests | sort)
 
 # Regenerate the reference pages from the code.

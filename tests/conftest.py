@@ -21,10 +21,11 @@ from tests.tiers import apply_samples
 
 PLUGINS = str(Path(__file__).parent / "plugins")
 
-# `small` and `large` draw the same examples in every run. No profile depends on the speed of the machine.
+# `small`, `medium` and `large` draw the same examples in every run. No profile depends on the speed of the machine.
 settings.register_profile(
     "large", max_examples=100, derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
+settings.register_profile("medium", settings.get_profile("large"), max_examples=25)
 settings.register_profile("small", settings.get_profile("large"), max_examples=5)
 settings.register_profile("random", settings.get_profile("large"), max_examples=1_000, derandomize=False)
 settings.load_profile("small")
@@ -51,6 +52,11 @@ def pytest_addoption(parser):
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items):
     apply_samples(items)
+    for item in items:
+        # For `--dist loadgroup`: the tests of a file share its servers, and several files share one wheel.
+        if item.get_closest_marker("real"):
+            group = "installed" if "installed" in item.fixturenames else item.nodeid.partition("::")[0]
+            item.add_marker(pytest.mark.xdist_group(group))
 
 
 @pytest.hookimpl(wrapper=True)

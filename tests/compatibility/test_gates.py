@@ -6,10 +6,15 @@ from pathlib import Path
 import gates
 import pytest
 
+IN_CI = ("acks-1", "weak-quorums", "commits-first", "search", "suite", "audit")
+"""A gate for each command and bundled system."""
+
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", gates.GATES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name in IN_CI else pytest.mark.campaign) for name in gates.GATES]
+)
 def test_detection_rate(name):
     gate = gates.GATES[name]
     # A seed gives another run in another series, so one more miss is chance.

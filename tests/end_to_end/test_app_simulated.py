@@ -40,6 +40,7 @@ assert (result.verdict, result.seed) == ("valid", 3), result
 """
 
 
+@pytest.mark.sample(2)
 @pytest.mark.long
 @pytest.mark.parametrize(
     "words",

@@ -209,7 +209,7 @@ def test_groups_are_listed_described_reset_and_deleted(tools: Tools) -> None:
     assert not [line for line in tools.group("--list") if line == ["java"]]
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.campaign), "consumer"])
 def test_verifiable_clients_verify(tools: Tools, protocol: str) -> None:
     topic = tools.topic(f"verified-{protocol}", partitions=2)
     sent = tools.run("VerifiableProducer", "--topic", topic, "--max-messages", "50", "--acks", "-1")

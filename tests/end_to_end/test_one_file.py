@@ -42,7 +42,11 @@ def test_responding_minority_is_not_a_majority(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("workload", "journal", "found"),
-    [("messages", "yes", []), ("lock", "yes", []), ("messages", "no", ["lost-write"])],
+    [
+        pytest.param("messages", "yes", [], marks=pytest.mark.campaign),
+        ("lock", "yes", []),
+        ("messages", "no", ["lost-write"]),
+    ],
 )
 def test_queues_and_leases(tmp_path: Path, workload: str, journal: str, found: list[str]) -> None:
     """Of one server that is killed: without a journal it has forgotten everything."""

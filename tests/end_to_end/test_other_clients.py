@@ -372,6 +372,7 @@ def test_produce_and_consume_survive_kill_9(tmp_path: Path, victim: str) -> None
         assert set(others.values()) == {""}
 
 
+@pytest.mark.campaign
 def test_kcat_goes_on_when_the_leader_is_killed(tmp_path: Path) -> None:
     with up(tmp_path / "up") as running:
         made = Clients(running.servers)

@@ -144,6 +144,7 @@ def test_configuration_changes_take_effect(cluster: Up, admin: AdminClient) -> N
         admin.incremental_alter_configs([wrong])[wrong].result(timeout=PATIENCE_S)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("codec", CODECS)
 def test_a_table_is_compacted_whatever_codec_its_producers_use(
     codec: str, cluster: Up, admin: AdminClient

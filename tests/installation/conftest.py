@@ -23,6 +23,8 @@ class Installed:
     def run(self, *words: str | Path, cwd: Path, fails: bool = False) -> str:
         path = os.pathsep.join([str(self.bin), "/usr/bin", "/bin", "/usr/sbin"])
         kept = {k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHON", "VIRTUAL"))}
+        # A nested pytest would warn about directories of other runs that it cannot remove.
+        kept["PYTEST_DEBUG_TEMPROOT"] = str(self.bin.parent)
         command = [str(self.bin / str(words[0])), *map(str, words[1:])]
         done = subprocess.run(
             command, cwd=cwd, env={**kept, "PATH": path}, capture_output=True, text=True, check=False

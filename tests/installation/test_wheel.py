@@ -56,6 +56,7 @@ def test_a_newer_commit_is_a_newer_version(installed: Installed) -> None:
     assert tuple(map(int, version.split("."))) > (0, 1, 0)
 
 
+@pytest.mark.campaign
 def test_an_sdist_gives_the_same_wheel(installed: Installed, tmp_path: Path) -> None:
     installed.pip("install", "--no-deps", "build", "pyproject_hooks")
     installed.run("python", "-m", "build", "--outdir", tmp_path, installed.checkout, cwd=tmp_path)
@@ -65,6 +66,7 @@ def test_an_sdist_gives_the_same_wheel(installed: Installed, tmp_path: Path) -> 
         assert sorted(one.namelist()) == sorted(other.namelist())
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("own", "source"), [("harness", ""), ("systems", "src"), ("reports", "")])
 def test_a_project_with_a_package_of_that_name_is_tested_as_without_chaos(
     installed: Installed, tmp_path: Path, own: str, source: str
@@ -104,7 +106,7 @@ def test_chaos_toolkit_takes_only_one_of_the_commands(installed: Installed, tmp_
     installed.pip("install", "--no-deps", "--force-reinstall", installed.wheel)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("source", ["git", "zip", "checkout without links", "wheel", "sdist"])
 def test_every_kind_of_source_installs_and_runs_the_main_job(
     installed: Installed, tmp_path: Path, source: str

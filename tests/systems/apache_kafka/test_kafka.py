@@ -23,6 +23,7 @@ APART = "process.roles=broker"
 """Where the leader is the active controller, too, two elections and a session fit into no short cut."""
 
 
+@pytest.mark.campaign
 def test_a_leader_that_is_cut_off_loses_what_it_alone_acknowledged(tmp_path: Path) -> None:
     code, output = run(tmp_path, "kafka", "produce", cut_off(LEADER, 8_000), settings=f"acks=1 {ONE} {APART}")
     assert code == 1, output

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.schedule import Fault
 from tests.systems.foreign_runs import anomalies, chaos, cut_off, run
 
@@ -20,6 +21,11 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     code, output = run(tmp_path, "etcd", workload, cut_off(LEADER))
     assert code == 0, output
     assert "1 of 1 situations reached" in output
+    ops = read_history(tmp_path / "latest" / "history.jsonl").ops
+    pinned = {
+        (op.extra["final_at"], op.extra["node"]) for op in ops if op.type == "ok" and "final_at" in op.extra
+    }
+    assert pinned == {(node, node) for node in ("e1", "e2", "e3")}
 
 
 @pytest.mark.campaign
@@ -30,6 +36,7 @@ def test_a_leader_that_dies_or_stalls_loses_nothing(tmp_path: Path, kind: str) -
     assert code == 0, output
 
 
+@pytest.mark.campaign
 def test_serializable_reads_are_stale(tmp_path: Path) -> None:
     code, output = run(
         tmp_path, "etcd", "register", cut_off("one-of(followers(etcd))"), settings="etcd.reads=serializable"

@@ -131,7 +131,8 @@ def test_the_last_three_servers_are_not_removed() -> None:
     [
         (3, {"sync_interval": "never"}, "expected always, or a duration"),
         (3, {"replication.factor": 5}, "only 3 servers"),
-        (1, {}, "at least 2 servers"),
+        (1, {}, "only 1 server:"),
+        (1, {"replication.factor": 1, "spares": 1}, "cannot have spares"),
     ],
 )
 def test_invalid_settings_are_rejected(nodes: int, settings: dict[str, Any], message: str) -> None:

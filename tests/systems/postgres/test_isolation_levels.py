@@ -22,6 +22,7 @@ def test_snapshot_isolation_allows_write_skew_and_nothing_stronger(open_folder: 
     assert found(results) <= {"G2-item", "G2-item-process", "G2-item-realtime"}
 
 
+@pytest.mark.campaign
 def test_a_level_that_was_not_given_is_refuted(open_folder: Path) -> None:
     run(open_folder, "--workload", "write-skew", "--nemesis", "none", "--set", "isolation=repeatable-read")
     # A run's own folder says itself what it must satisfy: the bare history does not.
@@ -53,6 +54,7 @@ def test_serializable_is_valid_under_faults(open_folder: Path, nemesis: str) -> 
     assert found(results) == set()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("synchronous_commit", "code"), [("off", 1), ("on", 0)])
 def test_a_kill_loses_what_did_not_wait_for_the_disk(
     open_folder: Path, synchronous_commit: str, code: int
@@ -63,8 +65,11 @@ def test_a_kill_loses_what_did_not_wait_for_the_disk(
     assert "lost-write" in found(results) if code else not found(results)
 
 
+@pytest.mark.timeout(600)
 def test_a_bank_keeps_its_money_through_kills(open_folder: Path) -> None:
-    code, output, results = run(open_folder, "--workload", "bank", "--nemesis", "kill")
+    """This is also the test of a release that is fetched from conda-forge."""
+    release = ("--set", "postgres.version=13.2") if shutil.which("micromamba") else ()
+    code, output, results = run(open_folder, "--workload", "bank", "--nemesis", "kill", *release)
     assert code == 0, output
     assert found(results) == set()
 

@@ -94,6 +94,7 @@ def test_the_old_primary_returns_as_a_standby_although_the_new_one_is_down(open_
     assert roles == {"pg1": "standby", "pg2": "primary"}
 
 
+@pytest.mark.campaign
 @pytest.mark.real
 def test_no_promotion_while_the_primary_lives(open_folder: Path) -> None:
     """Two primaries would both take writes."""
@@ -131,6 +132,7 @@ def test_standby_reads_are_only_stale(open_folder: Path) -> None:
     assert plain <= {"G2-item", "G-nonadjacent", "long-fork"}
 
 
+@pytest.mark.campaign
 @pytest.mark.real
 def test_a_standby_forgets_what_its_client_did(open_folder: Path) -> None:
     late = ("--set", "recovery_min_apply_delay=200")

@@ -29,6 +29,7 @@ def run(workload: str, nemesis: str = "none", *, seed: int = 0, seconds: int = 1
     return execute_spec(spec, root=None).result
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     "workload",
     ["register", "session", "write-once", "counter", "set", "kv-delete", "row", "siblings", "convergence"],
@@ -44,6 +45,7 @@ def test_no_power_loss_takes_what_was_acknowledged() -> None:
     assert result.verdict is Verdict.VALID, result.reason or [a.summary for a in result.anomalies]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("workload", "nemesis"),
     [
@@ -62,6 +64,7 @@ def test_a_voter_that_lost_its_disk_is_another_voter() -> None:
     assert run("register", "wipe", profile="raft", seconds=20).situations["voters-changed"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", ["register", "write-once", "siblings"])
 def test_nodes_come_and_go_under_load(workload: str) -> None:
     result = run(workload, "partition+kill+membership", settings={"spares": 2}, seconds=20)
@@ -86,6 +89,7 @@ WRONG = [
 ]
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("workload", "nemesis", "settings", "bugs", "anomaly"), WRONG, ids=[f"{w[0]}: {w[4]}" for w in WRONG]
 )

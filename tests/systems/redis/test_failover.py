@@ -41,6 +41,7 @@ def test_write_that_waited_for_all_replicas_survives(tmp_path: Path) -> None:
     assert [(key, value) for key, value in acknowledged if value not in held[key]] == []
 
 
+@pytest.mark.campaign
 def test_a_primary_that_is_only_restarted_keeps_its_file(tmp_path: Path) -> None:
     fault = Fault(at_ms=2_000, kind="kill", selector="servers", duration_ms=1_000)
     code, output = run(tmp_path, "redis", "set", fault)

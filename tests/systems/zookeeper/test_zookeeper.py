@@ -26,7 +26,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     assert "1 of 1 situations reached" in output
 
 
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("fencing", [True, False])
 def test_only_fencing_stops_a_paused_holder(tmp_path: Path, fencing: bool) -> None:
     """Sessions end at a tick: short ones, so that the lock is somebody else's when the sleeper wakes."""

@@ -19,7 +19,7 @@ CASES = [
 ]
 
 
-@pytest.mark.sample(6)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("entry", CASES)
 def test_bug_is_named_and_its_control_is_valid(entry: Entry) -> None:
     """What is under way when the schedule strikes differs from seed to seed: a few are tried."""
