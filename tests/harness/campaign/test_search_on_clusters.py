@@ -1,7 +1,6 @@
 """The enumerating search on real clusters: several at once, on Dask workers, and with processes that die."""
 
 import json
-import os
 import subprocess
 import sys
 import time
@@ -38,7 +37,7 @@ def runs_server(pid):
         (2, 100, 0, 50, 1),
         (4, 100, 0, 50, 3),
         (1, 100, 0, 50, 1),
-        (1, 100, 80, 50, 2),
+        (1, 100, 80, 50, 1),
         (2, 10, 0, 90, 2),
     ],
 )
@@ -46,7 +45,6 @@ def test_clusters_are_added_one_at_a_time_while_the_machine_has_room(
     monkeypatch, running, cpu, nice, memory, limit
 ):
     monkeypatch.setattr(capacity, "SAMPLE_S", 0)
-    monkeypatch.setattr(os, "nice", lambda increment: 0)
     monkeypatch.setattr(psutil, "cpu_times_percent", lambda: SimpleNamespace(idle=100 - cpu, nice=nice))
     monkeypatch.setattr(psutil, "virtual_memory", lambda: SimpleNamespace(percent=memory))
     assert capacity.Capacity().get_limit(running) == limit

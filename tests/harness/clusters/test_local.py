@@ -283,11 +283,20 @@ def node_of(pid: int) -> str:
 
 
 @pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("strace"), reason="needs root and strace")
+@pytest.mark.skipif(not shutil.which("etcd"), reason="needs etcd")
 def test_overlapping_disk_stalls_end_after_the_node_has(tmp_path: Path) -> None:
     faults = (
-        Fault(at_ms=300, kind="stall-disk", selector="n1", duration_ms=700),
-        Fault(at_ms=400, kind="stall-disk", selector="n1", duration_ms=700),
-        Fault(at_ms=700, kind="kill", selector="n1", duration_ms=700),
+        Fault(at_ms=300, kind="stall-disk", selector="e1", duration_ms=2_000),
+        Fault(at_ms=400, kind="stall-disk", selector="e1", duration_ms=2_000),
+        Fault(at_ms=1_800, kind="kill", selector="e1", duration_ms=1_500),
     )
-    result = run(tmp_path, schedule=Schedule(faults), settings={"overtime.ms": 60_000}).result
+    spec = Spec(
+        system="etcd",
+        workload="register",
+        nemesis="none",
+        backend="local",
+        time_limit_ms=5_000,
+        schedule=Schedule(faults),
+    )
+    result = execute_spec(spec, root=tmp_path).result
     assert result.verdict is Verdict.VALID, result.reason

@@ -38,7 +38,8 @@ class Capacity:
 
 
 def _measure_use_percent() -> float:
-    """Return the CPU use since the previous call, without the processes that give way to this one."""
+    """Return the CPU use since the previous call. Niced processes count, because those of another session or
+    container do not give way to this one.
+    """
     shares = psutil.cpu_times_percent()
-    yielding = shares.nice if os.nice(0) <= 0 else 0
-    return float(100 - shares.idle - getattr(shares, "iowait", 0) - yielding)
+    return float(100 - shares.idle - getattr(shares, "iowait", 0))
