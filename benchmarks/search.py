@@ -9,15 +9,18 @@ does not count, the search goes on, and `--nemesis any` stops. With `--journals`
 
 `--compare` measures the searches of several checkouts, each with its own `.venv` and its own copy of this program. It
 tries every entry once with each of two fixed seeds, stores each outcome at once in `search.json`, and skips those
-that are already there.
+that are already there. `--cores` searches run at once. Name a new file with `--outcomes` on another machine.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
 import subprocess
+import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 from pathlib import Path
 
@@ -31,6 +34,7 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.runs import RunLine
+from chaos_harness.harness.run.determinism import HASH_SEED
 from chaos_harness.harness.run.execute import execute_spec
 from chaos_harness.harness.run.random_settings import mark_random_settings
 
@@ -64,7 +68,7 @@ def main() -> None:
     parser.add_argument("--outcomes", type=Path, default=OUTCOMES, help="The file of --compare.")
     asked = parser.parse_args()
     if asked.compare is not None:
-        compare_checkouts(asked.compare, asked.outcomes)
+        compare_checkouts(asked.compare, asked.outcomes, asked.cores or 1)
         return
     if asked.journals:
         asked.journals.mkdir(parents=True, exist_ok=True)
@@ -81,14 +85,24 @@ def main() -> None:
             print(f"{name:<42} {method:<8} {outcome:<9} {seconds:5.0f} s  {anomalies}", flush=True)
 
 
-def compare_checkouts(checkouts: list[Path], path: Path) -> None:
+def compare_checkouts(checkouts: list[Path], path: Path, cores: int) -> None:
     """Run the missing pairs of entry and seed, and print the counts of all commits in the file."""
     outcomes: dict[str, dict[str, str]] = json.loads(path.read_text()) if path.exists() else {}
-    for seed, name, checkout in product(COMPARED_SEEDS, MISSED, checkouts):
-        commit = read_output(checkout, "git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*")
-        if f"{name} {seed}" not in outcomes.setdefault(commit, {}):
-            options = f"--methods explore --cores 1 --seed {seed} --cpu-seconds {COMPARED_CPU_SECONDS}"
-            line = read_output(checkout, ".venv/bin/python", "benchmarks/search.py", name, *options.split())
+    describe = ("git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*")
+    commits = {read_output(checkout, *describe): checkout for checkout in checkouts}
+    missing = [
+        (commit, name, seed)
+        for seed, name, commit in product(COMPARED_SEEDS, MISSED, commits)
+        if f"{name} {seed}" not in outcomes.setdefault(commit, {})
+    ]
+
+    def search(commit: str, name: str, seed: int) -> str:
+        options = f"--methods explore --cores 1 --seed {seed} --cpu-seconds {COMPARED_CPU_SECONDS}".split()
+        return read_output(commits[commit], ".venv/bin/python", "benchmarks/search.py", name, *options)
+
+    with ThreadPoolExecutor(cores) as pool:
+        lines = pool.map(lambda pair: search(*pair), missing)
+        for (commit, name, seed), line in zip(missing, lines, strict=True):
             outcomes[commit][f"{name} {seed}"] = " ".join(line.split()[2:5])
             path.with_suffix(".tmp").write_text(json.dumps(outcomes, indent=1) + "\n")
             path.with_suffix(".tmp").replace(path)
@@ -171,4 +185,7 @@ def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace)
 
 
 if __name__ == "__main__":
+    # With another hash seed than the search's, a repeated run takes another course and its finding counts as a miss.
+    if os.environ.get("PYTHONHASHSEED") != HASH_SEED:
+        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": HASH_SEED})
     main()
