@@ -6,7 +6,7 @@ import random
 import subprocess
 import sys
 from collections import Counter
-from itertools import product
+from itertools import pairwise, product
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,6 +17,7 @@ from chaos_harness.harness.api.abstract_state import Feature
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.explore.branching import branch
 from chaos_harness.harness.campaign.explore.branching.action_selection import select_actions
 from chaos_harness.harness.campaign.explore.branching.archive import Archive
 from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpTracer
@@ -226,6 +227,45 @@ def test_masking_nodes_are_killed_once_and_only_if_the_nemesis_allows_kills():
 
     assert {list_kills(FAULT_KINDS, seed) for seed in range(30)} == {(), (("kill", "b1+b3", 3_000),)}
     assert {list_kills(["partition"], seed) for seed in range(30)} == {()}
+
+
+def test_a_failover_kills_the_suspect_or_some_replicas_and_waits_for_the_previous_one():
+    site = SimpleNamespace(topology=resolve_plan(PRODUCE).topology)
+    actions, victims = list_actions(site.topology, FAULT_KINDS, 0), set()
+    for seed in range(40):
+        scheduler = FailoverScheduler(actions, random.Random(seed))
+        injector = SimpleNamespace(site=site, faults=[])
+        for injector.now_ms in range(0, 20_000, 1_000):
+            scheduler.kill_suspects(injector, "c2")
+        assert all(first.at_ms + first.duration_ms <= then.at_ms for first, then in pairwise(injector.faults))
+        victims |= {fault.selector for fault in injector.faults}
+    assert victims == {"c2", "b1", "b2", "b3", "b1+b2", "b1+b3", "b2+b3"}
+
+
+@pytest.mark.parametrize(("is_changing", "is_widened"), [(True, False), (False, True)])
+def test_a_branch_adds_actions_only_while_the_state_stays_the_same(monkeypatch, is_changing, is_widened):
+    monkeypatch.setattr(branch, "FIRST_FOCUS_PROBABILITY", 1)
+    monkeypatch.setattr(branch, "FOCUS_SIZES", (1,))
+    job = Job(seed="0", checkpoint=Checkpoint(PRODUCE, 1_000), surveyed=PRODUCE, fault_kinds=FAULT_KINDS)
+    actions, counts = list_actions(resolve_plan(PRODUCE).topology, FAULT_KINDS, 0), []
+    observer = SimpleNamespace(suspect="", is_holding=False, is_busy=False, masking_nodes=(), event_nodes=[])
+    observer.collect_features = lambda now_ms: [Feature("roles", is_changing * now_ms // 1_000)]
+    for number in range(10):
+        driver = branch.BranchDriver(job, number, actions, ())
+        injector = SimpleNamespace(faults=[], injected_ms={})
+        for injector.now_ms in range(1_000, 20_000, 20):
+            driver.advance(injector, observer)
+        counts.append(len(set(driver.summarize(injector).actions)))
+    assert (max(counts) > 1) == is_widened
+
+
+@pytest.mark.parametrize("unrecovered", [False, True])
+def test_a_branch_is_continued_only_if_its_cluster_recovered(unrecovered):
+    archive, found = Archive(), Discovery(1, "roles", False, 3_000)
+    archive.add_branch(
+        PRODUCE, Branch(faults=(), end_ms=9_000, discoveries=(found,), unrecovered=unrecovered)
+    )
+    assert (archive.choose_checkpoint(random.Random(0)) is None) == unrecovered
 
 
 def observe_run(spec, *faults):

@@ -21,8 +21,9 @@ SHARES = {HELD_MESSAGES: 0.3, RISKY: 0.6}
 """The share that each of these families takes of the remaining jobs, after the suspicious ones."""
 RISK_FACTOR = 2.5
 """How much more often a state is chosen for each dangerous condition that holds in it."""
-SUSPICIOUS_SHARES = {SUSPICIOUS: 0.4, BROKEN_RULES: 0.35, AFTER_BROKEN_RULES: 0.3}
-"""The initial share that each of these families takes of the remaining jobs. It falls to a third as their states prove harmless."""
+LEADS, LEAD_SHARE = (SUSPICIOUS, BROKEN_RULES, AFTER_BROKEN_RULES), 0.5
+"""The families that hint at a bug, and the initial share that each takes of the remaining jobs. It falls to a third
+as their states prove harmless."""
 SUSPICIOUS_HALF_LIFE = 30
 TIME_SCALE_MS = 15_000
 """Replaying a checkpoint at this time costs as much as the rest of a job."""
@@ -43,8 +44,6 @@ AGGRAVATE_PROBABILITY = 0.4
 harmless only because some node was able to catch up in time.
 """
 LEAD_UP_MS = 6_000
-DIRECT_ATTEMPTS = 15
-"""This many jobs first continue from the state itself, which is cheaper and usually enough."""
 ACTION_PRIOR = 8
 
 
@@ -126,7 +125,7 @@ class Archive:
 
     @property
     def has_suspicious_states(self) -> bool:
-        return not self._families.keys().isdisjoint(SUSPICIOUS_SHARES)
+        return not self._families.keys().isdisjoint(LEADS)
 
     def add_branch(self, spec: Spec, branch: Branch) -> list[str]:
         """Record a finished branch, and return the families in which it found new features."""
@@ -134,8 +133,9 @@ class Archive:
         def build_arrival(time_ms: int) -> Arrival:
             return Arrival(spec, branch.faults, time_ms, branch.suspects.get(time_ms, ""))
 
-        # A branch with an anomaly would only show the same anomaly again.
-        latest_ms = -1 if branch.anomalies else spec.time_limit_ms - min(LENGTHS_MS) - HEALED_MS
+        # Continuing would repeat the anomaly, or the long wait for a cluster that does not recover.
+        is_dead_end = branch.anomalies or branch.unrecovered
+        latest_ms = -1 if is_dead_end else spec.time_limit_ms - min(LENGTHS_MS) - HEALED_MS
         new = [found for found in branch.discoveries if found.feature not in self._entries]
         for found in new:
             entry = self._entries[found.feature] = Entry(build_arrival(found.time_ms), found.risk)
@@ -163,8 +163,7 @@ class Archive:
         (entry,) = rng.choices(entries, [each.weight for each in entries])
         entry.times_chosen += 1
         entry.was_arrival_tried = True
-        is_stubborn = family in (SUSPICIOUS, BROKEN_RULES) and self._family_choices[family] > DIRECT_ATTEMPTS
-        if is_stubborn and rng.random() < AGGRAVATE_PROBABILITY:
+        if family in (SUSPICIOUS, BROKEN_RULES) and rng.random() < AGGRAVATE_PROBABILITY:
             return entry.arrival.build_checkpoint_in_lead_up(rng)
         if entry.arrival.suspect and rng.random() < SUSPECT_REWIND_PROBABILITY:
             rewind_ms = draw_log_uniform(rng, *SUSPECT_REWIND_MS)
@@ -174,9 +173,9 @@ class Archive:
 
     def _choose_family(self, rng: random.Random) -> str:
         """Return a suspicious or risky family with its share, or else prefer families with many rare features."""
-        for name, share in SUSPICIOUS_SHARES.items():
+        for name in LEADS:
             freshness = 0.5 ** (self._family_choices[name] / SUSPICIOUS_HALF_LIFE)
-            if name in self._families and rng.random() < share * (1 + 2 * freshness) / 3:
+            if name in self._families and rng.random() < LEAD_SHARE * (1 + 2 * freshness) / 3:
                 return name
         for name, share in SHARES.items():
             if name in self._families and rng.random() < share:

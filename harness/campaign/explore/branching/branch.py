@@ -12,7 +12,7 @@ from ....api.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
 from ....faults.ticks import TickedInjector
 from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
-from .failovers import FailoverScheduler
+from .failovers import TAKEOVER_MS, FailoverScheduler
 from .holds import HoldScheduler, list_holds
 from .jobs import TICK_MS, WARM_UP_MS, Branch, Discovery, Job
 
@@ -28,6 +28,8 @@ keeps the cluster down for too long to hit a narrow window in its normal operati
 FOCUS_SIZES = (1, 1, 2, 2, 3)
 FOCUS_GAPS_MS = (1_500, 3_000)
 FOCUS_LENGTH_MS = 20_000
+PATIENCE_MS = TAKEOVER_MS[0]
+"""A branch that repeats a few actions adds another whenever it has reached no further state for this long."""
 MAX_ACTIVE_FAULTS = 5
 FIRST_ACTION_PROBABILITY = 0.8
 HEAL_PROBABILITY = 0.15
@@ -39,6 +41,8 @@ the most harm in a state that resembles the one that they come from.
 """
 RECENT_FAULTS = 4
 TARGETING_ATTEMPTS, SUSPECT_TARGETING_ATTEMPTS = 8, 40
+REACTION_MS = (2, 1_000)
+"""The time from a suspicious state to a failover, which must follow a client's response and precede the repair."""
 RELEASED_MS = 400
 HEALED_MS = 2_500
 """How long the workload continues without faults before a branch is checked."""
@@ -57,10 +61,10 @@ class BranchDriver:
         is_first = self._start_ms <= WARM_UP_MS
         self._suspicious_ms = job.checkpoint.suspicious_ms
         is_focused = rng.random() < (FIRST_FOCUS_PROBABILITY if is_first else FOCUS_PROBABILITY)
+        self._all_actions, self._focus = actions, list[Action]()
+        self._actions, self._changed_ms = ActionSet(actions, job.action_weights, rng), self._start_ms
         if is_focused:
-            chosen = rng.choices(actions, [action.weight for action in actions], k=rng.choice(FOCUS_SIZES))
-            actions = [action._replace(weight=1.0) for action in chosen]
-        self._actions = ActionSet(actions, job.action_weights, rng)
+            self._widen_focus(rng.choice(FOCUS_SIZES), self._start_ms)
         length_ms = FOCUS_LENGTH_MS if is_focused and is_first else rng.choice(LENGTHS_MS)
         self._until_ms = self._start_ms + length_ms
         self._latest_ms = job.checkpoint.spec.time_limit_ms - HEALED_MS
@@ -73,6 +77,8 @@ class BranchDriver:
         self._discoveries: list[Discovery] = []
         self._suspects: dict[int, str] = {}
         self._used: list[str] = []
+        self._failover: tuple[int, str] | None = None
+        """The time and the suspect of the next forced failover."""
         self._needs_check, self._is_healing = number == 0 or is_focused or is_first, False
         self.is_abandoned = False
         """True if the branch has ended and is not worth the cost of a check."""
@@ -88,6 +94,8 @@ class BranchDriver:
         for feature in features:
             if feature not in self._features:
                 self._record_feature(feature, now_ms, observer.suspect)
+        if self._focus and now_ms - self._changed_ms >= PATIENCE_MS:
+            self._widen_focus(1, now_ms)
         is_start = now_ms == self._start_ms
         if is_start and self._suspicious_ms:
             # The faults that lead to the suspicious state go on, and one more hinders a node that they hit.
@@ -121,8 +129,14 @@ class BranchDriver:
             suspects=self._suspects,
         )
 
+    def _widen_focus(self, count: int, now_ms: int) -> None:
+        chosen = self._rng.choices(self._all_actions, [each.weight for each in self._all_actions], k=count)
+        self._focus += [action._replace(weight=1.0) for action in chosen]
+        self._actions, self._changed_ms = ActionSet(self._focus, {}, self._rng), now_ms
+
     def _record_feature(self, feature: Feature, now_ms: int, suspect: str) -> None:
         self._features.add(feature)
+        self._changed_ms = now_ms
         if suspect:
             self._suspects[now_ms] = suspect
         identifier = compute_feature_id(feature)
@@ -149,8 +163,11 @@ class BranchDriver:
         ):
             self._wait_quietly(injector.now_ms + down_ms)
             return True
-        if not self._suspicious_ms and any(feature.suspicious for feature in features):
-            self._failovers.kill_random_nodes(injector)
+        if self._failover is None and injector.injected_ms and any(each.suspicious for each in features):
+            self._failover = injector.now_ms + draw_log_uniform(self._rng, *REACTION_MS), observer.suspect
+        if self._failover and injector.now_ms >= self._failover[0]:
+            down_ms, self._failover = self._failovers.kill_suspects(injector, self._failover[1]), None
+            self._until_ms = max(self._until_ms, injector.now_ms + min(down_ms, TAKEOVER_MS[0]))
         return False
 
     def _wait_quietly(self, until_ms: int) -> None:

@@ -7,48 +7,47 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-import msgspec
-
 from ....api.schedule import Fault
-from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
+from ....faults.actions import Action, draw_log_uniform
 from ....faults.ticks import TickedInjector
 
-RANDOM_KILL_COUNTS = (0, 0, 0, 1, 1, 2)
-UNMASK_PROBABILITY = 0.75
-HEAL_PROBABILITY = 0.5
+FAILOVER_PROBABILITY = 0.75
+"""The share of branches that force failovers. In the others, the inconsistency has time to spread."""
 TAKEOVER_MS = (4_000, 9_000)
-"""How long masking nodes stay down. The range covers the usual timeouts of failure detectors."""
+"""How long the nodes stay down. The range covers the usual timeouts of failure detectors."""
 
 
 class FailoverScheduler:
-    """Kills the nodes that mask a suspicious state if the system names them, and random nodes otherwise. A
-    branch does each at most once.
-    """
+    """Kills the nodes that mask a suspicious state if the system names them, and guesses them otherwise."""
 
     def __init__(self, actions: Sequence[Action], rng: random.Random) -> None:
-        kills = [action._replace(steps=()) for action in actions if action.kind == "kill"]
-        self._rng, self._kills = rng, ActionSet(kills, {}, rng)
-        self._random_kills = rng.choice(RANDOM_KILL_COUNTS) if kills else 0
-        self._unmasks = bool(kills) and rng.random() < UNMASK_PROBABILITY
+        self._rng, self._down_until_ms = rng, 0
+        self._may_kill = any(each.kind == "kill" for each in actions) and rng.random() < FAILOVER_PROBABILITY
 
     def kill_masking_nodes(self, injector: TickedInjector, nodes: Sequence[str]) -> int:
-        """Kill the nodes, and return how long they stay down, or 0 if this branch leaves them running."""
-        if not self._unmasks:
+        """Kill the nodes, once per branch. Return how long they stay down, or 0 if they keep running."""
+        if not self._may_kill:
             return 0
-        self._unmasks, self._random_kills = False, 0
-        if self._rng.random() < HEAL_PROBABILITY:
+        self._may_kill = False
+        if self._rng.random() < 0.5:
             for position in injector.injected_ms:
                 if injector.faults[position].selector not in nodes:
                     injector.end_fault(position)
-        duration_ms = draw_log_uniform(self._rng, *TAKEOVER_MS)
-        injector.faults.append(
-            Fault(at_ms=injector.now_ms, kind="kill", selector="+".join(nodes), duration_ms=duration_ms)
-        )
-        return duration_ms
+        return self._kill(injector, nodes)
 
-    def kill_random_nodes(self, injector: TickedInjector) -> None:
-        for _ in range(self._random_kills):
-            _, fault = self._kills.choose_fault(injector.now_ms)
-            duration_ms = draw_log_uniform(self._rng, 2_000, DURATION_MS[1])
-            injector.faults.append(msgspec.structs.replace(fault, duration_ms=duration_ms))
-        self._random_kills = 0
+    def kill_suspects(self, injector: TickedInjector, suspect: str) -> int:
+        """Kill the node that broke a rule or some of the replicas, unless the previous ones are still down.
+        Return the time until they restart, or 0 if none is killed.
+        """
+        if not self._may_kill or injector.now_ms < self._down_until_ms:
+            return 0
+        rng, founders = self._rng, injector.site.topology.founders
+        replicas = [node.name for node in founders if node.role == founders[0].role]
+        some = sorted(rng.sample(replicas, rng.randint(1, max(1, len(replicas) - 1))))
+        return self._kill(injector, rng.choice((some, [suspect])) if suspect else some)
+
+    def _kill(self, injector: TickedInjector, nodes: Sequence[str]) -> int:
+        at_ms, down_ms = injector.now_ms, draw_log_uniform(self._rng, *TAKEOVER_MS)
+        injector.faults.append(Fault(at_ms=at_ms, kind="kill", selector="+".join(nodes), duration_ms=down_ms))
+        self._down_until_ms = at_ms + down_ms
+        return down_ms
