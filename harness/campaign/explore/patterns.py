@@ -9,7 +9,8 @@ from typing import Annotated, Any
 
 import msgspec
 
-from ...api.errors import UserError
+from ...api import registry
+from ...api.errors import UserError, make_unknown_name_error
 from ...api.schedule import Fault
 from ...api.spec import Spec
 from ...files.text import read_text, read_toml
@@ -87,6 +88,9 @@ def _find_problem(table: dict[str, Any], names: Iterable[str]) -> tuple[str, str
         return "a pattern needs either steps or faults", ""
     if pattern.name in names:
         return f"another pattern is named '{pattern.name}': rename this one", pattern.name
+    systems = registry.list_names("systems")
+    if pattern.system not in ("", *systems) and not registry.is_adapter_file_path(pattern.system):
+        return str(make_unknown_name_error("system", pattern.system, systems)), f'"{pattern.system}"'
     usable = [Step(name) for name, each in PRIMITIVES.items() if not each.on_layer and name != ADMIN]
     usable += [step._replace(target="") for step in pattern.sequence if step.name == ADMIN and step.action]
     # A takeover needs a disabled majority, so its steps depend on the size of the cluster.

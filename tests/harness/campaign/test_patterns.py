@@ -55,6 +55,7 @@ def test_a_pattern_is_adapted_to_the_cluster_or_left_out(changes, targets):
         (GOOD.replace('"INC-1"', "1"), 8, "Expected `str`"),
         (GOOD + '[[pattern]]\nname = "other"\n', 9, "missing required field `source`"),
         ('[[pattern]]\nname = "a"\nsource = "b"\n', 1, "either steps or faults"),
+        (GOOD + 'system = "ectd"\n', 9, "unknown system 'ectd': did you mean 'etcd'"),
         (GOOD + GOOD, 10, "another pattern is named 'mine'"),
         ("\n" + GOOD.replace("[[pattern]]", "[[patterns]]"), 2, r"only \[\[pattern]] tables"),
         ("", 1, r"only \[\[pattern]] tables"),
