@@ -16,6 +16,8 @@ FAST_ELECTION_OPTIONS = (
     # By default, connecting to an unreachable server blocks the other connections for 5 s.
     "-Dzookeeper.cnxTimeout=1000",
 )
+LOW_CPU_OPTIONS = ("-XX:CompileThresholdScaling=10", "-XX:-UsePerfData")
+"""A server that is restarted every few seconds otherwise spends a sixth of its CPU time in the JIT compiler."""
 
 
 class ZooKeeperServer(JavaNode):
@@ -42,7 +44,9 @@ class ZooKeeperServer(JavaNode):
         (self.data / "myid").write_text(str(file.topology.get_node(file.name).id))
         place = write_properties_file(self.data / "zoo.cfg", lines)
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        return self.build_java_command(*FAST_ELECTION_OPTIONS, main, str(place), memory_mb=128)
+        return self.build_java_command(
+            *FAST_ELECTION_OPTIONS, *LOW_CPU_OPTIONS, main, str(place), memory_mb=128
+        )
 
     async def look(self) -> State | None:
         # A new leader may show its predecessor's epoch for a moment, so its state must be seen twice.
