@@ -4,3 +4,4 @@ import re
 
 PROCESS_PATTERN = re.compile(r"process \S+")
 BAR_WIDTH = 40
+RANDOM_KILL_COUNTS = (0, 0, 0, 1, 1, 2)

@@ -236,7 +236,7 @@ def test_a_failover_kills_the_suspect_or_some_replicas_and_waits_for_the_previou
         scheduler = FailoverScheduler(actions, random.Random(seed))
         injector = SimpleNamespace(site=site, faults=[])
         for injector.now_ms in range(0, 20_000, 1_000):
-            scheduler.kill_suspects(injector, "c2")
+            scheduler.kill_random_nodes(injector, "c2")
         assert all(first.at_ms + first.duration_ms <= then.at_ms for first, then in pairwise(injector.faults))
         victims |= {fault.selector for fault in injector.faults}
     assert victims == {"c2", "b1", "b2", "b3", "b1+b2", "b1+b3", "b2+b3"}

@@ -21,9 +21,8 @@ SHARES = {HELD_MESSAGES: 0.3, RISKY: 0.6}
 """The share that each of these families takes of the remaining jobs, after the suspicious ones."""
 RISK_FACTOR = 2.5
 """How much more often a state is chosen for each dangerous condition that holds in it."""
-LEADS, LEAD_SHARE = (SUSPICIOUS, BROKEN_RULES, AFTER_BROKEN_RULES), 0.5
-"""The families that hint at a bug, and the initial share that each takes of the remaining jobs. It falls to a third
-as their states prove harmless."""
+SUSPICIOUS_SHARES = dict.fromkeys((SUSPICIOUS, BROKEN_RULES, AFTER_BROKEN_RULES), 0.5)
+"""The initial share that each of these families takes of the remaining jobs. It falls to a third as their states prove harmless."""
 SUSPICIOUS_HALF_LIFE = 30
 TIME_SCALE_MS = 15_000
 """Replaying a checkpoint at this time costs as much as the rest of a job."""
@@ -125,7 +124,7 @@ class Archive:
 
     @property
     def has_suspicious_states(self) -> bool:
-        return not self._families.keys().isdisjoint(LEADS)
+        return not self._families.keys().isdisjoint(SUSPICIOUS_SHARES)
 
     def add_branch(self, spec: Spec, branch: Branch) -> list[str]:
         """Record a finished branch, and return the families in which it found new features."""
@@ -173,9 +172,9 @@ class Archive:
 
     def _choose_family(self, rng: random.Random) -> str:
         """Return a suspicious or risky family with its share, or else prefer families with many rare features."""
-        for name in LEADS:
+        for name, share in SUSPICIOUS_SHARES.items():
             freshness = 0.5 ** (self._family_choices[name] / SUSPICIOUS_HALF_LIFE)
-            if name in self._families and rng.random() < LEAD_SHARE * (1 + 2 * freshness) / 3:
+            if name in self._families and rng.random() < share * (1 + 2 * freshness) / 3:
                 return name
         for name, share in SHARES.items():
             if name in self._families and rng.random() < share:

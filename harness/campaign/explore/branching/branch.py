@@ -166,7 +166,7 @@ class BranchDriver:
         if self._failover is None and injector.injected_ms and any(each.suspicious for each in features):
             self._failover = injector.now_ms + draw_log_uniform(self._rng, *REACTION_MS), observer.suspect
         if self._failover and injector.now_ms >= self._failover[0]:
-            down_ms, self._failover = self._failovers.kill_suspects(injector, self._failover[1]), None
+            down_ms, self._failover = self._failovers.kill_random_nodes(injector, self._failover[1]), None
             self._until_ms = max(self._until_ms, injector.now_ms + min(down_ms, TAKEOVER_MS[0]))
         return False
 

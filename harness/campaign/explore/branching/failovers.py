@@ -11,8 +11,9 @@ from ....api.schedule import Fault
 from ....faults.actions import Action, draw_log_uniform
 from ....faults.ticks import TickedInjector
 
-FAILOVER_PROBABILITY = 0.75
+UNMASK_PROBABILITY = 0.75
 """The share of branches that force failovers. In the others, the inconsistency has time to spread."""
+HEAL_PROBABILITY = 0.5
 TAKEOVER_MS = (4_000, 9_000)
 """How long the nodes stay down. The range covers the usual timeouts of failure detectors."""
 
@@ -22,20 +23,20 @@ class FailoverScheduler:
 
     def __init__(self, actions: Sequence[Action], rng: random.Random) -> None:
         self._rng, self._down_until_ms = rng, 0
-        self._may_kill = any(each.kind == "kill" for each in actions) and rng.random() < FAILOVER_PROBABILITY
+        self._may_kill = any(each.kind == "kill" for each in actions) and rng.random() < UNMASK_PROBABILITY
 
     def kill_masking_nodes(self, injector: TickedInjector, nodes: Sequence[str]) -> int:
         """Kill the nodes, once per branch. Return how long they stay down, or 0 if they keep running."""
         if not self._may_kill:
             return 0
         self._may_kill = False
-        if self._rng.random() < 0.5:
+        if self._rng.random() < HEAL_PROBABILITY:
             for position in injector.injected_ms:
                 if injector.faults[position].selector not in nodes:
                     injector.end_fault(position)
         return self._kill(injector, nodes)
 
-    def kill_suspects(self, injector: TickedInjector, suspect: str) -> int:
+    def kill_random_nodes(self, injector: TickedInjector, suspect: str = "") -> int:
         """Kill the node that broke a rule or some of the replicas, unless the previous ones are still down.
         Return the time until they restart, or 0 if none is killed.
         """
