@@ -265,6 +265,7 @@ class ExitMonitor:
     async def _watch_trials(self) -> None:
         """Wait until the nodes on trial are healthy, or until one of them exits."""
         config, simulated = self._plan.spec.config, self._injector.site.simulated
+        lost = len(self.lost)
         async with self.until_exit():
             # The runner repeats the health check, and reports its errors.
             with contextlib.suppress(Exception):
@@ -275,6 +276,8 @@ class ExitMonitor:
             for node in [node for node in self._trials if self._cluster.running(node)]:
                 del self._trials[node]
                 self._record_crashes(node, has_recovered=True)
+        if self._trials and len(self.lost) > lost and not (self._waiting or self.is_hopeless):
+            await self._watch_trials()  # The loss of one node does not end the trials of the others.
 
     @contextlib.asynccontextmanager
     async def until_exit(self) -> AsyncIterator[None]:
@@ -290,7 +293,8 @@ class ExitMonitor:
             self._waits.remove(wait)
 
     def _interrupt_waits(self) -> None:
-        if self._waiting or (self.is_hopeless and not self._injector.site.simulated):
+        # A cluster with a lost node never becomes healthy. In simulation, that timeout takes no real time.
+        if self._waiting or not self._injector.site.simulated:
             for wait in (wait for wait in self._waits if not wait.expired()):
                 wait.reschedule(asyncio.get_running_loop().time())
 

@@ -1,5 +1,6 @@
 """Crashes and failed recoveries of real processes, each beside the legal behavior that is closest to it."""
 
+import asyncio
 import json
 import shlex
 import signal
@@ -132,3 +133,39 @@ def test_schedule_does_not_wait_for_a_node_whose_failure_is_accepted(chaos):
     assert "failed-recovery:open-failed-corrupt-manifest" in ran.output
     assert ran.exit_code == 0, ran.output
     assert read_result()["phases"]["main_end_ns"] < 300e9
+
+
+@pytest.mark.parametrize("lost", [["n2"], ["n2", "n3"]])
+def test_healing_does_not_wait_for_the_health_of_a_cluster_with_a_lost_node(chaos, toy, monkeypatch, lost):
+    import toy_bag
+
+    program = (
+        "from toy_bag import bag_node, run_node\n"
+        "run_node(lambda env: 1 / 0 if env.incarnation else bag_node(env))"
+    )
+    monkeypatch.setattr(toy_bag.ToyBag, "command", lambda self: ("-c", program))
+    monkeypatch.setattr(toy_bag.ToyBag, "recovered", lambda self, cluster: asyncio.Event().wait())
+    monkeypatch.setattr("chaos_harness.harness.run.runner.SURVIVAL_S", 0.1)
+    Path("kill.json").write_text(json.dumps({"faults": [KILL | {"selector": node} for node in lost]}))
+    test = "test --system toy-bag --workload bag --on local --schedule kill.json --time-limit 2s"
+    ran = chaos(
+        "none", f"{test} --set overtime.ms=60000 --set ready.timeout.ms=3600000 --accept failed-recovery:*"
+    )
+    # A second node may have failed only because it needs the first, which leaves the verdict open.
+    assert ran.exit_code == (0 if len(lost) == 1 else 3), ran.output
+    failures = json.loads(Path("chaos-runs/latest/failures.json").read_text())
+    assert sorted(each["node"] for each in failures if each.get("ended_run")) == lost
+    assert read_result()["phases"]["healed_ns"] is not None
+
+
+def test_search_does_not_repeat_a_pattern_whose_failure_is_accepted(chaos):
+    Path("own.toml").write_text('[[pattern]]\nname = "own"\nsteps = ["kill leader"]\nsource = "test"\n')
+    search = "explore --system store.toml --workload register --strategy enumerate --nemesis kill --cores 1"
+    for runs in (1, 2):
+        options = (
+            f"--runs {runs} --journal j --no-known-patterns --patterns own.toml --accept failed-recovery:*"
+        )
+        ran = chaos("no-reopen", f"{search} {options}")
+        assert ran.exit_code == 0, ran.output
+    records = [json.loads(line) for line in Path("j").read_text().splitlines()]
+    assert [each["patterns"] for each in records] == [["own"], []]

@@ -53,6 +53,8 @@ class BatchRecord(msgspec.Struct, kw_only=True):
     unknown: tuple[str, str | None] | None = None
     """The reason and the run directory, if the run was inconclusive."""
     unrecovered: bool = False
+    accepted: bool = False
+    """True if an accepted failure ended the run."""
     found: list[tuple[Finding, str | None, Reproduction]] = []
     origins: dict[str, Pattern] = {}
     avoided: list[str] = []

@@ -98,6 +98,8 @@ class EnumeratingSearch:
         """The primitives that are left out for each anomaly, with whether that applies to a single node."""
         self._ignored: set[str] = set()
         """The anomalies that were found and cannot be avoided."""
+        self._fatal: set[Steps] = set()
+        """The sequences that ended a run with an accepted failure. Repeating one would only cost a cluster."""
         self._reducing: set[str] = set()
         self._disk_hits: Counter[str] = Counter()
         self._batch_s = float(MIN_BATCH_S)
@@ -199,7 +201,7 @@ class EnumeratingSearch:
         repertoire = repertoire.select(lambda step: (nodes == 1, step.name) not in avoided)
         ordinary, get_tries = repertoire.select(lambda s: not s.primitive.on_layer), self._frontier.get_tries
         known = {steps: pattern for pattern in self._patterns if (steps := pattern.fit(ordinary))}
-        own = [steps for steps in known if known[steps].system in ("", self._spec.system)]
+        own = [s for s in known if known[s].system in ("", self._spec.system) and s not in self._fatal]
         if kind == "settings":
             yield from cycle(steps for steps in own if known[steps].has_settings_in(config))
         own = [steps for steps in own if not known[steps].settings]
@@ -370,6 +372,7 @@ class EnumeratingSearch:
         check_s = record.overhead_s - record.start_s
         exploration.add_time(start=record.start_s, faults=record.main_s, check=check_s)
         exploration.extend_curve(self._budget, len(self._frontier.counts))
+        self._fatal.update(steps for steps, _ in record.sequences[-1:] if record.accepted)
         self._disk_hits.update(record.disk_hits)
         self._overhead_s = self._overhead_s or record.overhead_s
         # The overhead of an inconclusive run consists of timeouts, and says little about the next run.
