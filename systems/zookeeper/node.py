@@ -61,6 +61,9 @@ class ZooKeeperServer(JavaNode):
             answer = (await reader.read()).decode()
         finally:
             writer.close()
+        if self._previous and "not currently serving" in answer:
+            # Otherwise, a server that has left the quorum would keep its role, and count as healthy.
+            return State("not serving", self._previous.term)
         said = dict(line.split(": ", 1) for line in answer.splitlines() if ": " in line)
         return State(said["Mode"], int(said["Zxid"], 16) >> 32) if "Mode" in said else None
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from chaos_harness.harness.api.node import NodeEvent
+from chaos_harness.systems.zookeeper.node import ZooKeeperServer
 from chaos_harness.systems.zookeeper.system import ZooKeeperSystem
 
 
@@ -23,3 +24,27 @@ def test_role_of_an_earlier_process_does_not_count(running, incarnation, healthy
         started_with=lambda node: SimpleNamespace(incarnation=incarnation),
     )
     assert asyncio.run(ZooKeeperSystem().is_healthy(cluster)) == healthy
+
+
+def test_server_that_leaves_the_quorum_loses_its_role():
+    electing = b"This ZooKeeper instance is not currently serving requests\n"
+    following = b"Zxid: 0x200000005\nMode: follower\n"
+    responses = [electing, following, electing, following]
+
+    async def respond(reader, writer):
+        await reader.readexactly(4)
+        writer.write(responses.pop(0))
+        writer.close()
+
+    async def poll():
+        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+            node = object.__new__(ZooKeeperServer)
+            node.file = SimpleNamespace(listen=server.sockets[0].getsockname())
+            return [await node.look() for _ in range(len(responses))]
+
+    assert [state and state.role for state in asyncio.run(poll())] == [
+        None,
+        "follower",
+        "not serving",
+        "follower",
+    ]
