@@ -1,5 +1,6 @@
 """The enumerating search on real clusters: several at once, on Dask workers, and with processes that die."""
 
+import itertools
 import json
 import subprocess
 import sys
@@ -125,3 +126,20 @@ def test_a_killed_search_leaves_nothing_behind(tmp_path):
     while busy[0].is_running() and busy[0].status() != psutil.STATUS_ZOMBIE:
         time.sleep(0.2)
     assert list_resources(busy[0].pid) == []
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+@pytest.mark.usefixtures("toy")
+def test_a_reduction_continues_after_a_cluster_that_did_not_start(tmp_path, monkeypatch):
+    submit, numbers = search.submit_job, itertools.count()
+
+    def fail_second_job(job):
+        return search.JobResult(error="not ready") if next(numbers) == 1 else submit(job)
+
+    monkeypatch.setattr(search, "submit_job", fail_second_job)
+    test = "--system toy-bag --workload bag --bug amnesia --nemesis kill --rate 5 --runs 1 --cores 1 --json"
+    done = invoke("explore", *test.split(), "--strategy", "enumerate", "--out", tmp_path)
+    assert done.exit_code == 1, done.output
+    (reproduction,) = json.loads(done.stdout)["reproductions"]
+    assert (sum(map(len, reproduction["sequences"])), reproduction["hits"]) == (1, 3)

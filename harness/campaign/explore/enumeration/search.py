@@ -326,6 +326,8 @@ class EnumeratingSearch:
                 needed_repeats = max(needed_repeats, last // len(sequences) + 1)
             best, worse = (result, best) if hit else (best, result)
             self._delete_unless_reported(worse.folder if worse else "")
+            if result.record is None and may_continue():
+                return shows_anomaly(sequences)  # The cluster did not start, or its worker died.
             if result.record is None or self._is_stopping:
                 raise InterruptedError  # An incomplete run does not show that a step is needed.
             return hit is not None
@@ -361,9 +363,8 @@ class EnumeratingSearch:
         new = sum(self._frontier.add(record.nodes, steps, features) for steps, features in record.sequences)
         exploration.runs += 1
         exploration.sequences += len(record.sequences)
-        exploration.sequence_seconds = round(
-            exploration.sequence_seconds + record.main_s + record.overhead_s, 2
-        )
+        run_s = record.main_s + record.overhead_s
+        exploration.sequence_seconds = round(exploration.sequence_seconds + run_s, 2)
         exploration.unknown += record.unknown is not None
         exploration.inconclusive = exploration.inconclusive or record.unknown
         exploration.unrecovered = exploration.unrecovered or (record.unknown if record.unrecovered else None)
