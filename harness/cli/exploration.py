@@ -194,7 +194,8 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         lines, command = [*lines, ("hits", reproduction.describe_hit_rate())], "report --markdown"
     if exploration.patterns and command != "replay":
         pattern = exploration.origins.get(folder or "")
-        lines += [("origin", f"the known pattern {pattern.describe()}" if pattern else "not a known pattern")]
+        origin = f"the known pattern {pattern.describe()}" if pattern else "not traced to a known pattern"
+        lines += [("origin", origin)]
     path = folder and shorten_path(folder)
     return [*lines, ("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")] if path else lines
 

@@ -184,6 +184,13 @@ def test_removed_step_passes_its_target_on():
     )
 
 
+@pytest.mark.parametrize("is_finished", [True, False])
+def test_sequences_are_the_origin_only_if_they_were_shown_to_be_needed(is_finished):
+    batch = ((PAUSE,), (ISOLATE,))
+    reduced = reduction.reduce_batch(batch, [], lambda sequences: sequences == batch, lambda: is_finished)
+    assert (reduced.sequences, reduced.origins) == (batch, batch if is_finished else ())
+
+
 def test_unfinished_reduction_is_not_minimal():
     reduced = reduction.reduce_batch(((ISOLATE, KILL), (PAUSE,)), [0], lambda sequences: True, lambda: False)
     assert reduced[:4] == (((ISOLATE, KILL),), 3, 3, False)

@@ -25,7 +25,7 @@ class Reduced(NamedTuple):
     hits: int = 0
     is_minimal: bool = False
     origins: Sequences = ()
-    """The sequences of the batch that these are parts of."""
+    """The sequences of the batch that these are parts of, if each was shown to be needed."""
 
 
 def reduce_batch(
@@ -49,7 +49,7 @@ def reduce_batch(
     confirmed = next(filter(run, chain(guesses, takewhile(lambda _: may_continue(), guesses))), None)
     if confirmed is None:
         return Reduced(batch, len(results[batch]))
-    origins, _ = minimize(confirmed, lambda kept: bool(kept) and run(kept), may_continue)
+    origins, are_needed = minimize(confirmed, lambda kept: bool(kept) and run(kept), may_continue)
 
     def keep(positions: Collection[tuple[int, int]]) -> Sequences:
         parts = (_keep_steps(each, [at for n, at in positions if n == i]) for i, each in enumerate(origins))
@@ -60,10 +60,10 @@ def reduce_batch(
 
     steps = [(number, position) for number, each in enumerate(origins) for position in range(len(each))]
     needed, is_minimal = minimize(steps, shows_again, may_continue)
-    best = keep(needed)
+    best, traced = keep(needed), origins if are_needed or len(origins) == 1 else ()
     while len(results.get(best, ())) < CONFIRMATIONS:
         run(best)
-    return Reduced(best, len(results[best]), sum(results[best]), is_minimal, origins if any(best) else ())
+    return Reduced(best, len(results[best]), sum(results[best]), is_minimal, traced if any(best) else ())
 
 
 def _keep_steps(steps: Steps, positions: Collection[int]) -> Steps:
