@@ -7,7 +7,7 @@ A run stores this evidence in `failures.json`, so that `chaos check` reaches the
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -102,6 +102,11 @@ def identify_anomaly(anomaly: Anomaly) -> str:
 def is_accepted(signature: str, accepted: Iterable[str]) -> bool:
     """Return True if the signature is one of those given to `--accept`, in which `*` matches any text."""
     return any(fnmatchcase(signature, pattern) for pattern in accepted)
+
+
+def has_accepted_end(failures: Iterable[Failure], accepted: Collection[str]) -> bool:
+    """Return True if an accepted failure ended the run."""
+    return any(each.ended_run and is_accepted(each.signature, accepted) for each in failures)
 
 
 def validate_signatures(accepted: Iterable[str]) -> None:

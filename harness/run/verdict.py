@@ -19,7 +19,7 @@ import msgspec
 from ..api import registry
 from ..api.checker import CheckContext, Checker
 from ..api.errors import UserError
-from ..api.failures import FAILED_RECOVERY, STALL, Failure, is_accepted
+from ..api.failures import FAILED_RECOVERY, STALL, Failure, has_accepted_end
 from ..api.fault_kind import fault_kinds, get_fault_kind
 from ..api.formatting import format_value
 from ..api.history.history import History
@@ -171,7 +171,7 @@ def compute_verdict(
         failures = [msgspec.structs.replace(each, excuse=each.excuse or excuse) for each in failures]
     results = add_failures(results, failures, history, accepted)
     # An accepted failure must not block a gate by cutting the run short.
-    if any(each.ended_run and is_accepted(each.signature, accepted) for each in failures):
+    if has_accepted_end(failures, accepted):
         strict, found = False, [problem for problem in found if problem.code not in _CONSEQUENCES]
         results = [msgspec.structs.replace(r, thin=r.thin or r.reason_code == NO_FINAL_READ) for r in results]
     strict = strict or not history.outcome_counts

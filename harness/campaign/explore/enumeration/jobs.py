@@ -15,7 +15,7 @@ import msgspec
 
 from ....api import registry
 from ....api.errors import UserError
-from ....api.failures import identify_anomaly, is_accepted
+from ....api.failures import has_accepted_end, identify_anomaly
 from ....api.history.history import History
 from ....api.results import Anomaly, Blame, Verdict
 from ....api.spec import Spec
@@ -92,7 +92,6 @@ def run_job(job: Job) -> JobResult:
     features = collect_features(history, folder, times, result.phases.final_ns or end_ns)
     is_excessive = result.verdict is Verdict.INVALID and bool(result.excess)
     is_unknown = result.verdict is Verdict.UNKNOWN or is_excessive
-    fatal = [each.signature for each in store.read_failures(folder) if each.ended_run]
     record = BatchRecord(
         search="",
         sequences=list(zip(batch, features, strict=False)),
@@ -102,7 +101,7 @@ def run_job(job: Job) -> JobResult:
         situations=[name for name, count in result.situations.items() if count],
         unknown=(result.reason or "; ".join(result.remarks), str(folder)) if is_unknown else None,
         unrecovered=is_unknown and result.is_unrecovered,
-        accepted=any(is_accepted(each, job.spec.accept) for each in fatal),
+        accepted=has_accepted_end(store.read_failures(folder), job.spec.accept),
         disk_hits=disk_hits,
     )
     first = {identify_anomaly(a): a for a in reversed(result.anomalies) if a.blame is not Blame.HARNESS}
