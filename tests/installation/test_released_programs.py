@@ -15,9 +15,21 @@ RELEASED = Path(__file__).parents[1] / "released" / "programs"
 NEEDS = ("aiohttp", "aio-pika")
 
 
+def make_saves_atomic(server: Path) -> None:
+    """Fix the sample server's second bug, which can hide the loss that the test expects: a kill during a save
+    leaves an empty file, and the node never restarts. The adapter, which uses chaos, stays as released.
+    """
+    before, after = server.read_text().split("self.file.write_text(json.dumps(self.data))")
+    save = (
+        'new = self.file.with_suffix(".new"); new.write_text(json.dumps(self.data)); new.replace(self.file)'
+    )
+    server.write_text(before + save + after)
+
+
 @pytest.fixture(scope="module")
 def programs(installed: Installed, tmp_path_factory: pytest.TempPathFactory) -> Path:
     copy = shutil.copytree(RELEASED, tmp_path_factory.mktemp("released") / "programs")
+    make_saves_atomic(copy / "minikv" / "minikv" / "server.py")
     installed.pip("install", *NEEDS)
     installed.pip("install", "--no-deps", *(copy / name for name in ("minikv", "links", "rabbit")))
     return copy
