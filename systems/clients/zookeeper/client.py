@@ -55,7 +55,7 @@ class KeeperClient(Session):
             timeout_ms=int(config["zookeeper.timeout.ms"]),
             names=get_node_names(cluster, host),
         )
-        self._sync = config["zookeeper.reads"] == "sync"
+        self._reads = config["zookeeper.reads"]
         self.fencing = config["zookeeper.fencing"]
         self._sent = self._seen = 0
 
@@ -86,11 +86,9 @@ class KeeperClient(Session):
         return request.deserialize(answer, reply_header_struct.size)
 
     async def read(self, request: Any) -> Any:
-        """Send a read request, preceded by ZooKeeper's `sync` command if the settings ask for it. Return
-        None if the znode does not exist.
-        """
-        if self._sync:
-            await self.call(Sync(request.path))
+        """Send a read request as `zookeeper.reads` specifies. Return None if the znode does not exist."""
+        if self._reads != "local":
+            await self.call(Sync(request.path) if self._reads == "sync" else SetData("/", b"", -1))
         try:
             return await self.call(request)
         except Refused as error:

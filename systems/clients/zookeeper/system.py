@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
+
+from msgspec.structs import replace
 
 from ....harness.adapters.homogeneous import HomogeneousSystem
 from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
+from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.settings import Scope
 from ....harness.api.storage_checks import ReplicaDigest
 
@@ -15,8 +18,9 @@ client = Scope("client")
 READS = client(
     "zookeeper.reads",
     "sync",
-    "How a server answers reads: `local` uses the server's own, possibly stale, state; `sync` first catches up with the leader",
-    choices=("local", "sync"),
+    "How a server answers reads: `local` uses the server's own, possibly stale, state; `sync` first catches up with "
+    "the leader, which may be deposed; `quorum` first writes to the root znode, and is linearizable",
+    choices=("local", "sync", "quorum"),
 )
 FENCING = client(
     "zookeeper.fencing", True, "Whether the resource that a lock protects rejects stale fencing tokens"
@@ -24,15 +28,21 @@ FENCING = client(
 TIMEOUT = client("zookeeper.timeout.ms", 3_000, "How long a client waits for a response", minimum=1)
 CLIENT_SETTINGS = (READS, FENCING, TIMEOUT)
 DIGEST_TIMEOUT_MS = 20_000
+STALE_READS = ("nonlinearizable", "stale-read")
+"""What `sync` permits. The final reads meet no deposed leader, so a lost write is still the server's fault."""
 
 
 class KeeperSystem(HomogeneousSystem):
     client_module, clients, extra = "kazoo", "chaos_harness.systems.clients.zookeeper.client", "zookeeper"
     capabilities = frozenset({"key-value", "compare-and-set", "sets", "locks", "fencing"})
     safe: Mapping[str, tuple[Any, str]] = {
-        READS.name: ("sync", Cause.STALE_COPY),
+        READS.name: ("quorum", Cause.STALE_COPY),
         FENCING.name: (True, "stale-token"),
     }
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        for cost in super().get_permitted_anomalies(config, strain):
+            yield replace(cost, permits=STALE_READS) if cost.value == "sync" else cost
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members
@@ -47,6 +57,7 @@ class KeeperSystem(HomogeneousSystem):
             await keeper.close()
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        if config[READS.name] == "sync":
+        if config[READS.name] == "quorum":
             return "linearizable"
-        return "linearizable writes; reads may be stale"
+        when = " while a deposed leader is running" if config[READS.name] == "sync" else ""
+        return f"linearizable writes; reads may be stale{when}"

@@ -1,4 +1,4 @@
-"""ZooKeeper itself: linearizable where reads catch up with the leader, stale where they do not."""
+"""ZooKeeper itself: linearizable if reads reach a quorum, and stale if they are local."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from chaos_harness.harness.api.schedule import Fault
 from tests.systems.foreign_runs import anomalies, cut_off, run
 
 MISSING = [program for program in ("java", "mvn") if shutil.which(program) is None]
@@ -24,6 +25,12 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     code, output = run(tmp_path, "zookeeper", workload, cut_off("leader(zookeeper)"))
     assert code == 0, output
     assert "1 of 1 situations reached" in output
+
+
+def test_quorum_reads_are_linearizable_after_the_leader_is_paused(tmp_path: Path) -> None:
+    pause = Fault(at_ms=2_000, kind="pause", selector="leader(zookeeper)", duration_ms=4_000)
+    code, output = run(tmp_path, "zookeeper", "register", pause, settings="zookeeper.reads=quorum")
+    assert code == 0, output
 
 
 @pytest.mark.campaign
