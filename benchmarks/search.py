@@ -32,6 +32,8 @@ from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import build_pattern_runs
+from chaos_harness.harness.campaign.explore.patterns import BUNDLED, read_patterns
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.runs import RunLine
 from chaos_harness.harness.run.determinism import HASH_SEED
@@ -61,6 +63,7 @@ def main() -> None:
     parser.add_argument("--methods", nargs="+", choices=("explore", "any"), default=["explore", "any"])
     parser.add_argument("--cpu-seconds", type=float, default=600, help="The budget per bug and method.")
     parser.add_argument("--control", action="store_true", help="Search without the bug, for any anomaly.")
+    parser.add_argument("--patterns", action="store_true", help="Try all bundled patterns first.")
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--cores", type=int)
     parser.add_argument("--journals", type=Path, help="A directory for journals and found runs.")
@@ -160,7 +163,7 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
                 caused.append(run_spec)
 
     def count_cpu_seconds(exploration: Exploration) -> float:
-        return exploration.cpu_seconds + time.process_time() - started
+        return exploration.cpu_seconds + exploration.time.get("patterns", 0) + time.process_time() - started
 
     exploration = run_branching_search(
         spec,
@@ -169,6 +172,7 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
         cores=asked.cores,
         journal=asked.journals and asked.journals / f"{name}.jsonl",
         on_stored=keep_finding,
+        patterns=build_pattern_runs(spec, read_patterns([BUNDLED], spec.system)) if asked.patterns else (),
         reduces=False,  # only the time until the finding is measured
         observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(caused),
     )

@@ -15,7 +15,6 @@ from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
-from ..campaign.explore.branching.variants import choose_fault_kinds
 from ..campaign.explore.enumeration.repertoire import build_pattern_runs
 from ..campaign.explore.enumeration.search import EnumeratingSearch
 from ..campaign.explore.patterns import BUNDLED, read_patterns
@@ -148,7 +147,7 @@ def command(
                 cores=cores,
                 journal=journal,
                 observe=observe,
-                patterns=build_pattern_runs(spec, choose_fault_kinds(plan, spec.nemesis), patterns),
+                patterns=build_pattern_runs(spec, patterns),
             )
         elif strategy == "enumerate":
             warn_about_ineffective_flags("--time-limit", "with --strategy enumerate")

@@ -13,6 +13,8 @@ from ...run.repro import format_repro_command
 from ..engine import Budget
 from ..expect import parse_expected_anomalies
 from ..explore.branching.start import run_branching_search
+from ..explore.enumeration.repertoire import build_pattern_runs
+from ..explore.patterns import BUNDLED, read_patterns
 from ..explore.search import Exploration
 from ..process_pool import After
 from ..runs import RunLine
@@ -38,14 +40,16 @@ def run_search_of_test(
         if expected.find_unexpected_anomalies(finding.name for finding in run.anomalies):
             failed.append((spec, run))
 
+    searched = mark_random_settings(test.to_run_spec())
     exploration = run_branching_search(
-        mark_random_settings(test.to_run_spec()),
+        searched,
         Budget(seconds),
         root=root,
         after=after,
         cores=cores,
         observe=lambda exploration: bool(failed),
         on_stored=keep_if_unexpected,
+        patterns=build_pattern_runs(searched, read_patterns([BUNDLED], searched.system)),
     )
     if exploration.interrupted:
         raise KeyboardInterrupt
@@ -76,8 +80,9 @@ def run_search_of_test(
 def _decide_outcome(test: Test, exploration: Exploration, has_failed: bool) -> tuple[str, str]:
     names, branches = [finding.name for finding, _ in exploration.found], f"{exploration.branches} branches"
     if has_failed:
-        return FAILED, f"{', '.join(names)} within {branches}"
-    if not exploration.runs:
+        where = f"within {branches}" if exploration.runs else "with a known pattern"
+        return FAILED, f"{', '.join(names)} {where}"
+    if not (exploration.runs or names):
         return UNKNOWN, NOT_RUN
     if missing := parse_expected_anomalies(test.expect).find_missing_anomalies(names):
         return FAILED, f"these expected anomalies were not found in {branches}: {', '.join(missing)}"

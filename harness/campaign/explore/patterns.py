@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import msgspec
 
 from ...api import registry
+from ...api.catalogue import DirectedTest
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.schedule import Fault
 from ...api.spec import Spec
@@ -27,6 +28,8 @@ class Pattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Each is a step's name, its target and, for `admin`, the action."""
     faults: tuple[Fault, ...] = ()
     """Instead of steps, a schedule that needs exact times. Only a simulation can repeat those."""
+    entry: str = ""
+    """Instead of faults, a bug in the system's catalogue, whose directed schedule is tried on its workload."""
     system: str = ""
     """The system that had the bug, on which the pattern is repeated. If empty, it is repeated on all."""
     settings: dict[str, str | int | float | bool] = {}
@@ -37,6 +40,11 @@ class Pattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def sequence(self) -> Steps:
         return tuple(Step(*text.split(maxsplit=2) or [""]) for text in self.steps)
+
+    @property
+    def directed(self) -> DirectedTest | None:
+        entries = registry.load("systems", self.system).catalogue if self.entry and self.system else ()
+        return next((each.directed for each in entries if each.name == self.entry), None)
 
     def fit(self, repertoire: Repertoire) -> Steps:
         """Return the steps for a cluster, or none if it does not support them all."""
@@ -84,13 +92,15 @@ def _find_problem(table: dict[str, Any], names: Iterable[str]) -> tuple[str, str
     except msgspec.ValidationError as error:
         key = re.search(r"(?:unknown field `|`\$\.)(\w+)", str(error))
         return f"{error}: the keys are {', '.join(Pattern.__struct_fields__)}", key[1] if key else ""
-    if bool(pattern.steps) == bool(pattern.faults):
-        return "a pattern needs either steps or faults", ""
+    if sum(map(bool, (pattern.steps, pattern.faults, pattern.entry))) != 1:
+        return "a pattern needs either steps or faults, or else an entry", ""
     if pattern.name in names:
         return f"another pattern is named '{pattern.name}': rename this one", pattern.name
     systems = registry.list_names("systems")
     if pattern.system not in ("", *systems) and not registry.is_adapter_file_path(pattern.system):
         return str(make_unknown_name_error("system", pattern.system, systems)), f'"{pattern.system}"'
+    if pattern.entry and not pattern.directed:
+        return "set system, and an entry with a directed schedule: see `chaos bugs`", f'"{pattern.entry}"'
     usable = [Step(name) for name, each in PRIMITIVES.items() if not each.on_layer and name != ADMIN]
     usable += [step._replace(target="") for step in pattern.sequence if step.name == ADMIN and step.action]
     # A takeover needs a disabled majority, so its steps depend on the size of the cluster.

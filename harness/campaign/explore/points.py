@@ -28,9 +28,7 @@ def get_coverage_point_names(reached: Iterable[Point]) -> frozenset[str]:
 
 
 def _bucket_counts(counts: Mapping[str, int]) -> Iterable[Point]:
-    """Convert occurrence counts to (name, threshold) pairs, one for each power of 4 up to the count. A run
-    in which something happens much more often thus counts as new coverage.
-    """
+    """Convert counts to (name, threshold) pairs, one for each power of 4 up to the count."""
     for name, count in counts.items():
         bucket = 1
         while bucket <= count:

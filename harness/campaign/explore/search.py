@@ -1,6 +1,4 @@
-"""The exploration loop. It runs new seeds and mutations of earlier runs, and keeps the runs that add
-coverage.
-"""
+"""The result of a search, and the search that mutates the schedules of runs that added coverage."""
 
 from __future__ import annotations
 
@@ -30,9 +28,7 @@ FRESH_SEED_FRACTION = 0.3
 
 
 class KeptRun(msgspec.Struct, frozen=True):
-    """A run that the search keeps for later mutation, because it showed behaviour that no earlier run had
-    shown.
-    """
+    """A run that is kept for later mutation, because it showed new behaviour."""
 
     spec: Spec
     news: tuple[str, ...]
@@ -40,9 +36,7 @@ class KeptRun(msgspec.Struct, frozen=True):
 
 
 class Step(msgspec.Struct, frozen=True):
-    """A sample of the search's progress: the runs and seconds spent so far, and the coverage reached by
-    then.
-    """
+    """The coverage that a search had reached after some runs and seconds."""
 
     runs: int
     seconds: float
@@ -143,9 +137,7 @@ class Search:
         self._seen: set[Point] = set()
 
     def run(self) -> Exploration:
-        """Run the search, resuming from the engine's journal. Raise `UserError` if the specification is
-        invalid.
-        """
+        """Run the search, resuming from the engine's journal. Raises `UserError` if the spec is invalid."""
         system = resolve_plan(self._spec).system
         exploration, tally = Exploration(), Tally()
 
@@ -196,9 +188,7 @@ class Search:
         return msgspec.structs.replace(chosen, schedule=schedule, seed=seed)
 
     def _is_own_spec(self, spec: Spec) -> bool:
-        """Return True if a run specification read from the journal of finished runs was produced by this
-        search before it was interrupted.
-        """
+        """Return True if a run in the journal belongs to this search."""
         open = {name: ANY for name, value in self._spec.settings.items() if value == ANY}
         settings = {**spec.settings, **{name: ANY for name in open if name in spec.settings}}
         own = msgspec.structs.replace(spec, seed=self._spec.seed, schedule=None, settings=settings)

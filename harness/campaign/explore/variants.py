@@ -1,4 +1,4 @@
-"""Varies the settings, load and cluster size that the user has left open, without weakening any guarantee."""
+"""Varies the settings, load, faults and cluster size that the user has left open, without weakening any guarantee."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from ...api.errors import UserError
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.profiles import merge_profile_with_user_settings
 from ...api.schedule import Schedule
+from ...api.settings import ANY
 from ...api.spec import Spec
+from ...faults.actions import FAULT_KINDS
+from ...run.nemesis_selection import parse_nemesis_names
 from ...run.plan import Plan, resolve_plan
 
 SIZES = (3, 3, 1, 3, 3, 3, 5, 3, 3, 5)
@@ -127,6 +130,20 @@ def apply_if_safe(spec: Spec, original: Plan, name: str, value: Any) -> Spec:
         return changed if _list_costs(resolve_plan(changed)) == _list_costs(original) else spec
     except UserError:
         return spec
+
+
+def list_requested_kinds(nemesis: str) -> frozenset[str]:
+    """Return the names in `nemesis` as fault kinds. `any` stands for all kinds of the search."""
+    names = parse_nemesis_names(nemesis)
+    return frozenset(kind for name in names for kind in (FAULT_KINDS if name == ANY else (name,)))
+
+
+def choose_fault_kinds(plan: Plan, nemesis: str) -> tuple[str, ...]:
+    """Return the fault kinds for a simulation. `any` includes power loss only if it permits no further anomaly."""
+    kinds = set(list_requested_kinds(nemesis))
+    if ANY in parse_nemesis_names(nemesis) and not tolerates(plan, without_power=1):
+        kinds.discard("power")
+    return tuple(kind for kind in FAULT_KINDS if kind in kinds)
 
 
 def tolerates(plan: Plan, **strain: Any) -> bool:

@@ -27,11 +27,10 @@ from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkp
 from chaos_harness.harness.campaign.explore.branching.start import find_reason_against_branching
 from chaos_harness.harness.campaign.explore.branching.survey import Flow, Survey, survey_test
 from chaos_harness.harness.campaign.explore.branching.variants import (
-    choose_fault_kinds,
     choose_variant,
 )
 from chaos_harness.harness.campaign.explore.journal import JobRecord, SearchJournal
-from chaos_harness.harness.campaign.explore.variants import choose_probabilities
+from chaos_harness.harness.campaign.explore.variants import choose_fault_kinds, choose_probabilities
 from chaos_harness.harness.campaign.explore.workers import open_job_executor, run_job_in_worker
 from chaos_harness.harness.faults.actions import FAULT_KINDS, ActionSet, list_actions
 from chaos_harness.harness.faults.injector import validate_fault_schedule

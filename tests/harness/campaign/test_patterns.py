@@ -9,16 +9,21 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.catalogue import make_scripted_spec
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.ci import suite
+from chaos_harness.harness.campaign.ci.run import FAILED, NOT_RUN, UNKNOWN
+from chaos_harness.harness.campaign.ci.searches import run_search_of_test
+from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.enumeration.repertoire import build_pattern_runs
 from chaos_harness.harness.campaign.explore.grammar import Repertoire
 from chaos_harness.harness.campaign.explore.patterns import BUNDLED, Pattern, read_patterns
 from chaos_harness.harness.campaign.explore.steps import PRIMITIVES, Step
 from chaos_harness.harness.campaign.explore.variants import Variants
-from chaos_harness.harness.faults.actions import FAULT_KINDS
 from chaos_harness.harness.run.execute import execute_spec
 from tests.command_line import invoke, spawn
 
 REPERTOIRE = Repertoire(3, tuple(map(Step, PRIMITIVES)), "group", True, ("n1", "n2", "n3"))
+SIMULATED = [each for each in read_patterns([BUNDLED]) if each.system in ("broker", "quorum")]
+ENTRY = '[[pattern]]\nname = "a"\nsource = "b"\nentry = "epoch-exhaustion-stuck"\n'
 GOOD = '[[pattern]]\nname = "mine"\nsteps = [\n  "kill leader",\n  "heal",\n  "admin healed compact",\n]\nsource = "INC-1"\n'
 
 
@@ -56,6 +61,9 @@ def test_a_pattern_is_adapted_to_the_cluster_or_left_out(changes, targets):
         (GOOD + '[[pattern]]\nname = "other"\n', 9, "missing required field `source`"),
         ('[[pattern]]\nname = "a"\nsource = "b"\n', 1, "either steps or faults"),
         (GOOD + 'system = "ectd"\n', 9, "unknown system 'ectd': did you mean 'etcd'"),
+        (ENTRY, 4, "set system"),
+        (ENTRY + 'system = "etcd"\n', 4, "an entry with a directed schedule"),
+        (ENTRY + 'steps = ["kill all"]\n', 1, "or else an entry"),
         (GOOD + GOOD, 10, "another pattern is named 'mine'"),
         ("\n" + GOOD.replace("[[pattern]]", "[[patterns]]"), 2, r"only \[\[pattern]] tables"),
         ("", 1, r"only \[\[pattern]] tables"),
@@ -101,15 +109,47 @@ def test_a_finding_names_its_pattern(tmp_path, strategy):
 @pytest.mark.campaign
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("has_bug", [True, False])
-@pytest.mark.parametrize("bug", ["zombie-controller-not-fenced", "stale-broker-epoch-isr-join"])
-def test_the_brokers_patterns_expose_their_bugs(bug, has_bug):
-    (entry,) = [each for each in registry.load("systems", "broker").catalogue if each.name == bug]
-    spec = msgspec.structs.replace(
-        make_scripted_spec(entry, "broker", 0, wrong=has_bug), schedule=None, rate=0.0
-    )
-    patterns = [each for each in read_patterns([BUNDLED]) if bug in each.bug]
-    ((_, run),) = build_pattern_runs(spec, FAULT_KINDS, patterns)
-    assert execute_spec(run, root=None).result.verdict == ("invalid" if has_bug else "valid")
+@pytest.mark.parametrize("pattern", SIMULATED, ids=lambda pattern: pattern.name)
+def test_a_simulated_pattern_exposes_its_bug(pattern, has_bug):
+    (entry,) = [
+        each for each in registry.load("systems", pattern.system).catalogue if f" {each.name}," in pattern.bug
+    ]
+    verdicts = []
+    for seed in range(4):
+        spec = make_scripted_spec(entry, pattern.system, seed, wrong=has_bug)
+        spec = msgspec.structs.replace(spec, schedule=None, nemesis="any", rate=0.0)
+        ((_, run),) = build_pattern_runs(spec, [pattern])
+        verdicts.append(execute_spec(run, root=None).result.verdict)
+    assert verdicts.count("invalid") >= 2 if has_bug else verdicts == ["valid"] * 4
+
+
+@pytest.mark.parametrize(
+    ("system", "workload", "nemesis", "runs"),
+    [
+        ("broker", "eos", "any", 1),
+        ("broker", "produce", "any", 0),
+        ("broker", "eos", "kill", 0),
+        ("quorum", "register", "any", 0),
+    ],
+)
+def test_an_entry_is_tried_only_where_its_schedule_applies(system, workload, nemesis, runs):
+    pattern = Pattern("mine", "INC-1", entry="epoch-exhaustion-stuck", system="broker")
+    found = build_pattern_runs(Spec(system=system, workload=workload, nemesis=nemesis), [pattern])
+    assert [run.schedule for _, run in found] == [pattern.directed.schedule] * runs
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize(
+    ("seconds", "outcome", "reason"), [(None, FAILED, "with a known pattern"), (0, UNKNOWN, NOT_RUN)]
+)
+def test_a_suite_tries_the_patterns_within_its_budget(tmp_path, seconds, outcome, reason):
+    pattern = next(each for each in SIMULATED if each.entry)
+    options = {"workload": pattern.directed.workload, "settings": pattern.directed.settings}
+    test = suite.Test(name="mine", nemesis="any", explore="5m", bugs=(pattern.entry,), **options)
+    result = run_search_of_test(test, Budget(seconds), tmp_path, 1, None)
+    assert (result.outcome, result.runs) == (outcome, 0)
+    assert result.reason.endswith(reason)
 
 
 def test_a_patterns_settings_replace_only_open_ones():

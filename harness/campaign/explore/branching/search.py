@@ -26,18 +26,16 @@ from ..journal import JobRecord, SearchJournal
 from ..patterns import Pattern, PatternRuns
 from ..reduction import minimize
 from ..search import Exploration, KeptRun
-from ..variants import choose_probabilities
+from ..variants import choose_fault_kinds, choose_probabilities
 from ..workers import run_job_in_worker
 from .archive import Archive
 from .branch import HEALED_MS, LENGTHS_MS
 from .jobs import WARM_UP_MS, Branch, Checkpoint, Job, JobResult
 from .simulation import build_run_spec
-from .variants import choose_fault_kinds, choose_variant
+from .variants import choose_variant
 
 NEW_SIMULATION_PROBABILITY, SUSPICIOUS_NEW_SIMULATION_PROBABILITY = 0.55, 0.35
-"""The share of jobs that start a simulation with a new seed and new settings, before and after the search has
-seen a suspicious state.
-"""
+"""The share of jobs that start with a new seed and new settings, before and after the first suspicious state."""
 FIRST_SIMULATIONS = 5
 MIN_TIME_LIMIT_MS = WARM_UP_MS + min(LENGTHS_MS) + HEALED_MS
 POLL_S = 0.5
@@ -81,7 +79,8 @@ class BranchingSearch:
         exploration = self._exploration
         try:
             for pattern, spec in patterns:
-                self._try_pattern(pattern, spec)
+                if not self._is_over():
+                    self._try_pattern(pattern, spec)
             for record in self._journal.read_records():
                 self._next_job = max(self._next_job, record.number + 1)
                 self._record_job(record)
@@ -91,6 +90,9 @@ class BranchingSearch:
         exploration.add_time(branches=exploration.cpu_seconds)
         exploration.finish(self._budget, self._plan.system.situations)
         return exploration
+
+    def _is_over(self) -> bool:
+        return self._observe(self._exploration) or self._budget.is_out_of_time
 
     def _try_pattern(self, pattern: Pattern, spec: Spec) -> None:
         exploration, known, budget = self._exploration, len(self._exploration.found), self._budget
@@ -107,7 +109,7 @@ class BranchingSearch:
 
     def _run_jobs(self, executor: Executor, parallelism: int) -> None:
         running: dict[Future[bytes], tuple[int, Job]] = {}
-        while not self._observe(self._exploration) and not self._budget.is_out_of_time:
+        while not self._is_over():
             while len(running) < parallelism and (job := self._create_job(len(running))):
                 running[executor.submit(run_job_in_worker, msgspec.json.encode(job))] = self._next_job, job
                 self._next_job += 1

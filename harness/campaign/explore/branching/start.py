@@ -14,9 +14,9 @@ from ...process_pool import After, ProcessPool
 from ...runs import RunLine
 from ..patterns import PatternRuns
 from ..search import Exploration
+from ..variants import list_requested_kinds
 from ..workers import open_job_executor
 from .search import MIN_TIME_LIMIT_MS, BranchingSearch
-from .variants import list_requested_kinds
 
 
 def find_reason_against_branching(spec: Spec) -> str:

@@ -1,4 +1,4 @@
-"""Chooses the seeds, settings and fault kinds with which the search starts simulations."""
+"""Chooses the seeds and settings with which the search starts simulations."""
 
 from __future__ import annotations
 
@@ -6,13 +6,10 @@ import random
 
 import msgspec
 
-from ....api.settings import ANY
 from ....api.spec import Spec
 from ....faults import ticks
-from ....faults.actions import FAULT_KINDS
-from ....run.nemesis_selection import parse_nemesis_names
-from ....run.plan import Plan, resolve_plan
-from ..variants import apply_if_safe, draw_settings, get_fixed_settings, tolerates
+from ....run.plan import resolve_plan
+from ..variants import apply_if_safe, draw_settings, get_fixed_settings
 from .jobs import TICK_MS
 
 RATE_FACTORS = (0.125, 0.125, 0.25, 0.25, 0.25, 0.5, 1.0)
@@ -24,20 +21,6 @@ DURATION_RANGES_MS = {
 """A slower network or disk widens the windows of races. A slower network also saves most of the CPU time during
 a fault, when some clients ask for metadata again as soon as they get a response.
 """
-
-
-def list_requested_kinds(nemesis: str) -> frozenset[str]:
-    """Return the names in `nemesis` as fault kinds. `any` stands for all kinds of the search."""
-    names = parse_nemesis_names(nemesis)
-    return frozenset(kind for name in names for kind in (FAULT_KINDS if name == ANY else (name,)))
-
-
-def choose_fault_kinds(plan: Plan, nemesis: str) -> tuple[str, ...]:
-    """Return the fault kinds for the search. `any` includes power loss only if it permits no further anomaly."""
-    kinds = set(list_requested_kinds(nemesis))
-    if ANY in parse_nemesis_names(nemesis) and not tolerates(plan, without_power=1):
-        kinds.discard("power")
-    return tuple(kind for kind in FAULT_KINDS if kind in kinds)
 
 
 def choose_variant(spec: Spec, number: int) -> Spec:

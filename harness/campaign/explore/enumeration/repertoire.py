@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
@@ -23,7 +23,7 @@ from ....run.plan import Plan, resolve_plan
 from ..grammar import Repertoire
 from ..patterns import Pattern, PatternRuns
 from ..steps import ADMIN, PRIMITIVES, Step
-from ..variants import is_durable, tolerates
+from ..variants import choose_fault_kinds, is_durable, tolerates
 from .schedules import build_batch, get_timing
 
 
@@ -52,18 +52,19 @@ def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
     return empty._replace(primitives=tuple(steps), replicas=replicas if Step("pause") in steps else ())
 
 
-def build_pattern_runs(spec: Spec, kinds: Collection[str], patterns: Sequence[Pattern]) -> PatternRuns:
-    """Return an ordinary run for each pattern that the test supports with the given fault kinds."""
-    spec = msgspec.structs.replace(spec, nemesis="none", settings={OVERTIME.name: DEFAULT_MS} | spec.settings)
-    plan, runs = resolve_plan(spec), []
+def build_pattern_runs(spec: Spec, patterns: Sequence[Pattern]) -> PatternRuns:
+    """Return an ordinary run for each pattern that the test supports and its nemesis permits."""
+    base = msgspec.structs.replace(spec, nemesis="none", settings={OVERTIME.name: DEFAULT_MS} | spec.settings)
+    plan, runs = resolve_plan(base), []
+    kinds = choose_fault_kinds(plan, spec.nemesis)
     repertoire, timing = find_repertoire(plan, ANY), get_timing(plan)
     for pattern in patterns:
-        faults = (
-            pattern.faults or build_batch([pattern.fit(repertoire)], repertoire, timing, 0).schedule.faults
-        )
+        test = pattern.directed if pattern.system == spec.system else None
+        faults = test.schedule.faults if test and test.workload == spec.workload else pattern.faults
+        faults = faults or build_batch([pattern.fit(repertoire)], repertoire, timing, 0).schedule.faults
         if faults and all(fault.kind in kinds for fault in faults):
             end_ms = max(fault.at_ms + (fault.duration_ms or 0) for fault in faults) + timing.failover_ms
-            run = msgspec.structs.replace(spec, schedule=Schedule(faults), time_limit_ms=end_ms)
+            run = msgspec.structs.replace(base, schedule=Schedule(faults), time_limit_ms=end_ms)
             with contextlib.suppress(UserError):  # The faults may name what this test does not have.
                 resolve_plan(run)
                 runs.append((pattern, run))
