@@ -100,7 +100,7 @@ def _find_problem(table: dict[str, Any], names: Iterable[str]) -> tuple[str, str
     if pattern.system not in ("", *systems) and not registry.is_adapter_file_path(pattern.system):
         return str(make_unknown_name_error("system", pattern.system, systems)), f'"{pattern.system}"'
     if pattern.entry and not pattern.directed:
-        return "set system, and an entry with a directed schedule: see `chaos bugs`", f'"{pattern.entry}"'
+        return "no such directed schedule: set system and entry as in `chaos bugs`", f'"{pattern.entry}"'
     usable = [Step(name) for name, each in PRIMITIVES.items() if not each.on_layer and name != ADMIN]
     usable += [step._replace(target="") for step in pattern.sequence if step.name == ADMIN and step.action]
     # A takeover needs a disabled majority, so its steps depend on the size of the cluster.

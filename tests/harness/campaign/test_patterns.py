@@ -62,7 +62,7 @@ def test_a_pattern_is_adapted_to_the_cluster_or_left_out(changes, targets):
         ('[[pattern]]\nname = "a"\nsource = "b"\n', 1, "either steps or faults"),
         (GOOD + 'system = "ectd"\n', 9, "unknown system 'ectd': did you mean 'etcd'"),
         (ENTRY, 4, "set system"),
-        (ENTRY + 'system = "etcd"\n', 4, "an entry with a directed schedule"),
+        (ENTRY + 'system = "etcd"\n', 4, "no such directed schedule"),
         (ENTRY + 'steps = ["kill all"]\n', 1, "or else an entry"),
         (GOOD + GOOD, 10, "another pattern is named 'mine'"),
         ("\n" + GOOD.replace("[[pattern]]", "[[patterns]]"), 2, r"only \[\[pattern]] tables"),
