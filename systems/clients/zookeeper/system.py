@@ -29,7 +29,7 @@ TIMEOUT = client("zookeeper.timeout.ms", 3_000, "How long a client waits for a r
 CLIENT_SETTINGS = (READS, FENCING, TIMEOUT)
 DIGEST_TIMEOUT_MS = 20_000
 STALE_READS = ("nonlinearizable", "stale-read")
-"""What `sync` permits. The final reads meet no deposed leader, so a lost write is still the server's fault."""
+"""The anomalies that `sync` permits. Lost writes are excluded, because the final reads run after recovery."""
 
 
 class KeeperSystem(HomogeneousSystem):

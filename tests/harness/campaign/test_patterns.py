@@ -23,6 +23,8 @@ from tests.command_line import invoke, spawn
 
 REPERTOIRE = Repertoire(3, tuple(map(Step, PRIMITIVES)), "group", True, ("n1", "n2", "n3"))
 SIMULATED = [each for each in read_patterns([BUNDLED]) if each.system in ("broker", "quorum")]
+SEED_DEPENDENT = ("late-commit", "commit-after-expiry", "restart-during-write", "retry-at-rebuilt-replica")
+"""The patterns that miss their bug with some seeds."""
 ENTRY = '[[pattern]]\nname = "a"\nsource = "b"\nentry = "epoch-exhaustion-stuck"\n'
 GOOD = '[[pattern]]\nname = "mine"\nsteps = [\n  "kill leader",\n  "heal",\n  "admin healed compact",\n]\nsource = "INC-1"\n'
 
@@ -120,7 +122,10 @@ def test_a_simulated_pattern_exposes_its_bug(pattern, has_bug):
         spec = msgspec.structs.replace(spec, schedule=None, nemesis="any", rate=0.0)
         ((_, run),) = build_pattern_runs(spec, [pattern])
         verdicts.append(execute_spec(run, root=None).result.verdict)
-    assert verdicts.count("invalid") >= 2 if has_bug else verdicts == ["valid"] * 4
+    if has_bug and pattern.name in SEED_DEPENDENT:
+        assert verdicts.count("invalid") >= 2
+    else:
+        assert verdicts == ["invalid" if has_bug else "valid"] * 4
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What each value of `zookeeper.reads` sends, and which anomalies it permits."""
+"""Tests the requests and permitted anomalies for each value of `zookeeper.reads`."""
 
 import asyncio
 from types import SimpleNamespace
