@@ -93,8 +93,8 @@ class SingleFileSystem(ExternalSystem):
         self._probes = itertools.count(1)
         self.lacking, self._at = "no node has been probed", ""
         """The reason why the last health check failed, and the node responsible."""
-        self._refuses = False
-        """True if the last probe was rejected with `DefiniteFailure`."""
+        self._rejection: str | None = None
+        """The latest value of `lacking` that was caused by a `DefiniteFailure`."""
         self._config: Mapping[str, Any] = {setting.name: setting.default for setting in self.settings}
         self._formed: Cluster | None = None
         self._asked_of: Cluster | None = None
@@ -266,7 +266,7 @@ class SingleFileSystem(ExternalSystem):
                     await asyncio.sleep(POLL_S)
         except TimeoutError:
             why = f"not ready after {limit_s:.0f} s (--set {READY.name}=…): {self.lacking}"
-            if self._refuses and self.adapter.get("form") is None:
+            if self.lacking == self._rejection and self.adapter.get("form") is None:
                 why += (
                     "; if the nodes must first be joined into a cluster, define `form(nodes)` in the adapter"
                 )
@@ -393,13 +393,12 @@ class SingleFileSystem(ExternalSystem):
     async def _send_health_check_request(
         self, client: AdapterClient, function: str, *arguments: Any, limit_s: float | None = ANSWER_S
     ) -> Any:
-        self._refuses = False
         try:
             async with asyncio.timeout(limit_s):
                 return await client.call(function, *arguments)
         except DefiniteFailure as error:
-            self._refuses = True
-            self.lacking, self._at = f"{function} at {client.node} was rejected: {error}", client.node
+            self._rejection = f"{function} at {client.node} was rejected: {error}"
+            self.lacking, self._at = self._rejection, client.node
             return REFUSED
         except (Indeterminate, OSError) as error:
             why = str(error) or f"no response within {ANSWER_S:g} s"

@@ -10,11 +10,13 @@ from typing import Any
 import pytest
 
 import chaos_harness
-from chaos_harness import UserError
+from chaos_harness import DefiniteFailure, UserError
+from chaos_harness.harness.adapters.single_file.adapter_client import AdapterClient
 from chaos_harness.harness.adapters.single_file.containers import ROLE
 from chaos_harness.harness.adapters.single_file.system import SingleFileSystem
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.topology import NodeInfo, Topology, make_client_host_names
+from tests.harness.sim.toy import run as simulate
 from tests.plugins.one_file import forming
 
 SERVER = Path(forming.__file__).with_name("forming_server.py")
@@ -61,3 +63,30 @@ def test_unknown_error_is_reported_with_its_line(tmp_path: Path) -> None:
         asyncio.run(system.ready(silent))
     assert str(told.value).endswith("mine.py:4: Exception: code 4711; n1 has logged nothing")
     assert "put at n1: " in str(told.value)
+
+
+@pytest.mark.parametrize(
+    ("errors", "reason", "has_advice"),
+    [
+        ([DefiniteFailure("no leader")], "count at n1 was rejected: no leader", True),
+        ([DefiniteFailure("no leader"), OSError("reset")], "count at n1: reset", False),
+    ],
+)
+def test_timeout_during_a_probe_reports_the_last_failure(tmp_path, monkeypatch, errors, reason, has_advice):
+    remaining = iter(errors)
+
+    async def fail_then_hang(*arguments):
+        if error := next(remaining, None):
+            raise error
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(AdapterClient, "call", fail_then_hang)
+    file = tmp_path / "mine.py"
+    file.write_text(
+        "start = 'true {port}'\ndef count(node, key): ...\ndef increment(node, key, amount): ...\n"
+    )
+    system = SingleFileSystem(file)
+    system.validate(Silent.topology, {"ready.timeout.ms": 1_000})
+    with pytest.raises(UserError, match=reason) as raised:
+        simulate(lambda _: system.ready(Silent()))
+    assert ("define `form(nodes)`" in str(raised.value)) == has_advice
