@@ -173,8 +173,7 @@ def _print_effort(exploration: Exploration) -> None:
         click.echo(f"known patterns tried: {', '.join(exploration.patterns)}")
     if exploration.inconclusive is not None:
         reason, folder = exploration.inconclusive
-        unit = "branch" if exploration.strategy == "branch" else "run"
-        click.echo(f"first inconclusive {unit}: {reason}\n  run    {folder and shorten_path(folder)}")
+        click.echo(f"first inconclusive run: {reason}\n  run    {folder and shorten_path(folder)}")
     if exploration.unconfirmed:
         click.echo(
             f"{exploration.unconfirmed} branches had an anomaly that did not recur in an ordinary run: "
@@ -192,6 +191,8 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         label = "steps" if reproduction.is_minimal else "ran"
         lines += [(label, line) for line in reproduction.describe_steps()]
         lines, command = [*lines, ("hits", reproduction.describe_hit_rate())], "report --markdown"
+    if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
+        lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
     if exploration.patterns and command != "replay":
         pattern = exploration.origins.get(folder or "")
         origin = f"the known pattern {pattern.describe()}" if pattern else "not traced to a known pattern"
@@ -211,11 +212,14 @@ def _print_findings(findings: list[tuple[Finding, str | None, Details]], *, is_b
             click.echo(f"  {label:<6} {text}")
 
 
+def _load_reduced_run(folder: Path) -> Outcome | None:
+    outcome = load_stored_run_outcome(folder)
+    return outcome if outcome and outcome.spec.settings.get(needed_steps.SETTING.name) else None
+
+
 def _print_needed_steps(name: str, folder: Path) -> None:
     """Print the timeline of an anomaly, if its run was reduced to the faults that it needs."""
-    outcome = load_stored_run_outcome(folder)
-    if outcome is None or not outcome.spec.settings.get(needed_steps.SETTING.name):
-        click.echo("  steps  not reduced completely, so some faults may be unnecessary")
+    if (outcome := _load_reduced_run(folder)) is None:
         return
     for anomaly in [each for each in outcome.result.anomalies if each.name == name][:1]:
         for line in format_anomaly(msgspec.to_builtins(anomaly))[1:]:

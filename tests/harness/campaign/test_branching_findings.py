@@ -6,15 +6,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api.results import Blame, Verdict
-from chaos_harness.harness.api.schedule import Fault
+from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch
 from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
 from chaos_harness.harness.campaign.explore.journal import JobRecord, SearchJournal
+from chaos_harness.harness.campaign.explore.patterns import Pattern
 from chaos_harness.harness.campaign.explore.reduction import minimize
+from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.journal import hash_run_spec_and_chaos_version
 from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.cli.exploration import report_exploration
+from chaos_harness.harness.run.execute import execute_spec
 from tests.seeds import examples
 
 SPEC = Spec(workload="txn", nemesis="any")
@@ -100,3 +104,26 @@ def test_a_journal_determines_the_probabilities_of_its_runs(tmp_path, record):
     _, (spec,) = resume(tmp_path, [BY_BOTH], **record)
     probabilities = {name: value for name, value in spec.settings.items() if name.endswith(".probability")}
     assert probabilities == record.get("probabilities", {})
+
+
+@pytest.mark.parametrize("unrecovered", [False, True])
+def test_an_inconclusive_pattern_is_reported(unrecovered):
+    spec = msgspec.structs.replace(SPEC, schedule=Schedule())
+    valid = run_with_two_causes(spec)
+    unknown = msgspec.structs.replace(valid, verdict=Verdict.UNKNOWN, reason="no reads")
+    runs = [valid, unknown, msgspec.structs.replace(unknown, unrecovered=unrecovered)]
+    search = BranchingSearch(SPEC, Budget(), lambda _: runs.pop(0), observe=lambda _: not runs)
+    exploration = search.run(None, 1, [(Pattern(name, "INC-1"), spec) for name in "abc"])
+    assert exploration.inconclusive == ("no reads (pattern b)", None)
+    assert exploration.unrecovered == (("no reads (pattern c)", None) if unrecovered else None)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_reduced", [False, True])
+def test_an_unreduced_finding_is_marked_in_both_reports(tmp_path, capsys, is_reduced):
+    spec = Spec(workload="produce", time_limit_ms=1_000, settings={"explain.all.faults": is_reduced})
+    found = Finding("lost-write", 1, ""), str(execute_spec(spec, root=tmp_path).folder)
+    report_exploration(Exploration(strategy="branch", found=[found]), spec, False, tmp_path)
+    (page,) = tmp_path.glob("search-*.html")
+    for text in (capsys.readouterr().out, page.read_text()):
+        assert ("not reduced completely" in text) != is_reduced

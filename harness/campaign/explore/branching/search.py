@@ -101,8 +101,8 @@ class BranchingSearch:
             run = self._store_run(spec)
             exploration.count(patterns=[pattern.name])
             exploration.add_time(patterns=run.wall_seconds)
-            if run.unrecovered and exploration.unrecovered is None:
-                exploration.unrecovered = (run.reason or "", run.dir)
+            if self._is_first_inconclusive(run):
+                self._keep_inconclusive(spec, run, f"{run.reason} (pattern {pattern.name})", run.unrecovered)
             else:
                 self._keep_reduced_runs(spec, run)
             exploration.origins |= {folder or "": pattern for _, folder in exploration.found[known:]}
@@ -172,17 +172,22 @@ class BranchingSearch:
                 )
             if any(self._is_new(name, name in branch.server_anomalies) for name in branch.anomalies):
                 self._confirm_anomalies(spec, branch)
-            elif (branch.verdict == "unknown" and exploration.inconclusive is None) or (
-                branch.unrecovered and exploration.unrecovered is None
-            ):
+            elif self._is_first_inconclusive(branch):
                 inconclusive = _build_spec_of_branch(spec, branch)
                 run = self._store_run(inconclusive)
-                self._on_kept(inconclusive, run)
-                example = (run.reason or branch.reason, run.dir)
-                exploration.inconclusive = exploration.inconclusive or example
-                exploration.unrecovered = example if branch.unrecovered else exploration.unrecovered
+                self._keep_inconclusive(inconclusive, run, run.reason or branch.reason, branch.unrecovered)
         exploration.cpu_seconds = round(exploration.cpu_seconds + record.cpu_seconds, 2)
         exploration.extend_curve(self._budget, len(self._archive))
+
+    def _is_first_inconclusive(self, run: Branch | RunLine) -> bool:
+        example = self._exploration.unrecovered if run.unrecovered else self._exploration.inconclusive
+        return (run.unrecovered or run.verdict == "unknown") and example is None
+
+    def _keep_inconclusive(self, spec: Spec, run: RunLine, reason: str, unrecovered: bool) -> None:
+        self._on_kept(spec, run)
+        self._exploration.inconclusive = self._exploration.inconclusive or (reason, run.dir)
+        if unrecovered:
+            self._exploration.unrecovered = (reason, run.dir)
 
     def _is_new(self, name: str, blames_server: bool) -> bool:
         """Return True unless the anomaly is known. One that a setting explains must not hide a server's bug."""
@@ -257,6 +262,5 @@ class BranchingSearch:
 
 
 def _build_spec_of_branch(spec: Spec, branch: Branch) -> Spec:
-    return msgspec.structs.replace(
-        build_run_spec(Checkpoint(spec, 0, branch.faults)), time_limit_ms=branch.end_ms
-    )
+    whole = build_run_spec(Checkpoint(spec, 0, branch.faults))
+    return msgspec.structs.replace(whole, time_limit_ms=branch.end_ms)

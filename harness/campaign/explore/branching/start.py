@@ -50,21 +50,17 @@ def run_branching_search(
     """Run a `BranchingSearch`, and store the runs that it keeps under `root`. `on_stored` receives each."""
     with ProcessPool(1) as pool, open_job_executor(executor, cores) as (jobs, parallelism):
 
-        def store_run(found: Spec) -> RunLine:
-            ((_, run),) = pool.run([(None, found)], root, after, orderly=False)
-            return run
-
-        def try_run(candidate: Spec) -> RunLine:
-            ((_, run),) = pool.run([(None, candidate)], orderly=False)
+        def execute(candidate: Spec, root: Path | None = None, after: After | None = None) -> RunLine:
+            ((_, run),) = pool.run([(None, candidate)], root, after, orderly=False)
             return run
 
         search = BranchingSearch(
             spec,
             budget,
-            store_run,
+            lambda found: execute(found, root, after),
             journal=journal,
             observe=observe,
-            try_run=try_run if reduces else None,
+            try_run=execute if reduces else None,
             on_kept=on_stored,
         )
         return search.run(jobs, parallelism, patterns)
