@@ -133,11 +133,11 @@ class ProcessPool:
                         # On a terminal, start below the progress line.
                         sys.stderr.write("\n" * sys.stderr.isatty() + ENDING + "\n")
                     continue
-                for future in done:
-                    name = waiting.pop(future)
-                    run = self._wait_for_result(future)
-                    if run is not None:
-                        yield name, run
+                # Taking only the oldest result keeps a search on one core independent of timing.
+                future = next(each for each in waiting if each in done)
+                name = waiting.pop(future)
+                if (run := self._wait_for_result(future)) is not None:
+                    yield name, run
         finally:
             if waiting:
                 # The caller stopped reading results, because of an error or because it has enough.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from concurrent.futures import wait
 from pathlib import Path
 
 import msgspec
@@ -59,6 +60,22 @@ def test_the_search_is_the_same_on_one_core_and_grows() -> None:
     assert grown == sorted(set(grown))
     assert first.never == ["never"]
     assert not first.found
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("toy")
+def test_a_slow_parent_does_not_change_the_order_of_runs(monkeypatch):
+    monkeypatch.setattr(f"{ProcessPool.__module__}.wait", lambda futures, return_when: wait(futures))
+    events = []
+
+    def ask():
+        for seed in range(4):
+            events.append(f"ask {seed}")
+            yield seed, Spec(system="toy-bag", workload="bag", time_limit_ms=500, seed=seed)
+
+    for seed, _ in ProcessPool(1, of_command=True).run(ask()):
+        events.append(f"get {seed}")
+    assert events == ["ask 0", "ask 1", "get 0", "ask 2", "get 1", "ask 3", "get 2", "get 3"]
 
 
 @pytest.mark.long
