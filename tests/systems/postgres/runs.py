@@ -18,5 +18,11 @@ def run(folder: Path, *arguments: str) -> tuple[int, str, dict[str, Any]]:
     return code, output, json.loads(files[-1].read_text()) if files else {}
 
 
+def scheduled(folder: Path, faults: list[dict[str, Any]]) -> tuple[str, str]:
+    path = folder / "faults.json"
+    path.write_text(json.dumps({"version": 1, "faults": faults}))
+    return "--schedule", str(path)
+
+
 def found(results: dict[str, Any]) -> set[str]:
     return {anomaly["name"] for result in results["results"] for anomaly in result["anomalies"]}

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.systems.postgres.runs import chaos, found, run
+from tests.systems.postgres.runs import chaos, found, run, scheduled
 
 pytestmark = pytest.mark.real
 
@@ -59,7 +59,12 @@ def test_serializable_is_valid_under_faults(open_folder: Path, nemesis: str) -> 
 def test_a_kill_loses_what_did_not_wait_for_the_disk(
     open_folder: Path, synchronous_commit: str, code: int
 ) -> None:
-    words = ("--workload", "append", "--nemesis", "kill", "--time-limit", "8", "--seed", "1")
+    # A kill just after the WAL writer has flushed loses nothing, so one kill is not enough.
+    kills = [
+        {"at_ms": at_ms, "kind": "kill", "selector": "all", "duration_ms": 200}
+        for at_ms in range(1_000, 15_000, 3_000)
+    ]
+    words = ("--workload", "append", *scheduled(open_folder, kills), "--time-limit", "15")
     ended, output, results = run(open_folder, *words, "--set", f"synchronous_commit={synchronous_commit}")
     assert ended == code, output
     assert "lost-write" in found(results) if code else not found(results)

@@ -12,7 +12,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.plan import resolve_plan
-from tests.systems.postgres.runs import found, run
+from tests.systems.postgres.runs import found, run, scheduled
 
 STANDBY = ("--set", "standby=streaming")
 WAITS = ("--set", "synchronous_standby_names=any")
@@ -49,12 +49,6 @@ CUT_FROM_STANDBY = [
         "params": PEERS,
     }
 ]
-
-
-def scheduled(folder: Path, faults: list[dict[str, Any]]) -> tuple[str, str]:
-    path = folder / "faults.json"
-    path.write_text(json.dumps({"version": 1, "faults": faults}))
-    return "--schedule", str(path)
 
 
 @pytest.mark.real
