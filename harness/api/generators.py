@@ -79,6 +79,11 @@ class Draining(Protocol):
         ...
 
 
+def get_shrunk_ms(generators: Iterable[Generator]) -> float:
+    """Return when the backlog of any of the generators last shrank, or 0 if none has."""
+    return max((each.shrunk_ms for each in generators if isinstance(each, Draining)), default=0.0)
+
+
 class Stateless:
     """Mixin for generators that ignore the outcomes of operations."""
 
@@ -286,6 +291,10 @@ class BySlot:
     def __init__(self, generators: Mapping[int, Generator]) -> None:
         self._generators = dict(generators)
 
+    @property
+    def shrunk_ms(self) -> float:
+        return get_shrunk_ms(self._generators.values())
+
     def next(self, context: Context) -> Invocation | Wait | None:
         own = self._generators.get(context.slot)
         return None if own is None else own.next(context)
@@ -310,6 +319,10 @@ class Phases:
         self._idle: set[int] = set()
         self._poll_ms = poll_ms
         self._over = asyncio.Event()
+
+    @property
+    def shrunk_ms(self) -> float:
+        return get_shrunk_ms(self._phases)
 
     def next(self, context: Context) -> Invocation | Wait | None:
         while self._current < len(self._phases):

@@ -25,7 +25,7 @@ from ...harness.api.capabilities import Consumer, DefiniteFailure, Log, Record, 
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat, Stateless, Wait
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
-from .operations.draining import WriteUntilSuccess
+from .operations.draining import BacklogDrain, WriteUntilSuccess
 from .operations.log_client import LogClient
 from .operations.records import (
     PROGRAMMING_ERRORS,
@@ -104,23 +104,18 @@ class _Enqueues(Stateless):
         return Invocation(f="enqueue", value=f"{context.process}:{number}", extra={"partition": partition})
 
 
-class _DequeueUntilEmpty:
-    """A generator that dequeues elements at the end of a run, until a periodic check finds the queue empty
-    or `limit_ms` has passed.
-    """
+class _DequeueUntilEmpty(BacklogDrain):
+    """A generator that dequeues elements at the end of a run, until a periodic check finds none left."""
 
     ASK_EVERY_MS = 500.0
 
     def __init__(self, *, limit_ms: float) -> None:
-        self._limit_ms = limit_ms
-        self._started_ms: float | None = None
+        super().__init__(limit_ms)
         self._ask_from_ms = 0.0
         self._empty = False
 
     def next(self, context: Context) -> Invocation | Wait | None:
-        if self._started_ms is None:
-            self._started_ms = context.now_ms
-        if self._empty or context.now_ms - self._started_ms > self._limit_ms:
+        if self._is_stuck(context.now_ms) or self._empty:
             return None
         if context.now_ms < self._ask_from_ms:
             return Invocation(f="dequeue")
@@ -128,6 +123,8 @@ class _DequeueUntilEmpty:
         return Invocation(f="drain", value=[])
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
+        if invocation.f == "dequeue" and completion.type == "ok" and completion.value is not None:
+            self._mark_read([(completion.extra["partition"], completion.extra["offset"])], context.now_ms)
         self._empty = self._empty or (invocation.f == "drain" and completion.type == "ok")
 
 

@@ -29,7 +29,7 @@ import msgspec
 
 from ...harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ...harness.api.errors import UserError
-from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
+from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Scope, Setting
@@ -221,6 +221,10 @@ class SinkOperations:
     def __init__(self, transfers: Transfers | Drain) -> None:
         self._transfers = transfers
 
+    @property
+    def shrunk_ms(self) -> float:
+        return get_shrunk_ms([self._transfers])
+
     def next(self, context: Context) -> Invocation | Wait | None:
         answer = self._transfers.next(context)
         if not isinstance(answer, Invocation):
@@ -233,7 +237,8 @@ class SinkOperations:
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         if invocation.f == "sink":
             asked = msgspec.structs.replace(invocation, f="transfer")
-            self._transfers.completed(context, asked, completion)
+            transferred = msgspec.structs.replace(completion, value={"inputs": completion.value})
+            self._transfers.completed(context, asked, transferred)
 
 
 class _Crash(Exception):

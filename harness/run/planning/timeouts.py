@@ -50,7 +50,8 @@ SETTINGS: tuple[Setting, ...] = (
     harness(
         "final.timeout.ms",
         120_000,
-        "Timeout for the final reads, and for each repetition at a replica",
+        "Timeout for the final reads, and for each repetition at a replica. "
+        "It starts again while a backlog shrinks",
         minimum=1,
     ),
     stalls.TIMEOUT,

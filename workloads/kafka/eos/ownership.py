@@ -16,6 +16,7 @@ import msgspec
 
 from ....harness.api.generators import Context, Wait
 from ....harness.api.workload import Completion, Invocation
+from ..operations.draining import BacklogDrain
 from .pipeline import STEPS
 
 IDLE_MS = 50.0
@@ -116,25 +117,23 @@ class Transfers:
         _release_ended_pipeline(self._ownership, context, invocation, completion)
 
 
-class Drain:
+class Drain(BacklogDrain):
     """A generator for the end of a run. It runs pipeline transactions without planned aborts, crashes or
-    stalls, until all input has been read or `limit_ms` has passed.
+    stalls, until all input has been read.
 
     A finished pipeline keeps polling, because with `subscribe` a rebalance may give it more partitions.
     """
 
     def __init__(self, ownership: Ownership, partitions: Sequence[str], *, limit_ms: float) -> None:
+        super().__init__(limit_ms)
         self._ownership = ownership
         self._partitions = frozenset(partitions)
         self._drained: dict[int, frozenset[str]] = {}
-        self._limit_ms = limit_ms
-        self._started_ms: float | None = None
 
     def next(self, context: Context) -> Invocation | Wait | None:
         if self._started_ms is None:
-            self._started_ms = context.now_ms
             self._ownership.release_unowned()
-        if self._are_all_partitions_drained() or context.now_ms - self._started_ms > self._limit_ms:
+        if self._is_stuck(context.now_ms) or self._are_all_partitions_drained():
             return None
         pipeline = self._ownership.get_or_claim_pipeline_for_worker(context.slot, context.now_ms)
         if pipeline is None:
@@ -148,6 +147,8 @@ class Drain:
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         if invocation.f != "transfer":
             return
+        if completion.type == "ok":
+            self._mark_read(completion.value["inputs"], context.now_ms)
         if completion.type == "ok" and completion.extra.get("remaining") == 0:
             self._drained[int(invocation.key)] = frozenset(completion.extra["assigned"])
         else:

@@ -11,6 +11,7 @@ import msgspec
 
 from ....harness.api.generators import Context, Stateless, Wait
 from ....harness.api.workload import Completion, Invocation
+from ..operations.draining import BacklogDrain
 from .member import STEPS
 
 TURN_TIMEOUT_MS = 15_000
@@ -93,23 +94,20 @@ class Turns:
             self._back_ms[context.slot] = back_ms
 
 
-class DrainGroup:
+class DrainGroup(BacklogDrain):
     """A generator for the end of a run. It makes the group's members consume until every partition has
-    been read to its end, or until `limit_ms` has passed.
+    been read to its end.
 
     Idle members keep polling, because a rebalance may still give them partitions.
     """
 
     def __init__(self, partitions: Sequence[str], *, limit_ms: float) -> None:
+        super().__init__(limit_ms)
         self._left = set(partitions)
-        self._limit_ms = limit_ms
-        self._started_ms: float | None = None
         self._ready_ms: dict[int, float] = {}
 
     def next(self, context: Context) -> Invocation | Wait | None:
-        if self._started_ms is None:
-            self._started_ms = context.now_ms
-        if not self._left or context.now_ms - self._started_ms > self._limit_ms:
+        if self._is_stuck(context.now_ms) or not self._left:
             return None
         ready_ms = self._ready_ms.get(context.slot, 0.0)
         if context.now_ms < ready_ms:
@@ -118,6 +116,7 @@ class DrainGroup:
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         if completion.type == "ok":
+            self._mark_read(completion.value, context.now_ms)
             self._left -= {partition for partition, _ in completion.extra.get("position", ())}
         else:
             self._ready_ms[context.slot] = context.now_ms + RETRY_MS
