@@ -32,6 +32,11 @@ MAX_WAIT_MS = 20_000
 TRIGGER_WAIT_MS = 2_000
 FAULTS = ("kill-at-file", "power-at-file", "disk-error", "kill-at-file", "disk-error", "disk-full")
 """The fault of each recording, in turn."""
+CACHED_FSYNC = {"operation": "fsync", "evict": "later"}
+"""The first disk error of each turn, after which the store recovers from pages that are only in the cache.
+
+Only a power loss can show what this costs, so the error runs do not cover it.
+"""
 PLAIN_WRITES = frozenset({"write", "put", "add", "append", "send", "txn"})
 """The operations that succeed whatever the store holds."""
 PROBE_CHOICES = 5
@@ -52,9 +57,13 @@ def plan_recording(spec: Spec, number: int) -> Spec:
     """
     rng = random.Random(f"{spec.seed}:recording")
     writes = rng.choice(WRITES[: 2 + number])
-    fault = _draw_fault(choose_fault_kind(spec, number), writes, rng)
+    kind = choose_fault_kind(spec, number)
+    fault = _draw_fault(kind, writes, rng)
+    earlier_errors = sum(choose_fault_kind(spec, each) == kind for each in range(number))
+    if kind == "disk-error" and earlier_errors % FAULTS.count(kind) == 0:
+        fault = msgspec.structs.replace(fault, params=fault.params | CACHED_FSYNC)
     # A store may reject all writes after a full disk, until it is restarted before the final reads.
-    timeout_ms = TRIGGER_WAIT_MS if fault.kind == "disk-full" else MAX_WAIT_MS
+    timeout_ms = TRIGGER_WAIT_MS if kind == "disk-full" else MAX_WAIT_MS
     last = build_pause(400, wait_for_writes(WRITES_AFTER, timeout_ms))
     return build_run(spec, [*_draw_maintenance(spec, rng), fault, last], 500)
 
