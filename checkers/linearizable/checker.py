@@ -215,6 +215,10 @@ class LinearizableChecker(Checker):
     def list_field_meanings(self, context: CheckContext) -> Collection[str]:
         return MEANINGS_BY_MODEL.get(_get_model_name(context), ())
 
+    def takes_read_arguments(self, context: CheckContext) -> bool:
+        model = _get_model_name(context)
+        return model == "log" or model not in MODELS
+
     def suggest_alternative(self, name: str, context: CheckContext) -> str | None:
         needed = {LOCK_VALUE.name: "acquire", CAS_RESULT.name: "cas"}.get(name)
         model = _get_model_name(context)

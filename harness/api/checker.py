@@ -135,6 +135,10 @@ class Checker(ABC):
         """Return the attributes of `CheckContext.details` that this checker checks."""
         return ()
 
+    def takes_read_arguments(self, context: CheckContext) -> bool:
+        """Return True if a read can have an argument besides its key, such as an offset."""
+        return False
+
     def drop_real_time(self, context: CheckContext) -> tuple[CheckContext, str | None] | None:
         """Adapt the check to a history that has no real-time order between processes. Return the adjusted
         context and a note on what is no longer checked, or None if this checker needs real time.

@@ -170,13 +170,15 @@ class HistorySource:
         tie_break: TieBreak | None = None,
         *,
         has_initial_value: bool = False,
+        has_read_arguments: bool = False,
         validate: bool = True,
     ) -> Reading:
         """Convert the records to a history. Field meanings that the `stated` mapping omits are inferred
         from the records. Raise `UserError` if the records do not form a valid history.
 
         `validate` also rejects events that are well-formed but would be misread by the checkers. Unless the
-        user gave an initial value, an empty string that no operation wrote is read as null.
+        user gave an initial value, an empty string that no operation wrote is read as null. Without
+        `has_read_arguments`, the value in the request of a read is taken for the unused field of a write.
         """
         if not self.records.found:
             if self.name:
@@ -191,7 +193,12 @@ class HistorySource:
                 raise UserError(questions[0].message)
             inferred = find_inferred_part_of_mapping(mapping, stated)
             unused = list_unused_field_paths(catalog, mapping)
-            history, tie_breaks = source._build_history(mapping, tie_break or TieBreak(), has_initial_value)
+            history, tie_breaks = source._build_history(
+                mapping,
+                tie_break or TieBreak(),
+                has_initial_value=has_initial_value,
+                has_read_arguments=has_read_arguments,
+            )
             sources = {op.index: op.extra.pop(SOURCE).record for op in history.ops if SOURCE in op.extra}
             alternatives = _list_alternatives(catalog, stated, mapping, unused, history)
             if validate or mapping.keys:
@@ -232,7 +239,7 @@ class HistorySource:
         history = History(())
         if not questions:
             with contextlib.suppress(UserError):
-                history, _ = source._build_history(mapping, TieBreak(), False)
+                history, _ = source._build_history(mapping, TieBreak())
         alternatives = _list_alternatives(catalog, stated, mapping, unused, history)
         _unify_keys(history, mapping, alternatives)
         if leaves_layout_open(questions):
@@ -272,7 +279,12 @@ class HistorySource:
         return source, stated, given.copy_with_overrides(HistoryMapping(format=self.format))
 
     def _build_history(
-        self, mapping: HistoryMapping, tie_break: TieBreak, has_initial_value: bool
+        self,
+        mapping: HistoryMapping,
+        tie_break: TieBreak,
+        *,
+        has_initial_value: bool = False,
+        has_read_arguments: bool = False,
     ) -> tuple[History, list[TieBreak]]:
         found, warnings, word, _ = self.records
         paths = [
@@ -284,7 +296,12 @@ class HistorySource:
         if mapping.format != "edn" and any(DecimalText in map(type, record.values()) for _, record in found):
             found = convert_decimals(found, mapping)
         events, tie_breaks = to_standard_events(
-            found, mapping, word, tie_break, empty_is_null=not has_initial_value
+            found,
+            mapping,
+            word,
+            tie_break,
+            empty_is_null=not has_initial_value,
+            has_read_arguments=has_read_arguments,
         )
         history = build_imported_history(
             events, warnings, trusted=_is_mapping_for_jepsen_file(mapping), word=word, order=mapping.order

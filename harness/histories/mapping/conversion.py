@@ -57,13 +57,20 @@ class Source(msgspec.Struct, frozen=True):
 
 
 def to_standard_events(
-    found: Sequence[Found], mapping: HistoryMapping, word: str, tie_break: TieBreak, *, empty_is_null: bool
+    found: Sequence[Found],
+    mapping: HistoryMapping,
+    word: str,
+    tie_break: TieBreak,
+    *,
+    empty_is_null: bool,
+    has_read_arguments: bool,
 ) -> tuple[Sequence[Found], list[TieBreak]]:
     """Convert the records of a history file to events with the standard fields. Also return the
     alternative ways to order events that have equal timestamps.
 
     `word` is the unit of the record numbers in messages. With `empty_is_null`, an empty string that an
-    operation returned and none wrote is Go's zero value, and becomes null.
+    operation returned and none wrote is Go's zero value, and becomes null. With `has_read_arguments`, a
+    read's request may have an argument in the field that holds the value of a write.
     """
     if mapping.order == "reversed":
         found = found[::-1]
@@ -76,6 +83,8 @@ def to_standard_events(
     if any(map(mapping.fields.get, transactions.ROLES)):
         found, mapping = _assemble_transactions(found, mapping, word)
     converter = _Converter(mapping, word, _list_companion_fields(found, mapping))
+    if has_read_arguments:
+        converter.keep_read_arguments(found)
     if mapping.layout == "events":
         events = [*converter.convert_records_to_events(found)]
         return (
@@ -209,6 +218,16 @@ class _Converter:
             for p in self.paths["argument"]
             if p in self.shared or get_normalized_field_name(p) in vocabulary.VALUE_NAMES
         }
+
+    def keep_read_arguments(self, found: Sequence[Found]) -> None:
+        """Stop skipping the fields of requests in which some read has more than a zero value."""
+        reads = [
+            record
+            for _, record in found
+            if str(self.mapping.rename(self.select["operation"](record))).lower() in vocabulary.QUERIES
+        ]
+        own = self.values.difference(self.shared)
+        self.values -= {path for path in own if any(map(first_present_getter([path]), reads))}
 
     def convert_records_to_events(self, found: Sequence[Found]) -> Iterator[Found]:
         invocations: dict[str, Record] = {}

@@ -7,6 +7,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -59,6 +60,8 @@ _CHECKERS_BY_MODEL: Final = {
 
 A test compares this with their `models`.
 """
+_Read = Callable[..., Reading]
+"""`HistorySource.read`, with what the checkers expect of the history."""
 _Check = Callable[[Reading], CheckedHistory]
 
 
@@ -91,18 +94,22 @@ def check_history(
         return checked
     else:
         source = HistorySource.from_file(_find_file(given), mapping)
-    has_initial = is_initial_value_configured(context)
-    first = source.read(mapping, has_initial_value=has_initial)
+    name = source.name
+    read = partial(
+        source.read,
+        has_initial_value=is_initial_value_configured(context),
+        has_read_arguments=any(checker.takes_read_arguments(context) for checker in request.load_checkers()),
+    )
+    first = read(mapping)
     if not first.alternatives and not first.tie_breaks:
-        name = source.name
-        del source  # frees the records
+        del source, read  # frees the records
         return request.check_whole(first, name)
-    checked = _check_alternatives(source, mapping, first, request.check, has_initial)
+    checked = _check_alternatives(read, mapping, first, request.check, name)
 
     def check_again(other: _Request) -> CheckedHistory:
-        return _check_tie_orders(source, mapping, first, other.check, has_initial)
+        return _check_tie_orders(read, mapping, first, other.check)
 
-    return request.account_for_fields(first, checked, check_again, source.name)
+    return request.account_for_fields(first, checked, check_again, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +205,7 @@ def _check_with_fast_loader(path: Path, mapping: HistoryMapping, request: _Reque
 
 
 def _check_alternatives(
-    source: HistorySource, mapping: HistoryMapping, first: Reading, check: _Check, has_initial: bool
+    read: _Read, mapping: HistoryMapping, first: Reading, check: _Check, name: str
 ) -> CheckedHistory:
     """Check the proposed reading. Raise `UserError` if another plausible one has the opposite verdict."""
 
@@ -206,13 +213,12 @@ def _check_alternatives(
         """Return the result of the other reading, or None if the history cannot be read that way."""
         changed = mapping.copy_with_overrides(alternative.other)
         try:
-            read = source.read(changed, has_initial_value=has_initial)
-            return _check_tie_orders(source, changed, read, check, has_initial).result
+            return _check_tie_orders(read, changed, read(changed), check).result
         except UserError:
             return None
 
     try:
-        checked = _check_tie_orders(source, mapping, first, check, has_initial)
+        checked = _check_tie_orders(read, mapping, first, check)
     except UserError as error:
         ways = [
             f"{one.question}: if so, pass {one.other.format_as_command_line()}"
@@ -230,7 +236,7 @@ def _check_alternatives(
         result = check_other(alternative)
         other = result.verdict if result else None
         if alternative.is_implausible and verdict is Verdict.INVALID:
-            raise _ambiguity_error(source.name, alternative, verdict, other)
+            raise _ambiguity_error(name, alternative, verdict, other)
         if (
             result
             and alternative.is_likelier
@@ -250,7 +256,7 @@ def _check_alternatives(
         if {other, verdict} != {Verdict.VALID, Verdict.INVALID}:
             continue
         if not alternative.is_remark:
-            raise _ambiguity_error(source.name, alternative, verdict, other)
+            raise _ambiguity_error(name, alternative, verdict, other)
         note = (
             f"{alternative.question}: with {alternative.other.format_as_command_line()}, "
             f"the history is {other}"
@@ -282,15 +288,13 @@ def _add_assumption(checked: CheckedHistory, note: str) -> CheckedHistory:
     return checked._replace(report=msgspec.structs.replace(checked.report, assumptions=assumptions))
 
 
-def _check_tie_orders(
-    source: HistorySource, mapping: HistoryMapping, first: Reading, check: _Check, has_initial: bool
-) -> CheckedHistory:
+def _check_tie_orders(read: _Read, mapping: HistoryMapping, first: Reading, check: _Check) -> CheckedHistory:
     """Check an imported history. If it is invalid, check it again with other orders of the events that
     have equal timestamps, so that an arbitrary order does not cause the verdict.
     """
 
     def check_with_tie_break(tie_break: TieBreak) -> CheckedHistory:
-        return check(source.read(mapping, tie_break, has_initial_value=has_initial))
+        return check(read(mapping, tie_break))
 
     checked = check(first)
     if checked.result.verdict is not Verdict.INVALID or not first.tie_breaks:
