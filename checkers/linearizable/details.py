@@ -142,9 +142,9 @@ def _step(model: Model, state: _State, call: Call) -> Any:
         return ILLEGAL
     if detail.count is not UNSET and detail.count != _count_changes(model, before, after):
         return ILLEGAL
-    version = _observe(state.version, detail.condition)
-    if version is None:
+    if detail.condition is not UNSET and not state.version.allows(detail.condition):
         return ILLEGAL
+    version = state.version if detail.condition is UNSET else _Version(known=detail.condition)
     # Stores disagree about the version of a missing key, and may start again when it is created.
     is_write = call.f not in model.observers
     is_delete = is_write and _is_absent(model, after)
@@ -152,8 +152,8 @@ def _step(model: Model, state: _State, call: Call) -> Any:
         version = _Version()
     elif is_write:
         version = version.advance(must_differ=after != before and not is_delete)
-    version = _observe(version, detail.version)
-    return ILLEGAL if version is None else _State(after, _Version() if is_delete else version)
+    observed = _observe(version, detail.version)
+    return ILLEGAL if observed is None else _State(after, _Version() if is_delete else observed)
 
 
 def _reject(model: Model, state: _State, detail: Detail, after: Any) -> Any:

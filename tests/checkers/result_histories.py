@@ -25,7 +25,10 @@ class Call:
     request: dict[str, Any] = field(default_factory=dict)
     response: dict[str, Any] = field(default_factory=dict)
     impossible: dict[str, Any] = field(default_factory=dict)
-    """An impossible value for `result`, for `argument`, or for a field of the request or the response."""
+    """An impossible value for `f`, `argument`, `result`, or a field of the request or the response.
+
+    A suffix, as in `result:empty`, distinguishes several alternatives for one of them.
+    """
 
     @property
     def client(self) -> int:
@@ -50,10 +53,18 @@ def generate_store(rng: Random, *, functions: tuple[str, ...]) -> Iterator[Call]
         elif f == "delete":
             call.result = int(values.pop(key, None) is not None)
             call.impossible = {"result": 1 - call.result}
+        elif f == "cas" and version > 1 and old and rng.random() < 0.3:
+            call.argument = [old, new]
+            call.request = {"if_version": version - 1}
+            call.result = False
+            call.impossible = {"if_version": version}
         elif f == "cas" and (old is None or rng.random() < 0.4):
             call.argument = ["other", new]
             call.result = False
             call.impossible = {"result": True} | ({"argument": [old, new]} if old else {})
+            if old:
+                call.response = {"version": version}
+                call.impossible["version"] = NEVER
         else:
             values[key] = f"{old or ''}{new}" if f == "append" else new
             versions[key] += 1
@@ -101,9 +112,17 @@ def generate_set(rng: Random, *, has_flags: bool) -> Iterator[Call]:
 
 
 def generate_container(
-    rng: Random, *, insert: str, takes: dict[str, Callable[[list[int]], int]]
+    rng: Random,
+    *,
+    insert: str,
+    takes: dict[str, Callable[[list[int]], int]],
+    is_ordered: bool = True,
+    has_model: bool = True,
 ) -> Iterator[Call]:
-    """Yield the calls of a queue or a stack. `takes` selects what each other operation returns."""
+    """Yield the calls of a queue or a stack. `takes` selects what each other operation returns.
+
+    Without a model, a queue may return its elements in any order, and seem empty for a while.
+    """
     elements: list[int] = []
     for element in rng.sample(range(100, 999), LENGTH):
         f = rng.choice([insert, *takes])
@@ -112,33 +131,43 @@ def generate_container(
             yield Call(insert, element)
             continue
         taken = takes[f](elements)
+        impossible = {"result": NEVER, "result:empty": None}
+        if is_ordered and len(elements) > 1:
+            impossible["result:order"] = rng.choice([other for other in elements if other != taken])
         if f != "peek":
             elements.remove(taken)
-        yield Call(f, None, taken, impossible={"result": NEVER})
+        yield Call(f, None, taken, impossible=impossible if has_model else {"result": NEVER})
     if "dequeue" in takes:
         yield from (Call("dequeue", None, element) for element in [*elements, None])
 
 
-def generate_lock(rng: Random, *, has_tokens: bool, has_reads: bool = False) -> Iterator[Call]:
+def generate_lock(
+    rng: Random, *, has_tokens: bool, has_reads: bool = False, has_holder: bool = False
+) -> Iterator[Call]:
     for number in range(10, 10 + LENGTH // 2):
         if has_tokens:
             yield Call("acquire", "me", number, impossible={"result": 1} if number > 10 else {})
         else:
-            yield Call("acquire", "me", True, impossible={"result": False})
+            yield Call("acquire", "me", True, impossible={"result": False, "f": "release"})
             yield Call("acquire", "you", False, impossible={"result": True})
         if has_reads and rng.random() < 0.5:
             yield Call("read", None, "me", impossible={"result": "never"})
-        yield Call("release", "me")
+        result = None if has_tokens else True
+        yield Call("release", "me", result, impossible={"argument": "you"} if has_holder else {})
 
 
 def generate_log(rng: Random) -> Iterator[Call]:
     entries: list[str] = []
     for number in range(LENGTH):
-        if len(entries) > 1 and rng.random() < 0.3:
+        if number > 2 and rng.random() < 0.3:
+            offset = rng.randrange(len(entries))
             yield Call("read", None, [*entries], impossible={"result": entries[::-1]})
-        else:
-            yield Call("append", f"v{number}", len(entries), impossible={"result": 0} if entries else {})
-            entries.append(f"v{number}")
+            yield Call("read", offset, entries[offset], impossible={"result:one": "never"})
+            continue
+        # The first offset that a client learns must leave room for the earlier entries.
+        impossible = {"result:first": 0} if number == 1 else {"result": NEVER} if number else {}
+        yield Call("append", f"v{number}", len(entries) if number else None, impossible=impossible)
+        entries.append(f"v{number}")
 
 
 def generate_transactions(rng: Random, *, write: str) -> Iterator[Call]:
@@ -198,7 +227,7 @@ MODELS: dict[str, Callable[[Random], Iterator[Call]]] = {
     "set": partial(generate_set, has_flags=True),
     "queue": _FIFO,
     "fifo-queue": _FIFO,
-    "unordered-queue": partial(generate_container, insert="enqueue", takes={"dequeue": max}),
+    "unordered-queue": partial(_FIFO, takes={"dequeue": max}, is_ordered=False),
     "stack": partial(
         generate_container, insert="push", takes=dict.fromkeys(("pop", "peek"), lambda elements: elements[-1])
     ),
@@ -206,8 +235,8 @@ MODELS: dict[str, Callable[[Random], Iterator[Call]]] = {
         generate_container, insert="insert", takes={"delete-min": min, "delete-max": max, "peek": min}
     ),
     "mutex": partial(generate_lock, has_tokens=False),
-    "lock": partial(generate_lock, has_tokens=False),
-    "lease": partial(generate_lock, has_tokens=True, has_reads=True),
+    "lock": partial(generate_lock, has_tokens=False, has_holder=True),
+    "lease": partial(generate_lock, has_tokens=True, has_reads=True, has_holder=True),
     "log": generate_log,
     "list-append": partial(generate_transactions, write="append"),
     "rw-register": partial(generate_transactions, write="w"),
@@ -219,7 +248,7 @@ CHECKERS: dict[str, Callable[[Random], Iterator[Call]]] = {
     **dict.fromkeys(("set", "set-full", "lost-update"), partial(generate_set, has_flags=False)),
     **dict.fromkeys(("sessions", "causal", "deletes"), generate_reads_and_writes),
     "counter": generate_counter,
-    "total-queue": _FIFO,
+    "total-queue": partial(_FIFO, has_model=False),
     "lock": partial(generate_lock, has_tokens=True),
 }
 

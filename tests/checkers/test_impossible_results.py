@@ -9,9 +9,11 @@ from random import Random
 
 import msgspec
 import pytest
+from model_mutants import Rule, list_rules, remove_rule
 from result_histories import CHECKERS, FORMATS, MODELS, Call
 
 import chaos_harness
+from chaos_harness.checkers.linearizable import key_checker, models
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.checker import CUSTOM_MODEL
 from chaos_harness.harness.api.errors import UserError
@@ -21,6 +23,10 @@ from chaos_harness.harness.run.checking import unchecked_fields, verdict
 
 SUBJECTS = {f"model {name}": generate for name, generate in MODELS.items()}
 SUBJECTS |= {f"checker {name}": generate for name, generate in CHECKERS.items()}
+STEPPED = [f"model {name}" for name in models.MODELS]
+"""The subjects that have a step function, for which a result is impossible whatever follows it."""
+REPEATED_RULE = "details._step: after is ILLEGAL"
+"""The check without details runs first and has the same rule, which is removed there."""
 
 
 def classify(calls: list[Call], subject: str, format: str, path: Path) -> str:
@@ -39,18 +45,35 @@ def classify(calls: list[Call], subject: str, format: str, path: Path) -> str:
     return str(result.verdict)
 
 
-def iter_damaged(calls: list[Call], rng: Random) -> Iterator[tuple[str, list[Call]]]:
-    """For each result of each kind of operation, yield a copy in which it is impossible once."""
+def iter_damaged(calls: list[Call], rng: Random, *, may_end: bool) -> Iterator[tuple[str, list[Call]]]:
+    """For each result of each kind of operation, yield a copy in which it is impossible once.
+
+    With `may_end`, a second copy ends with that result, so that no later operation gives it away.
+    """
     places: dict[tuple[str, str, bool], list[int]] = {}
     for place, call in enumerate(calls):
         for part in call.impossible:
             places.setdefault((call.f, part, call.result is False), []).append(place)
     for (f, part, _), candidates in places.items():
-        damaged = copy.deepcopy(calls)
-        call = damaged[rng.choice(candidates)]
-        owner = next(one for one in (call.request, call.response, vars(call)) if part in one)
-        owner[part] = call.impossible[part]
-        yield f"{f}/{part}", damaged
+        yield f"{f}/{part}", damage(calls, rng.choice(candidates), part)
+        if may_end:
+            yield f"{f}/{part} at the end", damage(calls[: candidates[-1] + 1], candidates[-1], part)
+
+
+def damage(calls: list[Call], place: int, part: str) -> list[Call]:
+    damaged = copy.deepcopy(calls)
+    call = damaged[place]
+    name = part.partition(":")[0]
+    owner = next(one for one in (call.request, call.response, vars(call)) if name in one)
+    owner[name] = call.impossible[part]
+    return damaged
+
+
+def iter_unnoticed(calls: list[Call], subject: str, format: str, rng: Random, path: Path) -> Iterator[str]:
+    """Yield the results whose damage leaves the history plainly valid."""
+    for name, damaged in iter_damaged(calls, rng, may_end=subject in STEPPED):
+        if classify(damaged, subject, format, path) == "valid":
+            yield name
 
 
 def list_misses(subject: str, format: str, seed: int, path: Path) -> list[str]:
@@ -58,9 +81,7 @@ def list_misses(subject: str, format: str, seed: int, path: Path) -> list[str]:
     rng = Random(seed)
     calls = [*SUBJECTS[subject](rng)]
     assert classify(calls, subject, format, path) == "valid"
-    misses = [
-        name for name, bad in iter_damaged(calls, rng) if classify(bad, subject, format, path) == "valid"
-    ]
+    misses = [*iter_unnoticed(calls, subject, format, rng, path)]
     for f in dict.fromkeys(call.f for call in calls):
         for side in ("request", "response", "result"):
             extended = copy.deepcopy(calls)
@@ -89,8 +110,8 @@ def list_misses(subject: str, format: str, seed: int, path: Path) -> list[str]:
 
 
 def test_every_model_has_a_generator() -> None:
-    models = {model for _, checker in registry.load_available("checkers") for model in checker.models}
-    assert models - {CUSTOM_MODEL} == MODELS.keys()
+    names = {model for _, checker in registry.load_available("checkers") for model in checker.models}
+    assert names - {CUSTOM_MODEL} == MODELS.keys()
 
 
 def list_cases() -> Iterator[object]:
@@ -106,6 +127,42 @@ def list_cases() -> Iterator[object]:
 @pytest.mark.parametrize(("subject", "format", "seed"), [*list_cases()])
 def test_no_impossible_result_is_plainly_valid(subject: str, format: str, seed: int, tmp_path: Path) -> None:
     assert list_misses(subject, format, seed, tmp_path / "history") == []
+
+
+@pytest.fixture
+def without_fast_paths(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave every verdict to the step functions, whose rules the fast paths repeat."""
+    monkeypatch.setattr(key_checker.KeyChecker, "_check_specialized", lambda *_: None)
+    monkeypatch.setattr(key_checker, "search_appends", lambda *_: None)
+
+
+def find_wrong_verdict(subjects: list[str], path: Path) -> str | None:
+    """Return the first correct history that is not valid, or the first damage that is not noticed."""
+    for subject in subjects:
+        rng = Random(0)
+        calls = [*SUBJECTS[subject](rng)]
+        if classify(calls, subject, "json", path) != "valid":
+            return subject
+        for name in iter_unnoticed(calls, subject, "json", rng, path):
+            return f"{subject}: {name}"
+    return None
+
+
+@pytest.mark.campaign
+@pytest.mark.usefixtures("without_fast_paths")
+def test_the_property_holds_without_fast_paths(tmp_path: Path) -> None:
+    assert find_wrong_verdict(STEPPED, tmp_path / "history") is None
+
+
+@pytest.mark.campaign
+@pytest.mark.usefixtures("without_fast_paths")
+@pytest.mark.parametrize("rule", [rule for rule in list_rules() if str(rule) != REPEATED_RULE], ids=str)
+def test_the_property_fails_without_a_rule_of_a_model(
+    rule: Rule, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    remove_rule(rule, monkeypatch)
+    likely_first = sorted(STEPPED, key=lambda subject: subject.split()[1] not in str(rule).replace("_", "-"))
+    assert find_wrong_verdict(likely_first, tmp_path / "history")
 
 
 @pytest.mark.campaign
