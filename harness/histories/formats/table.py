@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import re
+import unicodedata
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -30,6 +31,8 @@ _RULE: Final = re.compile(r"[-+|: ]*--[-+|: ]*|\(?\d+ rows?\b.*")
 """Separator lines and row-count footers in database output and Markdown tables."""
 _COLUMN_NAME: Final = re.compile(r"[^\W\d][\w.()-]*( [\w.()-]+)?")
 _THOUSANDS: Final = re.compile(r"-?[1-9]\d{0,2}(?:\.\d{3})+")
+_FULL_WIDTH_NUMBER: Final = re.compile(r"[-\uff0d]?[\uff10-\uff19]+(?:[.\uff0e][\uff10-\uff19]+)?")
+"""A number as an East Asian input method types it."""
 
 
 class DecimalText(str):
@@ -158,6 +161,8 @@ def parse_cell_preserving_decimals(word: str) -> Any:
     """Parse a table cell as JSON, a Python literal or text. A number with a fraction is returned as
     `DecimalText`, which keeps its exact spelling.
     """
+    if not word.isascii() and _FULL_WIDTH_NUMBER.fullmatch(word.strip()):
+        word = unicodedata.normalize("NFKC", word)
     value = parse_table_cell_value(word)
     return (
         DecimalText(word.strip())
