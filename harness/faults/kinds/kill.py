@@ -31,10 +31,7 @@ class Kill(FaultKind):
         if node in fault.cluster.topology.clients:
             await fault.cluster.client_host(node).kill()
             return Evidence(True)
-        if not fault.site.is_node_down(node) and (notice := getattr(fault.cluster, "notice_exit", None)):
-            await notice(node)
-        already = fault.site.is_node_down(node)
-        fault.site.faults_affecting("down", node)[fault.position] = None
+        already = await _mark_down(fault, node)
         return Evidence(True, f"{node} was down already") if already else await fault.cluster.kill(node)
 
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
@@ -70,9 +67,7 @@ class Stop(Kill):
     befell = "{who} {was} stopped"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
-        already = fault.site.is_node_down(node)
-        fault.site.faults_affecting("down", node)[fault.position] = None
-        if already:
+        if await _mark_down(fault, node):
             return Evidence(True, f"{node} was down already")
         return await fault.cluster.leave(node, patience_ms=fault.params["patience_ms"])
 
@@ -113,7 +108,7 @@ class Power(Kill):
         unsynced data.
         """
         if node not in fault.cluster.topology.clients:
-            fault.site.faults_affecting("down", node)[fault.position] = None
+            await _mark_down(fault, node)
         return await fault.cluster.power_fail(node, torn=fault.params["torn"])
 
 
@@ -185,6 +180,18 @@ class CrashAt(Kill):
         fault.trigger_as(fault_kinds()["kill"], (node,))
         fault.site.faults_affecting("down", node)[fault.position] = None
         _run_coroutine_eagerly(fault.cluster.kill(node), loop)
+
+
+async def _mark_down(fault: ActiveFault, node: str) -> bool:
+    """Record that the fault keeps a node down, and return True if it was down already.
+
+    A server that has just crashed by itself is reported first, because the fault would hide its exit.
+    """
+    if not fault.site.is_node_down(node) and (notice := getattr(fault.cluster, "notice_exit", None)):
+        await notice(node)
+    was_down = fault.site.is_node_down(node)
+    fault.site.faults_affecting("down", node)[fault.position] = None
+    return was_down
 
 
 def _run_coroutine_eagerly(kill: Any, loop: asyncio.AbstractEventLoop) -> None:

@@ -133,8 +133,9 @@ def test_a_stall_that_begins_when_the_faults_are_healed(run):
 
 
 @slow
-def test_a_crash_just_before_a_kill_is_reported(run, tmp_path):
-    """`role` runs in the supervisor, and keeps it from noticing the exit until the kill is due."""
+@pytest.mark.parametrize("kind", ["kill", "stop"])
+def test_a_crash_just_before_a_fault_is_reported(run, tmp_path, kind):
+    """`role` runs in the supervisor, and keeps it from noticing the exit until the fault is due."""
     adapter = tmp_path / "crashing.py"
     adapter.write_text(
         ADAPTER.read_text().replace("Path(__file__)", f"Path({str(ADAPTER)!r})")
@@ -159,8 +160,8 @@ def test_a_crash_just_before_a_kill_is_reported(run, tmp_path):
         """)
     )
     ended = Condition("logged", of="n1", pattern="the server has ended")
-    kill = Fault(at_ms=0, kind="kill", selector="n1", duration_ms=100, start_when=ended)
-    result = run(kill, system=adapter, overtime_ms=60_000)
+    fault = Fault(at_ms=0, kind=kind, selector="n1", duration_ms=100, start_when=ended)
+    result = run(fault, system=adapter, overtime_ms=60_000)
     assert [anomaly.name for anomaly in result.anomalies] == ["crash"], result
 
 
