@@ -46,3 +46,19 @@ def test_slow_pipelines_finish_a_backlog_after_the_final_timeout(tmp_path):
     )
     assert result.verdict == "valid"
     assert result.phases.end_ns - result.phases.final_ns > 8e9
+
+
+@pytest.mark.long
+def test_partition_is_read_back_although_that_takes_longer_than_one_operation_may(tmp_path):
+    settings = {"batch.size": 100, "max.partition.fetch.bytes": 100, "produce.partitions": 1}
+    latency = {"sim.latency.min.ms": 20, "sim.latency.max.ms": 30}
+    result = chaos_harness.run(
+        workload="produce",
+        nemesis="none",
+        time_limit="20s",
+        seed=0,
+        settings=settings | latency,
+        out=tmp_path,
+    )
+    assert result.verdict == "valid"
+    assert result.phases.end_ns - result.phases.final_ns > 10e9

@@ -13,6 +13,7 @@ have had time to do so.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -26,6 +27,8 @@ from .records import (
 )
 
 CHUNK_RECORDS = 2_000
+CHUNK_S = 5.0
+"""A slow chunk ends after half of the default `op.timeout.ms`, because a timeout restarts the whole chain."""
 IDLE_POLLS = 4
 """The number of consecutive empty polls after which a chunk is returned unfinished."""
 SETTLE_MS = 500.0
@@ -80,7 +83,9 @@ class Reader:
         records: list[list[Any]] = []
         times: list[int] = []
         idle = 0
-        while position < end and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS:
+        clock = asyncio.get_running_loop().time
+        deadline_s = clock() + CHUNK_S
+        while position < end and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s:
             polled = await consumer.poll(timeout_ms=500, max_records=CHUNK_RECORDS)
             records += [self._show(record) for record in polled]
             times += [record.timestamp_ms for record in polled]
