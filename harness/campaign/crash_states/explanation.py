@@ -40,7 +40,9 @@ def describe_crash(log: Sequence[ops.Operation], candidate: Candidate) -> list[s
     """Return a sentence for the moment of the crash, and one for each file or name that it damages."""
     model, loss = candidate
     sentences = describe_loss(model, loss) or [
-        "nothing was lost, so a kill at this point leaves the same files"
+        "only the pages of a failed fsync were lost, which can also be evicted without a power loss"
+        if model.list_discarded()
+        else "nothing was lost, so a kill at this point leaves the same files"
     ]
     if survivor := _find_surviving_name(log, candidate):
         sentences[0] = f"{describe_operation(survivor)} survived, but {sentences[0]}"
