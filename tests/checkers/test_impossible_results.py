@@ -80,7 +80,8 @@ def list_misses(subject: str, format: str, seed: int, path: Path) -> list[str]:
     """Return the results whose damage is not noticed, and the unfamiliar fields that are not named."""
     rng = Random(seed)
     calls = [*SUBJECTS[subject](rng)]
-    assert classify(calls, subject, format, path) == "valid"
+    if (outcome := classify(calls, subject, format, path)) != "valid":
+        return [f"the correct history is {outcome}"]
     misses = [*iter_unnoticed(calls, subject, format, rng, path)]
     for f in dict.fromkeys(call.f for call in calls):
         for side in ("request", "response", "result"):
