@@ -63,7 +63,7 @@ def to_standard_events(
     tie_break: TieBreak,
     *,
     empty_is_null: bool,
-    has_read_arguments: bool,
+    has_read_arguments: bool = False,
 ) -> tuple[Sequence[Found], list[TieBreak]]:
     """Convert the records of a history file to events with the standard fields. Also return the
     alternative ways to order events that have equal timestamps.
