@@ -17,7 +17,7 @@ from chaos_harness.harness import native
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.file_history import FileHistory
-from chaos_harness.harness.histories import sampling
+from chaos_harness.harness.histories import importing, sampling
 from chaos_harness.harness.histories.formats import edn, table, translation
 from chaos_harness.harness.histories.mapping.model import HistoryMapping
 from chaos_harness.harness.run.checking import unchecked_fields
@@ -254,3 +254,18 @@ def test_a_field_after_the_sample_is_not_lost(format, first, late, unchecked, is
     path.write_text(text.replace('"retry_count" ', ":retry_count "))
     found, was_fast = check_file(path, "linearizable")
     assert (found["report"].unchecked, was_fast) == (unchecked, is_fast)
+
+
+@pytest.mark.parametrize("format", ["edn", "csv"])
+def test_translated_file_may_exceed_the_limit_of_the_general_reader(format, tmp_path, monkeypatch):
+    events = [
+        {"index": index, "time": index, "process": 0, "type": ("invoke", "ok")[index % 2], "f": "generate"}
+        | {"value": index if index % 2 else None}
+        for index in range(200)
+    ]
+    path = tmp_path / f"history.{format}"
+    path.write_text(encode_history(random.Random(0), events, format))
+    monkeypatch.setattr(translation, "MIN_FILE_BYTES", 0)
+    monkeypatch.setattr(importing, "MAX_IN_MEMORY_FILE_BYTES", 100)
+    result, is_fast = check_file(path, "unique-ids")
+    assert (result["verdict"], is_fast) == ("valid", True)

@@ -10,7 +10,7 @@ from ..errors import UserError
 
 MEGABYTE: Final = 1 << 20
 MAX_FILE_BYTES: Final = 16 << 30
-"""The maximum size of a file in the native format, which is read in chunks."""
+"""The maximum size of a file in the native format or one that is translated to it, both in chunks."""
 MAX_IN_MEMORY_FILE_BYTES: Final = 512 * MEGABYTE
 """The maximum size of a file in any other format.
 

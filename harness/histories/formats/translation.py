@@ -21,7 +21,7 @@ import msgspec
 from ... import native
 from ...api.errors import UserError
 from ...api.history.history import FIELDS
-from ...api.history.limits import MAX_IN_MEMORY_FILE_BYTES, MAX_LINE_BYTES, MEGABYTE
+from ...api.history.limits import MAX_FILE_BYTES, MAX_LINE_BYTES, MEGABYTE
 from ...api.history.ops import NEMESIS
 from ...api.history.pairs import convert_set_to_sorted_list
 from ..coverage.names import is_always_skippable
@@ -47,7 +47,7 @@ class _TemporaryPath(PosixPath):
 
 
 def is_worth_translating(path: Path) -> bool:
-    return path.is_file() and MIN_FILE_BYTES <= path.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES
+    return path.is_file() and MIN_FILE_BYTES <= path.stat().st_size <= MAX_FILE_BYTES
 
 
 def translate_to_json_lines(
