@@ -73,6 +73,7 @@ from .models import (
     make_totals_model,
 )
 from .normalize import (
+    MODELS_WITH_ARGUMENTLESS_READS,
     list_lock_acquire_attempts,
     normalize_history,
     reject_ambiguous_lock_history,
@@ -216,8 +217,7 @@ class LinearizableChecker(Checker):
         return MEANINGS_BY_MODEL.get(_get_model_name(context), ())
 
     def takes_read_arguments(self, context: CheckContext) -> bool:
-        model = _get_model_name(context)
-        return model == "log" or model not in MODELS
+        return _get_model_name(context) not in MODELS_WITH_ARGUMENTLESS_READS
 
     def suggest_alternative(self, name: str, context: CheckContext) -> str | None:
         needed = {LOCK_VALUE.name: "acquire", CAS_RESULT.name: "cas"}.get(name)

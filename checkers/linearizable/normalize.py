@@ -40,7 +40,7 @@ _STORING_OPERATIONS = frozenset({"write", "enqueue", "cas", "put", "append", "pu
 """The model operations that store their argument. A counter's `add` is not included, because without a
 value it adds 1.
 """
-_MODELS_WITH_ARGUMENTLESS_READS: Final = frozenset({"register", "cas-register", "counter", "set", "kv"})
+MODELS_WITH_ARGUMENTLESS_READS: Final = frozenset({"register", "cas-register", "counter", "set", "kv"})
 """Models whose reads take no argument and return the entire state."""
 
 
@@ -72,7 +72,7 @@ def normalize_history(
 
 def _get_dialect(model: Model) -> Dialect:
     stores = _STORING_OPERATIONS | {"add", "remove"} if model.name == "set" else _STORING_OPERATIONS
-    return Dialect(model.functions, stores, model.name in _MODELS_WITH_ARGUMENTLESS_READS)
+    return Dialect(model.functions, stores, model.name in MODELS_WITH_ARGUMENTLESS_READS)
 
 
 def _reject_unknown_operations(columns: Columns, model: Model) -> None:
@@ -112,7 +112,7 @@ def _reject_multi_key_reads(columns: Columns, model: Model) -> None:
     """Raise `UserError` if writes have the form `[key, value]` and a read returns a `{key: value}` map."""
     writes = _get_dialect(model).select_writes(columns) & (columns.outcome != FAIL)
     given = [columns.values[value] for value in sort_and_deduplicate(columns.asked[writes])]
-    if model.name not in _MODELS_WITH_ARGUMENTLESS_READS or not given or not all(map(is_pair, given)):
+    if model.name not in MODELS_WITH_ARGUMENTLESS_READS or not given or not all(map(is_pair, given)):
         return
     keys = {str(key) for key, _ in given}
     for row in np.flatnonzero(~writes & (columns.outcome == OK)):

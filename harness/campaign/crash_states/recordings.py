@@ -43,10 +43,14 @@ PROBE_CHOICES = 5
 
 
 def choose_fault_kind(spec: Spec, number: int) -> str:
+    kinds = _list_fault_kinds(spec)
+    return kinds[number % len(kinds)]
+
+
+def _list_fault_kinds(spec: Spec) -> list[str]:
     # A running node loses power by the rules of ext4, from which the POSIX model cannot continue.
     is_posix = spec.settings.get(DISK_MODEL.name) == "posix"
-    kinds = [kind for kind in FAULTS if not (is_posix and kind == "power-at-file")]
-    return kinds[number % len(kinds)]
+    return [kind for kind in FAULTS if not (is_posix and kind == "power-at-file")]
 
 
 def plan_recording(spec: Spec, number: int) -> Spec:
@@ -57,13 +61,12 @@ def plan_recording(spec: Spec, number: int) -> Spec:
     """
     rng = random.Random(f"{spec.seed}:recording")
     writes = rng.choice(WRITES[: 2 + number])
-    kind = choose_fault_kind(spec, number)
-    fault = _draw_fault(kind, writes, rng)
-    earlier_errors = sum(choose_fault_kind(spec, each) == kind for each in range(number))
-    if kind == "disk-error" and earlier_errors % FAULTS.count(kind) == 0:
+    fault = _draw_fault(choose_fault_kind(spec, number), writes, rng)
+    kinds = _list_fault_kinds(spec)
+    if number % len(kinds) == kinds.index("disk-error"):
         fault = msgspec.structs.replace(fault, params=fault.params | CACHED_FSYNC)
     # A store may reject all writes after a full disk, until it is restarted before the final reads.
-    timeout_ms = TRIGGER_WAIT_MS if kind == "disk-full" else MAX_WAIT_MS
+    timeout_ms = TRIGGER_WAIT_MS if fault.kind == "disk-full" else MAX_WAIT_MS
     last = build_pause(400, wait_for_writes(WRITES_AFTER, timeout_ms))
     return build_run(spec, [*_draw_maintenance(spec, rng), fault, last], 500)
 
