@@ -1,0 +1,60 @@
+"""A point, which is a kind of request on one link at which a fault can be injected."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from .shapes import Result, Shape
+
+MAX_SLUG_LENGTH = 40
+DIGEST_LENGTH = 6
+
+
+class Point(msgspec.Struct, frozen=True):
+    """The requests of one shape and result that one service sends to another. Replicas share points."""
+
+    client: str
+    """The service that opened the connection, or `tests`."""
+    server: str
+    shape: Shape
+    result: Result
+
+    @property
+    def name(self) -> str:
+        """A name such as `RPOP-jobs-3f2a1c`, which is the same in every run."""
+        shape = self.shape
+        fields = [self.client, self.server, shape.statement, shape.label, shape.transaction, self.result]
+        digest = hashlib.sha256(json.dumps(fields).encode()).hexdigest()[:DIGEST_LENGTH]
+        slug = "-".join(re.findall(r"[A-Za-z0-9_]+", shape.label))[:MAX_SLUG_LENGTH].rstrip("-")
+        return f"{slug or 'request'}-{digest}"
+
+    def to_params(self) -> dict[str, Any]:
+        """Return the parameters that select this point in a fault of the kind `at-request`."""
+        return {
+            "client": self.client,
+            "server": self.server,
+            "statement": self.shape.statement,
+            "label": self.shape.label,
+            "transaction": json.dumps(self.shape.transaction, ensure_ascii=False),
+            "is_write": self.shape.is_write,
+            "is_commit": self.shape.is_commit,
+            "result": self.result,
+        }
+
+    @classmethod
+    def from_params(cls, params: Mapping[str, Any]) -> Point:
+        """Return the point of a fault of the kind `at-request`. Other parameters are ignored."""
+        shape = Shape(
+            statement=params["statement"],
+            label=params["label"],
+            transaction=tuple(json.loads(params.get("transaction", "[]"))),
+            is_write=params.get("is_write", False),
+            is_commit=params.get("is_commit", False),
+        )
+        return cls(params["client"], params["server"], shape, params.get("result", "data"))
