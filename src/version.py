@@ -4,14 +4,19 @@ A newer commit always has a higher version, even without tags or in a shallow cl
 version.
 """
 
+import re
 import subprocess
 import time
 from pathlib import Path
 
-SERIES = "0.5"
-"""Increase this for each release, and whenever the same seed can produce a different run, which
-`tests/compatibility/test_series.py` checks.
-"""
+
+def _read_series() -> str:
+    """Return the number of the changelog's newest section, which is the only source of the series."""
+    changelog = (Path(__file__).parents[1] / "CHANGELOG.md").read_text(encoding="utf-8")
+    heading = re.search(r"^## (\d+\.\d+\b)?", changelog, flags=re.MULTILINE)
+    if heading is None or heading[1] is None:
+        raise ValueError('the first section of CHANGELOG.md must name a series, as in "## 0.7 (unreleased)"')
+    return heading[1]
 
 
 def _committed() -> int:
@@ -22,4 +27,5 @@ def _committed() -> int:
         return int(time.time())  # not a git checkout
 
 
+SERIES = _read_series()
 __version__ = SERIES + time.strftime(".%Y%m%d.%H%M%S", time.gmtime(_committed()))

@@ -1,6 +1,6 @@
 """Fingerprints 40 simulated runs, which must not change within a release series.
 
-    python tests/compatibility/series.py record           # after raising SERIES in src/version.py
+    python tests/compatibility/series.py record           # after starting a new section in CHANGELOG.md
     python tests/compatibility/series.py print [N ...]    # as JSON, to compare two checkouts
 
 A fingerprint is the verdict and a hash of the time, process, type and name of every event, and of the values
@@ -80,7 +80,7 @@ def main(action, *numbers):
     current = {"series": get_series(), "environment": get_environment(), "runs": runs}
     old = json.loads(RECORD.read_text()) if RECORD.exists() else {}
     if all(old.get(key) == current[key] for key in ("series", "environment")) and old["runs"] != runs:
-        sys.exit(f"the runs of series {get_series()} changed: raise SERIES in src/version.py first")
+        sys.exit(f"the runs of series {get_series()} changed: start a new section in CHANGELOG.md first")
     RECORD.write_text(json.dumps(current, indent=1) + "\n")
 
 

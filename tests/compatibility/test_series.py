@@ -7,7 +7,7 @@ import sys
 import pytest
 import series
 
-ADVICE = "raise SERIES in src/version.py, and run `python tests/compatibility/series.py record`"
+ADVICE = "start a new section in CHANGELOG.md, and run `python tests/compatibility/series.py record`"
 
 
 @pytest.mark.timeout(600)
