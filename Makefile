@@ -9,7 +9,7 @@ PROFILE ?= large
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: kafka-clients libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems check-sdks \
-	check-compose check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site clean
+	check-compose check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -25,8 +25,13 @@ define install-package
 	touch $@
 endef
 
+# An sdist lacks these links, which the type checker and import-linter need.
+LINKS := $(addprefix src/chaos_harness/,harness systems nemeses checkers workloads reports)
+$(LINKS):
+	ln -s ../../$(@F) $@
+
 # The runtime dependencies, which are enough for `make demo`.
-$(VENV)/ready: pyproject.toml src/version.py
+$(VENV)/ready: pyproject.toml src/version.py | $(LINKS)
 	$(call install-package,.)
 
 $(VENV)/installed: $(VENV)/ready
@@ -84,6 +89,10 @@ check-systems: $(VENV)/installed
 # `chaos compose` on every variant of a small project. It needs Docker Compose, and root for the power loss.
 check-compose: $(VENV)/installed
 	$(PYTEST) --timeout 900 -m real tests/harness/compose
+
+# The programs and data of all releases. Those of `chaos compose` need a Docker image with Redis in BASE_IMAGE.
+check-released: $(VENV)/installed
+	$(PYTEST) -m real tests/installation/test_release*.py
 
 # The Antithesis SDKs for Go, Python and Rust in containers. It needs Docker, Go and Cargo.
 check-sdks: $(VENV)/installed
@@ -145,6 +154,13 @@ screenshots: $(VENV)/installed
 # Build the manual as a website in site/. A broken link or anchor fails the build.
 site: $(VENV)/installed
 	$(BIN)/mkdocs build --strict
+
+$(VENV)/release-tools: $(VENV)/ready
+	$(call install-package,.[release])
+
+# Build the sdist and both wheels in dist/, and verify them. See docs/developers/releasing.md.
+release: $(VENV)/release-tools
+	$(BIN)/python src/release.py
 
 clean:
 	rm -rf $(VENV) site .mypy_cache .ruff_cache .pytest_cache .hypothesis

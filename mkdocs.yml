@@ -29,6 +29,7 @@ not_in_nav: |
   /ARCHITECTURE.md
   /CHANGELOG.md
   /CONTRIBUTING.md
+  /SECURITY.md
 
 nav:
   - Start:

@@ -15,8 +15,15 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).parents[1]
-TOP_LEVEL_PAGES = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/RESULTS.md")
+TOP_LEVEL_PAGES = (
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "SECURITY.md",
+    "benchmarks/RESULTS.md",
+)
 RELATIVE_LINK = re.compile(r"\[(?P<text>[^\[\]]*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)")
+README_TABLE = re.compile(r"^.*\(\.\./README\.md#start-from-what-you-have\).*$", re.MULTILINE)
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -28,9 +35,16 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     """Convert a page's links and tables from their repository form to their website form."""
+    markdown = README_TABLE.sub(lambda _: _read_readme_table(), markdown)
     markdown = RELATIVE_LINK.sub(lambda link: _rewrite_link(link, page.file.src_uri), markdown)
     # GitHub needs `\|` in a table cell even inside a code span, but Python-Markdown would show the backslash.
     return re.sub(r"^\|.*", lambda row: _unescape_pipes_in_code(row[0]), markdown, flags=re.MULTILINE)
+
+
+def _read_readme_table() -> str:
+    """Return the README's table of starting points. It replaces the link to it, as the site has no README."""
+    section = (ROOT / "README.md").read_text().split("## Start from what you have\n")[1].split("\n## ")[0]
+    return section.strip().replace("](docs/", "](")
 
 
 def _rewrite_link(link: re.Match[str], page: str) -> str:

@@ -1,10 +1,12 @@
 """Build hook that compiles the C files into the wheel.
 
-Without a compiler the wheel is pure Python. An editable install compiles them on first use instead.
+Without a compiler, or with CHAOS_KERNEL=python, the wheel is pure Python. Such a wheel, like an editable
+install, compiles them on first use instead. `release.py` gives the compiled wheel its manylinux tag.
 """
 
 from __future__ import annotations
 
+import os
 import runpy
 import sys
 import sysconfig
@@ -23,6 +25,8 @@ class CompiledParts(BuildHookInterface):  # type: ignore[type-arg]
             return
         top = Path(self.root)
         builder = runpy.run_path(str(top / "harness" / "native.py"))
+        if os.environ.get(builder["SWITCH"]) == "python":
+            return
         self.scratch = tempfile.TemporaryDirectory()
         for source in builder["find_sources"]():
             name = builder["built_name"](source)

@@ -51,6 +51,10 @@ def get_environment():
     return {"python": ".".join(platform.python_version_tuple()[:2]), "aiokafka": version("aiokafka")}
 
 
+def is_recorded_environment():
+    return json.loads(RECORD.read_text())["environment"] == get_environment()
+
+
 def fingerprint(number):
     """Simulate one of `RUNS`, with its number as the seed."""
     from chaos_harness.harness.campaign.resolution import build_test_from_user_options

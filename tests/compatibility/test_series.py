@@ -21,7 +21,7 @@ ADVICE = "start a new section in CHANGELOG.md, and run `python tests/compatibili
 def test_runs_are_unchanged(numbers):
     recorded = json.loads(series.RECORD.read_text())
     assert recorded["series"] == series.get_series(), ADVICE
-    if recorded["environment"] != series.get_environment():
+    if not series.is_recorded_environment():
         pytest.skip(f"seeds give the recorded runs only with {recorded['environment']}")
     output = subprocess.check_output([sys.executable, series.__file__, "print", *map(str, numbers)])
     assert json.loads(output) == {series.RUNS[n]: recorded["runs"][series.RUNS[n]] for n in numbers}, ADVICE

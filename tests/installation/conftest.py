@@ -40,6 +40,8 @@ class Installed:
 @pytest.fixture(scope="session")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Installed:
     """The dependencies are those of this environment, lent by a path."""
+    if not (ROOT / ".git").exists():
+        pytest.skip("builds the wheel from the last commit, so it needs a git checkout")
     folder = tmp_path_factory.mktemp("installed")
     checkout, wheels = folder / "checkout", folder / "wheels"
     subprocess.run(["git", "clone", "-q", "--depth", "1", ROOT.as_uri(), checkout], check=True)

@@ -1,4 +1,4 @@
-"""Programs written against releases 0.2 to 0.5, and the data that they stored, still work."""
+"""Programs written against releases 0.2 to 0.6, and the data that they stored, still work."""
 
 import os
 import subprocess
@@ -13,14 +13,37 @@ SUMMARIES = {"0.2": "11 of 11 held", "0.3": "10 of 10 held", "0.4": "5 of 5 held
 """The last line that the checks of each release print."""
 
 
+def run_checks(release, *words, **variables):
+    """Run the checks of a release whose names contain `words`, and return the lines that they print."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
+    command = ["bash", RELEASED / release / "try.sh", Path(sys.executable).parent, *words]
+    done = subprocess.run(command, env=environment | variables, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout.splitlines()
+
+
 @pytest.mark.parametrize("release", SUMMARIES)
 def test_programs_and_data(release):
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
-    command = ["bash", RELEASED / release / "try.sh", Path(sys.executable).parent]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout.splitlines()[-1:]) == (0, [SUMMARIES[release]]), (
-        done.stdout + done.stderr
-    )
+    assert run_checks(release)[-1] == SUMMARIES[release]
+
+
+def test_stored_runs_of_0_6():
+    assert run_checks("0.6", "stored")[-1] == "0 of 2 failed"
+
+
+@pytest.mark.skipif(not os.access("/dev/fuse", os.W_OK), reason="needs /dev/fuse")
+def test_program_search_of_0_6():
+    assert run_checks("0.6", "program_search") == ["ok      check_program_search", "0 of 1 failed"]
+
+
+@pytest.mark.campaign
+@pytest.mark.heavy
+@pytest.mark.timeout(1800)
+def test_compose_project_of_0_6():
+    """The project needs Redis, which the image of CI lacks. `make check-released` runs this test."""
+    if not os.environ.get("BASE_IMAGE"):
+        pytest.skip("set BASE_IMAGE to a Docker image that has redis-server and redis-cli")
+    assert [line.split()[0] for line in run_checks("0.6", "check_compose")[:-1]] == ["ok"] * 3
 
 
 def test_the_sqlite_driver_of_0_4(tmp_path):

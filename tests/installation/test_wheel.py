@@ -39,6 +39,13 @@ def test_one_package_with_all_its_files(installed: Installed) -> None:
     } <= names
     assert "Author: The chaos authors" in metadata
     assert "vendor/uplot/LICENSE" in metadata
+    assert "chaos test --nemesis partition --workload eos" in metadata
+    assert re.findall(r"\]\((?!https?:).*", metadata) == []
+
+
+def test_the_series_is_that_of_the_changelog(installed: Installed) -> None:
+    newest = (installed.checkout / "CHANGELOG.md").read_text().split("\n## ")[1].split()[0]
+    assert installed.wheel.name.startswith(f"chaos_harness-{newest}.")
 
 
 def test_a_newer_commit_is_a_newer_version(installed: Installed) -> None:

@@ -1,0 +1,73 @@
+"""Every command of the README that needs no server runs, and prints what the README shows."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility import series
+
+ROOT = Path(__file__).parents[2]
+README = (ROOT / "README.md").read_text()
+SESSIONS = dict(re.findall(r"```console\n\$ (.+)\n((?:.+\n)+?)```", README))
+"""The output that the README shows for each command."""
+EXAMPLES = re.findall(r"^\|[^|]+\| `([^`]+)` \|", README, flags=re.MULTILINE)
+SETUP = [line.partition("#")[0].strip() for line in re.findall(r"```sh\n([^`]+)\n```", README)[0].split("\n")]
+
+NEED_A_SERVER = ("chaos test --system etcd", "chaos compose", "chaos app")
+RESULTS = {
+    "chaos new system": (0, "wrote mystore.py"),
+    "chaos new driver": (0, "mydriver"),
+    "chaos explore": (1, "not-atomic"),
+    "pytest": (1, "chaos: found in run"),
+    "chaos audit": (1, "acks=all"),
+    "chaos check": (1, "nonlinearizable"),
+}
+"""The exit code of each example in the table, and a part of its output."""
+
+
+def run(command, directory):
+    shutil.copytree(ROOT / "docs/examples", directory / "docs/examples")
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    return subprocess.run(
+        command, shell=True, cwd=directory, env=os.environ | {"PATH": path}, capture_output=True, text=True
+    )
+
+
+def test_every_block_is_tested():
+    assert README.count("```") == 2 * (len(SESSIONS) + 1)
+    assert len(EXAMPLES) > len(RESULTS)
+
+
+def test_setup_runs_the_first_test_and_the_checks_of_ci():
+    """These two commands would install into the checkout and start this test again."""
+    assert SETUP == ["make demo", "make check"]
+    assert f"demo: $(VENV)/ready\n\t$(BIN)/{next(iter(SESSIONS))}\n" in (ROOT / "Makefile").read_text()
+    assert 'stage check "${make[@]}" check\n' in (ROOT / ".ci/run").read_text()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", SESSIONS)
+def test_command_prints_the_shown_lines(command, tmp_path):
+    done = run(command, tmp_path)
+    assert done.returncode == SESSIONS[command].startswith("invalid"), done.stdout + done.stderr
+    if not series.is_recorded_environment():
+        pytest.skip("a seed gives the shown run only with the versions in series.json")
+    for line in SESSIONS[command].splitlines():
+        pattern = ".*".join(map(re.escape, line.split("…")))
+        assert re.search(f"^{pattern}$", done.stdout, flags=re.MULTILINE), f"{line}\n\n{done.stdout}"
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("command", [each for each in EXAMPLES if not each.startswith(NEED_A_SERVER)])
+def test_example_runs(command, tmp_path):
+    if command.startswith("chaos explore") and not os.access("/dev/fuse", os.W_OK):
+        pytest.skip("needs /dev/fuse")
+    [(code, text)] = [result for start, result in RESULTS.items() if command.startswith(start)]
+    done = run(command, tmp_path)
+    assert done.returncode == code, done.stdout + done.stderr
+    assert text in done.stdout

@@ -1,0 +1,124 @@
+"""The workflow and the composite action are well formed, and the action's commands gate on a suite."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+from pathlib import Path
+from xml.etree import ElementTree
+
+import check_jsonschema
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from tests.installation.conftest import ROOT
+
+ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
+INSTALL, *STEPS, UPLOAD = ACTION["runs"]["steps"]
+SUITE = """
+[[tests]]
+name = "orders"
+workload = "produce"
+nemesis = "partition"
+time-limit = "15s"
+rate = 10
+seed = 1
+seeds = 1
+settings = {{ acks = "{acks}" }}
+"""
+
+
+class Job:
+    """Runs the shell steps of the action as GitHub documents it, with the given inputs."""
+
+    def __init__(self, installed, directory, **inputs):
+        self.directory = directory
+        self.output = directory / "output"
+        self.output.touch()
+        self.inputs = {name: each["default"] for name, each in ACTION["inputs"].items()} | inputs
+        self.environment = {k: v for k, v in os.environ.items() if not k.startswith(("PYTEST", "PYTHON"))} | {
+            "PATH": f"{installed.bin}:/usr/bin:/bin",
+            "GITHUB_ACTIONS": "true",
+            "GITHUB_ACTION_PATH": str(installed.checkout),
+            "GITHUB_OUTPUT": str(self.output),
+            "GITHUB_STEP_SUMMARY": str(directory / "step-summary.md"),
+            "RUNNER_TEMP": str(directory),
+        }
+
+    def expand(self, expression):
+        values = {f"inputs.{name}": value for name, value in self.inputs.items()}
+        values |= dict(
+            f"steps.suite.outputs.{each}".split("=", 1) for each in self.output.read_text().splitlines()
+        )
+        return re.sub(r"\$\{\{ (\S+) }}", lambda found: values[found[1]], expression)
+
+    def run(self, step):
+        variables = {name: self.expand(value) for name, value in step["env"].items()}
+        command = ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", step["run"]]
+        return subprocess.run(
+            command, cwd=self.directory, env=self.environment | variables, capture_output=True, text=True
+        )
+
+
+def test_action_matches_the_schema():
+    arguments = ["--builtin-schema", "vendor.github-actions", str(ROOT / "action.yml")]
+    result = CliRunner().invoke(check_jsonschema.main, arguments)
+    assert result.exit_code == 0, result.output
+
+
+def test_reports_are_kept_after_a_failure():
+    assert all(step["if"].startswith("always()") for step in (*STEPS[1:], UPLOAD))
+
+
+def test_no_input_is_pasted_into_a_command():
+    assert [step["name"] for step in (INSTALL, *STEPS) if "${{" in step["run"]] == []
+
+
+@pytest.mark.real
+@pytest.mark.skipif(not shutil.which("actionlint"), reason="needs actionlint")
+def test_workflow_passes_actionlint():
+    done = subprocess.run(
+        ["actionlint", ".github/workflows/ci.yml"], cwd=ROOT, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(
+    ("acks", "inputs", "code"),
+    [("all", {}, 0), ("1", {"suite": "my tests/chaos.toml", "budget": "5m", "shard": "1/1"}, 1)],
+    ids=["passing", "failing"],
+)
+def test_action_gates_on_a_suite(installed, tmp_path, acks, inputs, code):
+    suite = tmp_path / inputs.get("suite", "chaos.toml")
+    suite.parent.mkdir(exist_ok=True)
+    suite.write_text(SUITE.format(acks=acks))
+    job = Job(installed, tmp_path, **inputs)
+    gate, pack = map(job.run, STEPS)
+    assert (gate.returncode, pack.returncode) == (code, 0), gate.stdout + gate.stderr + pack.stderr
+    assert ("::error" in gate.stdout) == bool(code)
+    reports = Path(job.expand(UPLOAD["with"]["path"]))
+    assert len(ElementTree.parse(reports / "junit.xml").findall(".//failure")) == code
+    assert "orders" in (reports / "summary.md").read_text()
+    assert "orders" in (tmp_path / "step-summary.md").read_text()
+    with tarfile.open(reports / "runs.tar.gz") as runs:
+        names = {Path(name).name for name in runs.getnames()}
+    assert "index.html" in names
+    assert ("report.html" in names) == bool(code)
+
+
+@pytest.mark.real
+@pytest.mark.timeout(900)
+def test_action_installs_chaos_with_extras(installed, tmp_path):
+    """pip only resolves the packages, because other tests share the environment."""
+    job = Job(installed, tmp_path, extras="nats")
+    job.environment |= {"PIP_DRY_RUN": "1", "PIP_REPORT": str(tmp_path / "report.json")}
+    done = job.run(INSTALL)
+    assert done.returncode == 0, done.stdout + done.stderr
+    [package] = [
+        each for each in json.loads((tmp_path / "report.json").read_text())["install"] if each["requested"]
+    ]
+    assert (package["metadata"]["name"], package["requested_extras"]) == ("chaos-harness", ["ci", "nats"])
