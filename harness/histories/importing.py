@@ -42,6 +42,7 @@ from .mapping.proposal import (
 from .mapping.questions import UnmappedRole, find_unmapped_roles, leaves_layout_open, list_exchanges
 from .mapping.report import MappingReport, find_inferred_part_of_mapping
 from .mapping.times import reject_midnight
+from .mapping.unused_roles import list_unused_roles
 from .normalize.events import build_imported_history
 from .normalize.misnamed_fields import (
     describe_key_mismatch,
@@ -319,7 +320,7 @@ def _list_alternatives(
 ) -> list[Alternative]:
     return [
         alternative
-        for find in (list_better_mappings, list_mapping_ambiguities)
+        for find in (list_better_mappings, list_mapping_ambiguities, list_unused_roles)
         for alternative in find(catalog, stated, mapping, unused, history)
     ]
 

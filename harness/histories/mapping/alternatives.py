@@ -8,21 +8,19 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import pairwise
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from ...api.history.history import History
-from ...api.history.ops import NEMESIS, Operation
 from ..formats.table import DecimalText
 from ..normalize.events import TYPES
 from ..normalize.field_aliases import find_client_field
-from ..normalize.misnamed_fields import COUNTS, READ_FUNCTIONS
-from ..normalize.numbers_as_text import iter_scalars
+from ..normalize.misnamed_fields import READ_FUNCTIONS
 from ..normalize.spans import DURATION_NAME
 from . import vocabulary as words
 from .catalog import Catalog
-from .conversion import used_field_paths
+from .flags import list_flags, map_flags
 from .model import NANOSECONDS, TIME_ROLES, HistoryMapping, format_field_value_as_lookup_key
-from .paths import REMAINDER, first_present_getter, get_normalized_field_name
+from .paths import REMAINDER, get_normalized_field_name
 from .questions import Exchange, find_unmapped_roles, list_exchanges
 from .time_proposal import (
     are_records_grouped_by_client,
@@ -31,7 +29,6 @@ from .time_proposal import (
     list_timestamps_in_field,
 )
 
-_MAX_CHILDREN: Final = 12
 _MAX_CLOCK_LAG_NS: Final = 10**9
 """The longest plausible delay between reading the clock and writing the event."""
 _MAX_LAG_TICKS: Final = 1_000
@@ -80,7 +77,6 @@ def list_mapping_ambiguities(
         *finder.find_possible_outcome_fields(),
         *finder.find_possible_error_fields(),
         *finder.type_candidates(),
-        *finder.find_possible_key_fields(),
         *finder.client_candidates(),
         *finder.client_qualifiers(),
         *finder.find_ambiguous_outcome_values(),
@@ -147,64 +143,21 @@ class _Finder:
                 )
 
     def flag_candidates(self) -> Iterator[Alternative]:
-        """Yield the unused flags and counts that may say that a conditional write had no effect, or that a
-        read found nothing and returned a zero value.
-        """
-        result = first_present_getter(self.mapping.get_field_paths_for_role("result"))
-        outcomes = self.mapping.get_field_paths_for_role("outcome")
-        for path in self.unused if self.exchanges else ():
-            select = first_present_getter([path])
-            by_name: dict[str, list[tuple[str, Any]]] = {}
-            for f, _, response in self.exchanges:
-                if (value := select(response)) is not None:
-                    by_name.setdefault(f, []).append(
-                        (format_field_value_as_lookup_key(value), result(response))
-                    )
-            flags = {word: words.parse_boolean_word(word) for own in by_name.values() for word, _ in own}
-            for f, own in by_name.items() if None not in flags.values() else ():
-                unset = [(word, value) for word, value in own if not flags[word]]
+        """Yield the unused flags and counts that may say that a conditional write had no effect."""
+        for path in self.unused:
+            flags = list_flags(self.exchanges, path)
+            for f in dict.fromkeys(flag.exchange.f for flag in flags):
+                own = [flag for flag in flags if flag.exchange.f == f]
+                unset = [flag for flag in own if not flag.is_set]
                 if f in words.CONDITIONAL and unset:
-                    meaning = "fail"
-                    question = f"'{path}' may say whether '{f}' took effect"
-                elif f in words.QUERIES and {str(value) for _, value in unset} in ({"0"}, {"-1"}, {"False"}):
-                    meaning = "missing"
-                    question = f"'{path}' may say whether '{f}' found a value"
-                else:
-                    continue
-                other = HistoryMapping(
-                    fields={"outcome": ",".join([*outcomes, path])},
-                    outcomes={f"{f}/{path}:{word}": meaning for word, _ in unset} | {f"{path}:*": "ok"},
-                )
-                is_set_elsewhere = any(flags[w] for g, some in by_name.items() if g != f for w, _ in some)
-                is_unlikely = is_set_elsewhere or len(unset) == len(own)
-                yield Alternative(question, HistoryMapping(ignore=(path,)), other, True, is_unlikely)
-
-    def find_possible_key_fields(self) -> Iterator[Alternative]:
-        """Yield an ambiguity for each unused field that may be the key: operations with the same value in
-        that field read only each other's writes.
-        """
-        if "key" in self.mapping.fields or "txn" in self.names:
-            return
-        request = self.mapping.fields.get("operation", "").rpartition(".")[0]
-        used = used_field_paths(self.mapping)
-        nested = [
-            path
-            for parent in filter(None, (*self.unused, request))
-            for path in self.catalog.list_child_field_paths(parent)[:_MAX_CHILDREN]
-            if path not in used and not words.LOCATION_NAMES.fullmatch(get_normalized_field_name(path))
-        ]
-        for path in dict.fromkeys((*self.unused, *nested)):
-            name = path.rpartition(".")[2]
-            operations = self.history.operations
-            select = first_present_getter([path, path.lower(), name, name.lower()])
-            keys = [select(o.invoke.extra) for o in operations]
-            if not all(type(key) in (int, str) for key in keys) or not 1 < len(set(keys)) < len(keys):
-                continue
-            if find_client_field((name,)) is None and _reads_match_keys(operations, keys):
-                question = f"'{path}' may be the key"
-                yield Alternative(
-                    question, HistoryMapping(ignore=(path,)), HistoryMapping(fields={"key": path}), True
-                )
+                    is_set_elsewhere = any(flag.is_set for flag in flags if flag.exchange.f != f)
+                    yield Alternative(
+                        f"'{path}' may say whether '{f}' took effect",
+                        HistoryMapping(ignore=(path,)),
+                        map_flags(self.mapping, path, unset, "fail"),
+                        is_likelier=True,
+                        only_excuses=is_set_elsewhere or len(unset) == len(own),
+                    )
 
     def client_candidates(self) -> Iterator[Alternative]:
         """If no field is known to identify the client, yield an ambiguity for each unused field that
@@ -454,24 +407,3 @@ class _Finder:
                         question, HistoryMapping(decimals="numbers"), HistoryMapping(decimals="text"), True
                     )
                     return
-
-
-def _reads_match_keys(operations: Sequence[Operation], keys: Sequence[Any]) -> bool:
-    """Return True if `keys` is a plausible key for each operation: the keys are not just operation names,
-    and every value is read only under the key that it was written under.
-    """
-    if len({(o.f, key) for o, key in zip(operations, keys, strict=True)}) == len({o.f for o in operations}):
-        return False
-    written: dict[str, set[Any]] = {}
-    for operation, key in zip(operations, keys, strict=True):
-        for value in iter_scalars(operation.invoke.value) if operation.f not in READ_FUNCTIONS else ():
-            written.setdefault(str(value), set()).add(key)
-    if any(operation.f in COUNTS - {"add"} for operation in operations):
-        return True
-    return all(
-        key in written.get(str(value), (key,))
-        for operation, key in zip(operations, keys, strict=True)
-        if operation.outcome == "ok" and operation.f in READ_FUNCTIONS and operation.process != NEMESIS
-        for value in iter_scalars(operation.value)
-        if value is not None
-    )
