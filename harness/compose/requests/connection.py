@@ -47,7 +47,7 @@ class Connection:
     @property
     def is_responding(self) -> bool:
         """True if the server has sent only a part of a response whose result is already known."""
-        return getattr(self._decoder, "is_responding", False)
+        return self._decoder is not None and self._decoder.is_responding
 
     def get_expected(self, *, from_client: bool) -> int:
         """Return the sequence number of the next byte of one direction."""

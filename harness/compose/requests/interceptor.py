@@ -304,7 +304,9 @@ class Interceptor:
             sightings = connection.read(segment, now_ns, from_client=from_client)
             if from_client:
                 connection.deliver(sightings, now_ns, is_dropped=False)
-        if connection in self._last_responses and (segment.flags & (FIN | RST) or not connection.is_responding):
+        if connection in self._last_responses and (
+            segment.flags & (FIN | RST) or not connection.is_responding
+        ):
             self._finish_response(connection, packet.host)
         if connection.has_ended(segment):
             self._close(connection)

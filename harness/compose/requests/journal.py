@@ -94,7 +94,9 @@ class Journal:
             number = self._numbers[point] = len(self._numbers)
             self._points.append(point)
         if len(self._records) < MAX_UNREPORTED_RECORDS:
-            self._records.append((kind, now_ns, sent_ns, route.client, route.server, route.connection, number))
+            self._records.append(
+                (kind, now_ns, sent_ns, route.client, route.server, route.connection, number)
+            )
         else:
             self._omitted["records"] += 1
         return number

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple, Protocol
 
+MAX_NAMES = 3
+"""How many segments of a path, key, queue or topic a shape keeps by default."""
+
 Result = Literal["data", "empty", "error", "none"]
 """What a request returned. It is `none` if the protocol has no response to the request."""
 
@@ -43,6 +46,11 @@ class Decoder(Protocol):
     @property
     def protocol(self) -> str:
         """The name of the protocol, such as `PostgreSQL`, or an empty string while it is unknown."""
+        ...
+
+    @property
+    def is_responding(self) -> bool:
+        """True between the bytes that reveal a result and the end of a response that is sent in parts."""
         ...
 
     def on_request(self, data: bytes) -> list[tuple[Shape, bool]]:

@@ -6,8 +6,7 @@ docs/reference/request-shapes.md describes what each one keeps.
 
 from __future__ import annotations
 
-from ..shapes import Decoder
-from .names import MAX_NAMES
+from ..shapes import MAX_NAMES, Decoder
 from .recognition import RecognizingDecoder
 
 __all__ = ["LIBRARIES", "MAX_NAMES", "create_decoder"]

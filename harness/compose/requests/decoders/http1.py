@@ -76,10 +76,12 @@ class Http1Decoder(StreamDecoder):
                 if status in (204, 304) or shape.label.startswith("HEAD "):
                     continue
             size = _body_size(head, _UNTIL_CLOSED)
+            self.is_responding = True
             if size == _CHUNKED:
                 yield from _skip_chunks()
             elif size:
                 yield -size
+            self.is_responding = False
 
 
 def _body_size(head: bytes, default: int) -> int:

@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-MAX_NAMES = 3
 MAX_NAME_BYTES = 256
 """How much of a path, key, queue or topic is examined."""
 MAX_STATEMENT_CHARS = 400

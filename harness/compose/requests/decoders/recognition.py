@@ -28,6 +28,10 @@ class RecognizingDecoder:
     def protocol(self) -> str:
         return self._decoder.protocol if self._decoder else ""
 
+    @property
+    def is_responding(self) -> bool:
+        return self._decoder is not None and self._decoder.is_responding
+
     def on_request(self, data: bytes) -> list[tuple[Shape, bool]]:
         if self._decoder:
             return self._decoder.on_request(data)

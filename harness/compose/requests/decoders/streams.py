@@ -40,6 +40,7 @@ class StreamDecoder(ABC):
     """A decoder that consists of one parser for each direction."""
 
     protocol: str
+    is_responding = False
     client_opening: ClassVar[re.Pattern[bytes] | None] = None
     """Matches the first bytes of a client, within 16 bytes."""
     server_opening: ClassVar[re.Pattern[bytes] | None] = None
