@@ -8,6 +8,7 @@ import os
 import signal
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from .netfilter import ACCEPT, DROP, TCP_RULES, UDP_RULES, Queue, add_rules
@@ -93,9 +94,9 @@ class ContainerHost:
 
     def _signal(self, number: int) -> None:
         # The container's processes are younger than its first, so they are found soonest in this order.
-        pids = sorted(int(name) for name in os.listdir("/proc") if name.isdigit())
+        pids = sorted(int(path.name) for path in Path("/proc").iterdir() if path.name.isdigit())
         for pid in sorted(pids, key=lambda pid: pid < self._pid):
-            with contextlib.suppress(OSError), open(f"/proc/{pid}/cgroup", "rb", buffering=0) as groups:
+            with contextlib.suppress(OSError):
                 # The control group proves that the process belongs to the container.
-                if self._container in groups.read():
+                if self._container in Path(f"/proc/{pid}/cgroup").read_bytes():
                     os.kill(pid, number)

@@ -135,7 +135,7 @@ class Queue:
         return None
 
     def decide(self, number: int, verdict: int) -> None:
-        try:  # noqa: SIM105 (this runs for every packet, and `suppress` is slow)
+        try:  # This runs for every packet, and `suppress` is slow.
             self._socket.send(_VERDICT_PREFIX + _VERDICT_FIELDS.pack(verdict, number))
         except OSError:
             pass  # The queue was closed when its container stopped.
