@@ -23,7 +23,7 @@ CHAOS = str(Path(sys.executable).with_name("chaos"))
 SEEDS = 10
 
 
-class Failure(NamedTuple):
+class FailingTest(NamedTuple):
     """A failing test: the options in `words` cause `anomaly`.
 
     The fix removes every injected bug and the settings in `wrong`, and adds the settings in `instead`.
@@ -36,36 +36,38 @@ class Failure(NamedTuple):
 
 
 FAILURES = (
-    Failure("--workload produce --nemesis partition --set acks=1", "lost-write", ("acks",)),
-    Failure(
+    FailingTest("--workload produce --nemesis partition --set acks=1", "lost-write", ("acks",)),
+    FailingTest(
         "--workload produce --nemesis kill --set acks=0 --set enable.idempotence=false",
         "lost-write",
         ("acks", "enable.idempotence"),
     ),
-    Failure(
+    FailingTest(
         "--workload produce --nemesis unclean --set unclean.leader.election.enable=true",
         "lost-write",
         ("unclean.leader.election.enable",),
     ),
-    Failure(
+    FailingTest(
         "--workload produce --nemesis power --set min.insync.replicas=1",
         "lost-write",
         ("min.insync.replicas",),
     ),
-    Failure(
+    FailingTest(
         "--workload produce --nemesis partition --set enable.idempotence=false",
         "duplicate",
         ("enable.idempotence",),
     ),
-    Failure("--workload produce --nemesis power --bug hw-advances-below-min-isr", "vanished-read"),
-    Failure("--workload eos --nemesis kill --set eos.offsets=separate", "eos-duplicate", ("eos.offsets",)),
-    Failure(
+    FailingTest("--workload produce --nemesis power --bug hw-advances-below-min-isr", "vanished-read"),
+    FailingTest(
+        "--workload eos --nemesis kill --set eos.offsets=separate", "eos-duplicate", ("eos.offsets",)
+    ),
+    FailingTest(
         "--workload eos --nemesis none --set isolation.level=read_uncommitted",
         "aborted-read",
         ("isolation.level",),
     ),
-    Failure("--workload eos --nemesis pause --bug zombie-producer-not-fenced", "torn-txn"),
-    Failure(
+    FailingTest("--workload eos --nemesis pause --bug zombie-producer-not-fenced", "torn-txn"),
+    FailingTest(
         "--system quorum --nodes 5 --workload register --nemesis clock --set conflict=lww",
         "nonlinearizable",
         ("conflict",),
@@ -118,7 +120,7 @@ def _get_cpu_seconds() -> float:
     return used.ru_utime + used.ru_stime
 
 
-def _find_failing_run(failure: Failure, scratch: str) -> str | None:
+def _find_failing_run(failure: FailingTest, scratch: str) -> str | None:
     """Return the run directory of the first seed that shows the failure."""
     for seed in range(SEEDS):
         told = _run_chaos("test", *failure.words.split(), "--seed", str(seed), "--out", scratch, "--json")
@@ -135,7 +137,7 @@ def _run_chaos(*words: str) -> str:
     return done.stdout
 
 
-def _run_generated_test(path: Path, failure: Failure) -> tuple[str, str]:
+def _run_generated_test(path: Path, failure: FailingTest) -> tuple[str, str]:
     """Return the pytest outcomes for the generated file, and for a copy with safe settings and no injected
     bug.
     """

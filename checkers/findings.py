@@ -25,7 +25,7 @@ MAX_OPS = 60
 MAX_INSTANCES = 100
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True):
+class AnomalyInstance(msgspec.Struct, frozen=True, kw_only=True):
     """One proven instance of an anomaly.
 
     `ops` holds history indices, starting with the write if there is one. `cause` is set only if the cause is
@@ -58,12 +58,12 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
 
 def group_findings_into_anomalies(
     history: History,
-    findings: Sequence[Finding],
+    findings: Sequence[AnomalyInstance],
     context: CheckContext,
     *,
-    explain: Callable[[Finding, list[Op]], Explanation],
+    explain: Callable[[AnomalyInstance, list[Op]], Explanation],
     faults: Sequence[Outage],
-    out_of: Callable[[Finding], tuple[int, str] | None] = lambda _: None,
+    out_of: Callable[[AnomalyInstance], tuple[int, str] | None] = lambda _: None,
     allowed: frozenset[str] = frozenset(),
 ) -> tuple[Anomaly, ...]:
     """Merge the `findings` that share an anomaly name and a partition into one reported anomaly, explained
@@ -73,7 +73,7 @@ def group_findings_into_anomalies(
     """
     if not findings:
         return ()
-    groups: dict[tuple[str, str], list[Finding]] = {}
+    groups: dict[tuple[str, str], list[AnomalyInstance]] = {}
     for finding in findings:
         groups.setdefault((finding.name, finding.partition), []).append(finding)
     by_index = history.get_events(index for group in groups.values() for index in group[0].ops)

@@ -20,7 +20,7 @@ from ..harness.api.history.pairs import make_hashable, restore_from_hashable
 from ..harness.api.results import NO_FINAL_READ, Result, TimelineEntry, Verdict
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry
-from .findings import Explanation, Finding, group_findings_into_anomalies
+from .findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 
 
 class Violation(msgspec.Struct, frozen=True, kw_only=True):
@@ -88,8 +88,8 @@ def result_from_violations(
     )
 
 
-def _convert_violation_to_finding(violation: Violation) -> Finding:
-    return Finding(
+def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:
+    return AnomalyInstance(
         name=violation.name,
         partition=violation.where,
         ops=tuple(

@@ -24,7 +24,7 @@ from .run_directory import read_run_directory
 PAGE = "audit.html"
 SIGNS = {"valid": "✓", "invalid": "✕", "unknown": "?"}
 TITLES = {
-    "valid": "No data lost under tolerated failures",
+    "valid": "No data lost in the required scenarios",
     "invalid": "This configuration can lose data",
     "unknown": "Inconclusive",
 }

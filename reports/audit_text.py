@@ -154,7 +154,7 @@ def _format_table(result: AuditResult) -> list[str]:
         for row in result.rows
     ]
     has_optional = any(row.failure not in result.tolerated for row in result.rows)
-    heading = "failure (* optional)" if has_optional else "failure"
+    heading = "scenario (* optional)" if has_optional else "scenario"
     return _align_table_columns([(heading, *HEADINGS.values()), *rows])
 
 
@@ -177,7 +177,7 @@ def format_audit_result_for_terminal(
     lines += ["", describe_runs(result), *_format_table(result), *_wrap_text(LEGEND)]
     if any(row.failure not in result.tolerated for row in result.rows):
         lines += _wrap_text(
-            "A loss under this failure does not fail the audit unless you name it in --tolerate.", "* "
+            "A loss in this scenario does not fail the audit unless you name it in --tolerate.", "* "
         )
     doubts = (
         cell.detail
@@ -232,7 +232,7 @@ def format_cell(cell: Cell) -> str:
 
 def describe_runs(result: AuditResult) -> str:
     where = "in simulation" if is_simulated(result.backend) else f"on {result.backend}"
-    seeds = f"{result.seeds} seed{'s' * (result.seeds != 1)} per scenario from seed {result.seed}"
+    seeds = f"{result.seeds} seed{'s' * (result.seeds != 1)} per variant from seed {result.seed}"
     return f"{result.runs} run{'s' * (result.runs != 1)} of {SYSTEMS[result.system]} {where}, {seeds}" + (
         f", for {name_topics(result.topics[0].topics)}" if result.topics[1:] else ""
     )

@@ -25,8 +25,8 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
     """Return a clause that explains the verdict, and one that says what to do."""
     if result.verdict is Verdict.VALID:
         if any(name in result.tolerated for name in (row.failure for row in result.rows)):
-            return Diagnosis(cause="no acknowledged data was lost under the failures that must be tolerated")
-        return Diagnosis(cause="no failure that must be tolerated was tested")
+            return Diagnosis(cause="no acknowledged data was lost in the scenarios that must be tolerated")
+        return Diagnosis(cause="no scenario that must be tolerated was tested")
     found = [risk for risk in result.risks if risk.state == "found"]
     if result.verdict is Verdict.INVALID:
         return _describe_risks(result, found) if found and not result.causes else _describe_causes(result)
@@ -55,9 +55,9 @@ def _describe_causes(result: AuditResult) -> Diagnosis:
     in_rows = (row.failure for row in result.rows if row.loses_data and row.failure in result.tolerated)
     failures = [*dict.fromkeys([name for cause in causes for name in cause.failures] or in_rows)]
     topics = name_topics([topic for cause in causes for topic in cause.topics])
-    under = ", ".join(failures) if len(failures) <= 2 else f"{len(failures)} kinds of failure"
+    under = ", ".join(failures) if len(failures) <= 2 else f"{len(failures)} scenarios"
     data = f"acknowledged data of {topics}" if topics else "acknowledged data"
-    loss = f"{data} is lost under {under or 'a failure that must be tolerated'}"
+    loss = f"{data} is lost under {under or 'a scenario that must be tolerated'}"
     if result.configuration and result.configuration.brokers == 1 and "lost-disk" in failures:
         return Diagnosis(
             cause=f"{loss}, because the cluster has one broker",

@@ -16,7 +16,7 @@ from ..harness.api.history.ops import Operation
 from .faults import FaultBand
 
 if TYPE_CHECKING:
-    from .witness import Step
+    from .witness import TimelineStep
 
 COLUMN, ROW, LEFT, TOP = 84, 32, 78, 34
 MAX_LIFELINES = 9
@@ -69,7 +69,7 @@ class Diagram(msgspec.Struct, frozen=True):
 
 
 def build_space_time_diagram(
-    story: Sequence[Step], proving: Sequence[Operation], active: Sequence[FaultBand]
+    story: Sequence[TimelineStep], proving: Sequence[Operation], active: Sequence[FaultBand]
 ) -> Diagram | None:
     """Lay out an anomaly's space-time diagram. Return None if it would show fewer than two events, or
     fewer than two nodes and clients.

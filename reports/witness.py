@@ -43,7 +43,7 @@ MAX_MARKED_TARGETS = 3
 """A fault that hit more nodes than this is shown without a mark on each node."""
 
 
-class Step(msgspec.Struct, frozen=True):
+class TimelineStep(msgspec.Struct, frozen=True):
     """One numbered step of an anomaly's timeline.
 
     `time` is in microseconds and `op` is a history index. `process` and `nodes` are the participants, and
@@ -97,7 +97,7 @@ class Witness(msgspec.Struct, frozen=True):
     """The microseconds from the end of the anomaly to the first fault, if the anomaly ended before any
     fault.
     """
-    story: list[Step]
+    story: list[TimelineStep]
     ops: list[WitnessOp]
     more_ops: int
     start: int
@@ -262,7 +262,7 @@ def _first_anomaly_offset(data: Any) -> int | None:
 
 
 def _time_to_first_fault(
-    story: Sequence[Step], proving: Sequence[Operation], first: int | None
+    story: Sequence[TimelineStep], proving: Sequence[Operation], first: int | None
 ) -> int | None:
     ends = [s.time for s in story] + [o.completion.time // 1_000 for o in proving if o.completion]
     return None if first is None or not ends or max(ends) >= first else first - max(ends)
@@ -310,7 +310,7 @@ def _key_event(data: Any) -> tuple[int, str] | None:
 
 def _build_anomaly_timeline_steps(
     moments: Sequence[Any], proving: Sequence[Operation], shown: Evidence, decisive: tuple[int, str] | None
-) -> list[Step]:
+) -> list[TimelineStep]:
     """Build the numbered steps of an anomaly's timeline from the checker's entries. If no entry refers to
     an operation, add steps for the operations that prove the anomaly (`proving`).
     """
@@ -324,7 +324,7 @@ def _build_anomaly_timeline_steps(
     ]
 
 
-def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Step:
+def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> TimelineStep:
     index = _int_or_none(moment.get("op"))
     operation = shown.operations.get(index) if index is not None else None
     band = shown.bands.get(index) if index is not None else None
@@ -333,7 +333,7 @@ def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Step:
     nodes: tuple[str, ...] = (node,) if node is not None else ()
     if node is None and band is not None and len(band.targets) <= MAX_MARKED_TARGETS:
         nodes = tuple(band.targets)
-    return Step(
+    return TimelineStep(
         number=0,
         time=(_int_or_none(moment.get("time")) or 0) // 1_000,
         text=text,
@@ -346,12 +346,12 @@ def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Step:
     )
 
 
-def _operation_step(operation: Operation) -> Step:
+def _operation_step(operation: Operation) -> TimelineStep:
     invoke, completion = operation.invoke, operation.completion
     process = str(invoke.process)
     what = f"{invoke.f} {invoke.key}" if invoke.key is not None else invoke.f
     if completion is None:
         text = f"process {process} begins {what}; it never ends"
-        return Step(0, invoke.time // 1_000, text, invoke.index, process)
+        return TimelineStep(0, invoke.time // 1_000, text, invoke.index, process)
     text = f"process {process}: {what} is {completion.type}: {format_operation_on_one_line(operation, 120)}"
-    return Step(0, completion.time // 1_000, text, completion.index, process)
+    return TimelineStep(0, completion.time // 1_000, text, completion.index, process)

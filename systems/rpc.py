@@ -221,11 +221,11 @@ class _ClientConnection(_FrameProtocol):
                 future.set_exception(ConnectionResetError("connection lost before the response"))
 
 
-def create_rpc_link_to_peer(env: NodeEnvironment, peer: str, codec: Codec) -> Link:
+def create_rpc_link_to_peer(env: NodeEnvironment, peer: str, codec: Codec) -> RpcClient:
     """Create an RPC connection from this node to `peer`. Injected faults can delay the messages on this
     connection.
     """
-    return Link(
+    return RpcClient(
         env.peer(peer),
         codec,
         requests=DelayedMessages(env.delays, env.name, peer),
@@ -233,7 +233,7 @@ def create_rpc_link_to_peer(env: NodeEnvironment, peer: str, codec: Codec) -> Li
     )
 
 
-class Link:
+class RpcClient:
     """The client side of RPC: one connection to one node, opened on demand and reopened after a failure.
 
     A call that times out closes the connection. An unresponsive peer cannot be distinguished from a stalled

@@ -16,8 +16,8 @@ from ...harness.app.comparison import (
     TORN,
     UNEXPECTED,
     Expectations,
-    Finding,
     Input,
+    InputAnomaly,
     Output,
     check_delivery_guarantee,
     format_record_location,
@@ -35,7 +35,7 @@ def check_expected_outputs(
     records: Records,
     expected: Mapping[str, Sequence[ExpectedOutput]],
     rules: Expectations,
-) -> list[Finding]:
+) -> list[InputAnomaly]:
     """Return the anomalies. Each copy of an input in the log may have its own outputs. A record with an empty
     value is a tombstone, which fits only an expected value of None.
     """
@@ -60,13 +60,13 @@ def check_expected_outputs(
 
 def find_outputs_of_excluded_inputs(
     excluded: Sequence[Input], inputs: Sequence[Input], outputs: Sequence[Output]
-) -> list[Finding]:
+) -> list[InputAnomaly]:
     """Return an anomaly for each input that `--where` excludes but that has an output. An output that also
     names an included input belongs to that input.
     """
     included = {each.id for each in inputs}
     by_id = {each.id: each for each in excluded}
-    found: dict[str, Finding] = {}
+    found: dict[str, InputAnomaly] = {}
     for output in outputs:
         for id in output.of if included.isdisjoint(output.of) else ():
             if id in by_id and id not in found:
@@ -74,13 +74,13 @@ def find_outputs_of_excluded_inputs(
                     f"{_describe_input(by_id[id])} has an output in {_locate([output])}, "
                     "although --where excludes this input"
                 )
-                found[id] = Finding(UNEXPECTED, id, sentence, by_id[id], (output,))
+                found[id] = InputAnomaly(UNEXPECTED, id, sentence, by_id[id], (output,))
     return [*found.values()]
 
 
 def _check_input(
     copies: Sequence[Input], outputs: Sequence[Output], records: Records, expected: Sequence[ExpectedOutput]
-) -> Iterator[Finding]:
+) -> Iterator[InputAnomaly]:
     input = copies[0]
     subject = _describe_input(copies[0])
     fitting = []
@@ -99,7 +99,7 @@ def _check_input(
         sentence = (
             f"{subject} has the output {value} in {_locate(wrong[:1])}, but the contract expects {wanted}"
         )
-        yield Finding(UNEXPECTED, input.id, sentence, input, tuple(wrong))
+        yield InputAnomaly(UNEXPECTED, input.id, sentence, input, tuple(wrong))
     assigned = _assign_outputs(candidates, len(expected), 1)
     missing = [each for each, own in zip(expected, assigned, strict=True) if not own]
     if len(missing) > len(wrong):
@@ -108,14 +108,14 @@ def _check_input(
                 f"{subject} has {len(expected) - len(missing)} of its {len(expected)} outputs, "
                 f"in {_locate(fitting)}, and lacks {missing[0].describe()}"
             )
-            yield Finding(TORN, input.id, sentence, input, tuple(fitting))
+            yield InputAnomaly(TORN, input.id, sentence, input, tuple(fitting))
         else:
             only = ", only a tombstone" if len(outputs) > len(wrong) else ""
-            yield Finding(LOST, input.id, f"{subject} has no output{only}", input)
+            yield InputAnomaly(LOST, input.id, f"{subject} has no output{only}", input)
     allowed = sum(map(len, _assign_outputs(candidates, len(expected), len(copies))))
     if allowed < len(fitting):
         sentence = f"{subject} has {len(fitting)} outputs instead of {allowed}: {_locate(fitting)}"
-        yield Finding(DOUBLED, input.id, sentence, input, tuple(fitting))
+        yield InputAnomaly(DOUBLED, input.id, sentence, input, tuple(fitting))
 
 
 def _fits(output: Output, record: OutputRecord, expected: ExpectedOutput) -> bool:

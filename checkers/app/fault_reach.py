@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ...harness.api.checker import CheckContext
+from ...harness.api.client_activity import HARNESS, KINDS
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
 from ...harness.api.topology import CLIENT_HOST_PREFIX
-from ...harness.app.client_activity import HARNESS, KINDS
 from ...harness.app.endpoints import RECORDER, RELAY
 from ...harness.run.checking.fault_windows import effective_spans
 

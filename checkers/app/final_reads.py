@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
 
+from ...harness.api.app_input import is_http_input
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
 from ...harness.app.by_topic import parse_expected_outputs_per_input
@@ -16,7 +17,6 @@ from ...harness.app.comparison import Input, Output
 from ...harness.app.contract.evaluation import Evaluation, build_input_filter, measure_state
 from ...harness.app.contract.model import Contract
 from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_url_options
-from ...harness.app.http_input import is_http_input
 from ...harness.app.input_ids import ID_PREFIX, find_input_ids_in_text
 from ...harness.app.matching import (
     OutputRecord,

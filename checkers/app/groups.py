@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...harness.app.client_activity import ClientActivity, Wrote
+from ...harness.api.client_activity import ClientActivity, Wrote
 from ...harness.app.comparison import Input
 from ...harness.histories.timeline import RankedEntry
 from .explain.diagnosis import (

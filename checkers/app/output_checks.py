@@ -15,7 +15,14 @@ from ...harness.app.by_topic import (
     get_topic_of_output_record,
     parse_expected_outputs_per_input,
 )
-from ...harness.app.comparison import DOUBLED, LOST, Expectations, Finding, Output, check_delivery_guarantee
+from ...harness.app.comparison import (
+    DOUBLED,
+    LOST,
+    Expectations,
+    InputAnomaly,
+    Output,
+    check_delivery_guarantee,
+)
 from ...harness.app.endpoints import get_output_topics
 from ...harness.app.matching import is_range_expression
 from .aggregates.folds import check_folded_states
@@ -40,7 +47,7 @@ from .redis_keys import keep_common_anomalies
 
 def check_app_outputs_against_inputs(
     known: Observations, expected: Expectations, config: Mapping[str, Any]
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     """Check the application's outputs against its inputs. If outputs can be matched to inputs in several
     ways, return only the anomalies common to all of them. Also return a message if the result is
     inconclusive.
@@ -69,7 +76,7 @@ def check_app_outputs_against_inputs(
 
 def _check_output_counts(
     known: Observations, expected: Expectations, config: Mapping[str, Any]
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     counts = parse_expected_outputs_per_input(config)
     by_topic = dict(zip(get_output_topics(config), counts, strict=True)) if len(counts) > 1 else {}
     written = {get_topic_of_output_record(output) for output in known.outputs}
@@ -77,7 +84,7 @@ def _check_output_counts(
 
     windows = infer_window_size_and_spacing(known) if counts == (1,) else None
 
-    def find_delivery_anomalies(made: Sequence[Output]) -> list[Finding]:
+    def find_delivery_anomalies(made: Sequence[Output]) -> list[InputAnomaly]:
         if windows is not None:
             return windows.check_window_series(
                 made, lambda inputs, there: check_delivery_guarantee(inputs, there, expected)
@@ -181,7 +188,7 @@ def _check_output_counts(
     return [], None
 
 
-def _find_unprocessed_topic(found: Sequence[Finding], known: Observations) -> str | None:
+def _find_unprocessed_topic(found: Sequence[InputAnomaly], known: Observations) -> str | None:
     """Return an input topic none of whose records has an output, provided that some other input topic has
     outputs.
     """
@@ -191,11 +198,13 @@ def _find_unprocessed_topic(found: Sequence[Finding], known: Observations) -> st
     return idle[0] if len(idle) < len(inputs) and idle else None
 
 
-def _get_input_topic_of_finding(finding: Finding) -> str:
+def _get_input_topic_of_finding(finding: InputAnomaly) -> str:
     return "" if finding.input is None else finding.input.place.rpartition("/")[0]
 
 
-def _drop_lossy_matches(found: dict[str, list[Finding]], known: Observations) -> dict[str, list[Finding]]:
+def _drop_lossy_matches(
+    found: dict[str, list[InputAnomaly]], known: Observations
+) -> dict[str, list[InputAnomaly]]:
     """Drop the candidate `--match` expressions that would report additional inputs as lost.
 
     This applies only if no output mentions more than one input, in which case the mentioned input is taken to
@@ -211,7 +220,7 @@ def _drop_lossy_matches(found: dict[str, list[Finding]], known: Observations) ->
     }
 
 
-def _find_revealing_match(found: Mapping[str, Sequence[Finding]], known: Observations) -> str | None:
+def _find_revealing_match(found: Mapping[str, Sequence[InputAnomaly]], known: Observations) -> str | None:
     """Return a `--match` expression under which some inputs would be reported as lost, or None. Without
     it, a lost input goes unnoticed if another input's output happens to mention it.
 

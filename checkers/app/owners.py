@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext
+from ...harness.api.client_activity import GENERATION
 from ...harness.api.node import NodeEvent
-from ...harness.app.client_activity import GENERATION
-from ...harness.app.endpoints import get_input_topics
 from .final_reads import Observations
 
 OWNS, RECONCILED, HEARD, COMMITTED = (

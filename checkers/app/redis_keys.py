@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ...harness.app.comparison import Finding, Output
+from ...harness.app.comparison import InputAnomaly, Output
 from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_url_options
 from ...harness.app.input_ids import ID_PREFIX
 from .matching.output_patterns import VOLATILE_VALUES
@@ -17,11 +17,11 @@ _CHANGING = re.compile(rf"(?:{ID_PREFIX})?\d+", re.IGNORECASE)
 
 
 def keep_common_anomalies(
-    found: Sequence[Finding],
+    found: Sequence[InputAnomaly],
     outputs: Sequence[Output],
-    judge: Callable[[Sequence[Output]], list[Finding]],
+    judge: Callable[[Sequence[Output]], list[InputAnomaly]],
     config: Mapping[str, Any],
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     """Drop the anomalies that depend on which Redis keys count as outputs. An anomaly is kept if it
     appears both for all keys together and for each key name pattern alone. Also return advice if these
     checks disagree.

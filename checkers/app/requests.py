@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from ...harness.api.app_input import HTTP_INPUT
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
 from ...harness.app.comparison import Input
-from ...harness.app.http_input import HTTP_INPUT
 from ...harness.app.input_ids import ID_PREFIX
 from ...harness.histories.fault_intervals import find_fault_intervals
 

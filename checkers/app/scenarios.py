@@ -12,12 +12,12 @@ from collections.abc import Sequence
 
 import msgspec
 
+from ...harness.api.app_input import HTTP_INPUT
+from ...harness.api.client_activity import ClientActivity, Wrote
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly
 from ...harness.api.scenarios import SCENARIOS_KEY, WARM_UP
-from ...harness.app.client_activity import ClientActivity, Wrote
-from ...harness.app.comparison import LOST, TORN, Finding, Output
-from ...harness.app.http_input import HTTP_INPUT
+from ...harness.app.comparison import LOST, TORN, InputAnomaly, Output
 from .final_reads import Observations
 
 REQUEST_IN_FLIGHT_NS = 3_000_000_000
@@ -28,7 +28,7 @@ BURST_GAP_NS = 500_000_000
 
 def count_findings_per_scenario(
     anomalies: Sequence[Anomaly],
-    found: Sequence[Finding],
+    found: Sequence[InputAnomaly],
     known: Observations,
     program: ClientActivity,
     history: History,
@@ -84,7 +84,7 @@ class _FindingClock:
         for answered in self._answered.values():
             answered.sort()
 
-    def estimate_time(self, finding: Finding) -> int | None:
+    def estimate_time(self, finding: InputAnomaly) -> int | None:
         send = self._known.sends.get(finding.id)
         if finding.input is None or send is None:
             return None

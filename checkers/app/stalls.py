@@ -16,7 +16,15 @@ from ...harness.api.formatting import join_names_as_english_list
 from ...harness.api.history.history import History
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import Anomaly, Blame, TimelineEntry
-from ...harness.app.comparison import CRASH_LOOP, LOST, STALLED, TORN, Finding, Input, format_record_location
+from ...harness.app.comparison import (
+    CRASH_LOOP,
+    LOST,
+    STALLED,
+    TORN,
+    Input,
+    InputAnomaly,
+    format_record_location,
+)
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from .explain.instances import EXITED, find_owner_of_partition
 from .final_reads import Observations
@@ -36,7 +44,7 @@ BOUND_ADVICE = "if the application needs longer to recover, increase --set app.p
 
 
 def find_stalls(
-    found: Sequence[Finding], known: Observations, history: History, context: CheckContext
+    found: Sequence[InputAnomaly], known: Observations, history: History, context: CheckContext
 ) -> tuple[Anomaly, ...]:
     """Return a crash loop, or one anomaly per stalled partition, or nothing.
 
@@ -62,7 +70,7 @@ def find_stalls(
 
 
 def _waiting_by_partition(
-    found: Sequence[Finding], known: Observations, *, include_allowed: bool
+    found: Sequence[InputAnomaly], known: Observations, *, include_allowed: bool
 ) -> dict[str, list[Input]]:
     """Return the inputs that are not committed and lack an output, in the order of their offsets."""
     missing = {f.id for f in found if f.name in (LOST, TORN) and (include_allowed or not f.allowed)}

@@ -10,25 +10,26 @@ from typing import Any
 
 import msgspec
 
+from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.checker import CheckContext
+from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict
-from ...harness.app.client_activity import ClientActivity
-from ...harness.app.comparison import LOST, PHANTOM, REORDERED, TORN, DeliveryGuarantee, Expectations, Finding
-from ...harness.app.endpoints import (
-    OutputKind,
-    get_input_topics,
-    get_output_kind,
-    get_output_topics,
-    is_database_output,
+from ...harness.app.comparison import (
+    LOST,
+    PHANTOM,
+    REORDERED,
+    TORN,
+    DeliveryGuarantee,
+    Expectations,
+    InputAnomaly,
 )
-from ...harness.app.http_input import is_http_input
+from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_topics, is_database_output
 from ...harness.app.records import DEFAULT
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.timeline import RankedEntry, fault_entries
-from ..findings import Explanation, group_findings_into_anomalies
-from ..findings import Finding as Instance
+from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..violations import operation_events
 from .aggregates.periods import list_takeovers
 from .aggregates.restarted_lists import RestartedLists
@@ -205,8 +206,8 @@ def _explain_vanished_outputs(known: Observations) -> str | None:
 
 
 def _drop_provisional(
-    found: list[Finding], known: Observations, going_on: str | None, promise: DeliveryGuarantee
-) -> tuple[list[Finding], str | None]:
+    found: list[InputAnomaly], known: Observations, going_on: str | None, promise: DeliveryGuarantee
+) -> tuple[list[InputAnomaly], str | None]:
     """Drop the anomalies that could still disappear if the application wrote more output. Return the
     remaining anomalies, and a message if uncommitted inputs make the run inconclusive.
     """
@@ -262,7 +263,7 @@ def _list_app_nodes(context: CheckContext) -> list[str]:
 
 
 def _build_anomalies_from_findings(
-    found: list[Finding],
+    found: list[InputAnomaly],
     known: Observations,
     program: ClientActivity,
     history: History,
@@ -298,7 +299,7 @@ def _build_anomalies_from_findings(
 
     lists = RestartedLists(known)
 
-    def find_root_cause_of_finding(finding: Finding) -> Diagnosis | None:
+    def find_root_cause_of_finding(finding: InputAnomaly) -> Diagnosis | None:
         if lists.explains(finding):
             return lists.diagnose(finding)
         if known.evaluation.folded and not known.evaluation.amounts:
@@ -312,7 +313,7 @@ def _build_anomalies_from_findings(
             return diagnose_lost_request(finding.input, send, views[0]) if finding.name == LOST else None
         return find_common_cause(finding, views)
 
-    examples: dict[str, tuple[Finding, Diagnosis | None]] = {}
+    examples: dict[str, tuple[InputAnomaly, Diagnosis | None]] = {}
     for name in dict.fromkeys(finding.name for finding in found):
         alike = [finding for finding in found if finding.name == name]
         examples[name] = _choose_typical_finding(
@@ -329,7 +330,7 @@ def _build_anomalies_from_findings(
     anomalies = group_findings_into_anomalies(
         history,
         [
-            Instance(
+            AnomalyInstance(
                 name=finding.name,
                 partition=str(context.config.get("app.input", "the input")),
                 ops=_evidence_indexes(finding, known),
@@ -348,14 +349,14 @@ def _build_anomalies_from_findings(
     return tuple(_attach_root_cause_to_anomaly(anomaly, *examples[anomaly.name]) for anomaly in anomalies)
 
 
-def _sample_findings(findings: list[Finding]) -> list[Finding]:
+def _sample_findings(findings: list[InputAnomaly]) -> list[InputAnomaly]:
     """Return at most `MOST_EXPLAINED` findings from the whole run, because one fault can cause hundreds."""
     return findings[:: math.ceil(len(findings) / MOST_EXPLAINED)]
 
 
 def _choose_typical_finding(
-    explained: list[tuple[Finding, Diagnosis | None]],
-) -> tuple[Finding, Diagnosis | None]:
+    explained: list[tuple[InputAnomaly, Diagnosis | None]],
+) -> tuple[InputAnomaly, Diagnosis | None]:
     """Return the first finding with the most common root cause, so that a coincidence is not used as the
     example.
     """
@@ -370,7 +371,7 @@ def _choose_typical_finding(
     return next(pair for pair in explained if pair[1] is not None and pair[1].cause == most)
 
 
-def _attach_root_cause_to_anomaly(anomaly: Anomaly, example: Finding, why: Diagnosis | None) -> Anomaly:
+def _attach_root_cause_to_anomaly(anomaly: Anomaly, example: InputAnomaly, why: Diagnosis | None) -> Anomaly:
     """Add the cause, the advice and the positions of the example's outputs.
 
     An allowed anomaly needs no advice.
@@ -384,7 +385,7 @@ def _attach_root_cause_to_anomaly(anomaly: Anomaly, example: Finding, why: Diagn
     return msgspec.structs.replace(anomaly, remedy=advice) if advice and not anomaly.allowed else anomaly
 
 
-def _evidence_indexes(finding: Finding, known: Observations) -> tuple[int, ...]:
+def _evidence_indexes(finding: InputAnomaly, known: Observations) -> tuple[int, ...]:
     """Return the history indexes of the operations that wrote the input and read its outputs."""
     concerned = [each.id for each in finding.swapped] if finding.swapped else [finding.id]
     writers = [known.sends[id] for id in concerned if id in known.sends]
@@ -397,7 +398,7 @@ def _evidence_indexes(finding: Finding, known: Observations) -> tuple[int, ...]:
 
 
 def _summary_and_timeline(
-    finding: Finding,
+    finding: InputAnomaly,
     why: Diagnosis | None,
     known: Observations,
     faults: list[Outage],
@@ -420,7 +421,7 @@ def _summary_and_timeline(
     return Explanation(summary=sentence, beats=beats, start=start, end=end)
 
 
-def _count_inputs_and_outputs(known: Observations, found: list[Finding]) -> dict[str, Any]:
+def _count_inputs_and_outputs(known: Observations, found: list[InputAnomaly]) -> dict[str, Any]:
     return {
         "inputs": len(known.inputs),
         "outputs": len(known.outputs),
@@ -431,7 +432,7 @@ def _count_inputs_and_outputs(known: Observations, found: list[Finding]) -> dict
 
 
 def _build_metrics_and_verdict_notes(
-    known: Observations, program: ClientActivity, found: list[Finding], context: CheckContext
+    known: Observations, program: ClientActivity, found: list[InputAnomaly], context: CheckContext
 ) -> dict[str, Any]:
     """Return latency and ownership metrics, and the notes that are printed below the verdict."""
     late = measure_input_to_output_latency(known)

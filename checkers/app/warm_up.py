@@ -12,10 +12,10 @@ from itertools import accumulate
 
 import msgspec
 
+from ...harness.api.client_activity import ClientActivity, SequenceReused
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
-from ...harness.app.client_activity import ClientActivity, SequenceReused
-from ...harness.app.comparison import DOUBLED, LOST, TORN, UNEXPECTED, Finding, format_record_location
+from ...harness.app.comparison import DOUBLED, LOST, TORN, UNEXPECTED, InputAnomaly, format_record_location
 from ...harness.app.contract.messages import convert_to_text
 from ...harness.app.contract.model import INCREMENTS
 from ...harness.app.matching import OutputRecord
@@ -37,7 +37,7 @@ PREFIX = "the contract already fails in the fault-free warm-up"
 class WarmUp(msgspec.Struct, frozen=True):
     """The result of checking the warm-up."""
 
-    failures: list[Finding] = []
+    failures: list[InputAnomaly] = []
     """The anomalies that were certain before the first fault."""
     examples: dict[str, str] = {}
     """For each anomaly name in `failures`, a description of one input with its outputs."""
@@ -48,7 +48,7 @@ class WarmUp(msgspec.Struct, frozen=True):
 
 
 def check_warm_up(
-    found: Sequence[Finding], known: Observations, history: History, program: ClientActivity
+    found: Sequence[InputAnomaly], known: Observations, history: History, program: ClientActivity
 ) -> WarmUp:
     # Totals in a smaller unit look like duplicates, which at-least-once would permit.
     is_guessed_total = known.totals is not None and not known.contract.declares_outputs
@@ -95,8 +95,8 @@ def _advise(known: Observations) -> str:
 
 
 def _select_early_anomalies(
-    found: Sequence[Finding], known: Observations, program: ClientActivity, end: float
-) -> list[Finding]:
+    found: Sequence[InputAnomaly], known: Observations, program: ClientActivity, end: float
+) -> list[InputAnomaly]:
     """Return the anomalies whose outputs were all seen before `end`, and the missing outputs that were
     overdue by then although a later input of their partition had been processed.
     """
@@ -108,7 +108,7 @@ def _select_early_anomalies(
     sent_by = end - max(MIN_OVERDUE_NS, LATENCY_FACTOR * latency)
     first_read = {read.partition: read.offset for _, read in reversed(program.partition_read_start_events)}
 
-    def is_early(finding: Finding) -> bool:
+    def is_early(finding: InputAnomaly) -> bool:
         if finding.name not in (LOST, TORN):
             times = [known.first_seen.get((each.place, each.offset), end) for each in finding.outputs]
             return max(times, default=end) < end
@@ -123,7 +123,7 @@ def _select_early_anomalies(
     return sorted(filter(is_early, found), key=lambda each: known.sends[each.id].start if each.input else 0)
 
 
-def _describe_input_and_outputs(finding: Finding, known: Observations) -> str:
+def _describe_input_and_outputs(finding: InputAnomaly, known: Observations) -> str:
     if finding.input is None:
         return finding.sentence
     outputs = dict.fromkeys((each.place, each.offset) for each in known.outputs if finding.id in each.of)

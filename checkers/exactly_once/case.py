@@ -9,7 +9,7 @@ from typing import Any
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import MISSING_OUTPUTS
 from ...harness.histories.timeline import TELLING, RankedEntry, fault_entries
-from ..findings import Explanation, Finding
+from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable
 from ..log.timeline import (
     ExplanationContext,
@@ -43,7 +43,7 @@ class FindingContext:
     place: ExplanationContext
     transfers: Transfers
     outputs: Outputs
-    finding: Finding
+    finding: AnomalyInstance
     ops: list[Op]
 
     def get_operation_of_transaction(self, transaction: Transaction) -> Operation:
@@ -75,7 +75,7 @@ def collect_missing_outputs(
     return {MISSING_OUTPUTS: found} if found else {}
 
 
-def format_partition_and_offset(finding: Finding) -> str:
+def format_partition_and_offset(finding: AnomalyInstance) -> str:
     return finding.partition if finding.offset is None else f"{finding.partition} offset {finding.offset}"
 
 

@@ -9,7 +9,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.results import Result, Verdict
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from ..log.observations import Observations, collect_observations
 from ..log.operations import OPERATIONS
 from .contributions import (
@@ -56,7 +56,7 @@ class ExactlyOnceChecker(Checker):
         )
 
 
-def find_anomalies(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
+def find_anomalies(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[AnomalyInstance]:
     """Run all exactly-once checks (such as those for lost and duplicated inputs) and return every proven
     anomaly instance.
     """

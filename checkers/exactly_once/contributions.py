@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from ..log.observations import Observations, format_value, to_hashable
 from .outputs import Outputs
 from .transfers import Input, Transfers, get_topic_of_partition
 
 
-def find_duplicated_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
+def find_duplicated_inputs(
+    seen: Observations, transfers: Transfers, outputs: Outputs
+) -> list[AnomalyInstance]:
     """Find inputs that have more than one committed output.
 
     Under read_committed, every visible output counts as committed, whatever its client reported. Under
     read_uncommitted, only the outputs of acknowledged transactions count.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for source, places in outputs.by_source.items():
         committed = [p for p in places if outputs.is_output_record_committed(p, transfers)]
         if len(committed) < 2:
@@ -22,7 +24,7 @@ def find_duplicated_inputs(seen: Observations, transfers: Transfers, outputs: Ou
         names = list(dict.fromkeys(outputs.at[place].txn for place in committed))
         operations = [transfers.transactions[n].operation for n in names if n in transfers.transactions]
         findings.append(
-            Finding(
+            AnomalyInstance(
                 name="eos-duplicate",
                 partition=_format_input_partition_name(transfers, source),
                 ops=tuple(
@@ -38,7 +40,7 @@ def find_duplicated_inputs(seen: Observations, transfers: Transfers, outputs: Ou
     return findings
 
 
-def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
+def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[AnomalyInstance]:
     """Find input records that have no output although the consumer group's committed offset marks them as
     processed.
 
@@ -49,7 +51,7 @@ def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
     """
     if transfers.final_offsets is None or transfers.final_fetch is None or not outputs.was_read_completely:
         return []
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     fetch = seen.history_indices_of_operation(transfers.final_fetch)[-1:]
     passed = _consumers_by_input(transfers)
     for name, committed in sorted(transfers.final_offsets.items()):
@@ -68,7 +70,7 @@ def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
                 continue
             read = [op for operation in taken_by for op in seen.history_indices_of_operation(operation)]
             findings.append(
-                Finding(
+                AnomalyInstance(
                     name="eos-loss",
                     partition=name,
                     ops=(*sent, *read, *fetch),

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.results import Anomaly
-from ..findings import Explanation, Finding, group_findings_into_anomalies
+from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..log.observations import Observations
 from ..log.timeline import build_explanation_context
 from .case import FindingContext
@@ -34,7 +34,7 @@ def explain_findings(
     seen: Observations,
     transfers: Transfers,
     outputs: Outputs,
-    findings: Sequence[Finding],
+    findings: Sequence[AnomalyInstance],
     context: CheckContext,
 ) -> tuple[Anomaly, ...]:
     """Convert `findings` to anomalies with timelines, sorted by name and then by partition."""
@@ -42,7 +42,7 @@ def explain_findings(
         return ()
     place = build_explanation_context(seen, context)
 
-    def count_input_records_in_partition(finding: Finding) -> tuple[int, str] | None:
+    def count_input_records_in_partition(finding: AnomalyInstance) -> tuple[int, str] | None:
         final = seen.partitions[finding.partition].final if finding.partition in seen.partitions else None
         if finding.name not in ("eos-loss", "eos-duplicate") or final is None:
             return None

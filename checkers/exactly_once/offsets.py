@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from ..log.observations import Observations
 from .transfers import Transfers
 
 
-def find_offset_regressions(seen: Observations, transfers: Transfers) -> list[Finding]:
+def find_offset_regressions(seen: Observations, transfers: Transfers) -> list[AnomalyInstance]:
     """Find fetches that returned a lower offset than a commit acknowledged before the fetch began.
 
     No client of these workloads resets offsets on purpose, and a process that takes over resumes from the
@@ -16,7 +16,7 @@ def find_offset_regressions(seen: Observations, transfers: Transfers) -> list[Fi
     """
     commits = sorted(transfers.commits, key=lambda commit: commit.known)
     highest: dict[str, tuple[int, int]] = {}
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     position = 0
     for fetch in sorted(transfers.fetches, key=lambda fetch: fetch.asked):
         while position < len(commits) and commits[position].known < fetch.asked:
@@ -29,7 +29,7 @@ def find_offset_regressions(seen: Observations, transfers: Transfers) -> list[Fi
             committed = highest.get(name)
             if committed is not None and offset < committed[0]:
                 findings.append(
-                    Finding(
+                    AnomalyInstance(
                         name="offset-regression",
                         partition=name,
                         ops=(

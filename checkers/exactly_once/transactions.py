@@ -4,7 +4,7 @@ transactions.
 
 from __future__ import annotations
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from ..log.observations import Observations
 from .outputs import Outputs
 from .transfers import Output, Transfers, get_topic_of_partition, parse_output_record
@@ -12,7 +12,7 @@ from .transfers import Output, Transfers, get_topic_of_partition, parse_output_r
 
 def find_partly_visible_transactions(
     seen: Observations, transfers: Transfers, outputs: Outputs
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Find transactions with only some of their outputs visible to read_committed after the system has
     quiesced.
 
@@ -23,7 +23,7 @@ def find_partly_visible_transactions(
     """
     if not outputs.was_read_completely or not outputs.read_committed:
         return []
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for name, places in outputs.by_txn.items():
         shown = sorted({outputs.at[place].part for place in places})
         of = max(outputs.at[place].of for place in places)
@@ -34,7 +34,7 @@ def find_partly_visible_transactions(
             continue
         proofs = dict.fromkeys(_last_final_read(seen, partition) for partition in outputs.partitions)
         findings.append(
-            Finding(
+            AnomalyInstance(
                 name="torn-txn",
                 partition=get_topic_of_partition(places[0][0]),
                 ops=(
@@ -58,14 +58,14 @@ def _last_final_read(seen: Observations, partition: str) -> int | None:
     return None if final is None else final.operations[-1]
 
 
-def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[Finding]:
+def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[AnomalyInstance]:
     """Find output records that were read although they should not exist, such as those of aborted
     transactions. All reads are checked, not only the final ones.
 
     An output of a transaction whose abort was acknowledged is an `aborted-read` (G1a). An output of an
     unknown or empty transaction, or of an input that was never sent, is a `phantom-read`.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     found: set[tuple[str, str]] = set()
     for name in outputs.partitions:
         reads = seen.partitions[name].reads
@@ -80,7 +80,7 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
             transaction = None if output is None else transfers.transactions.get(output.txn)
             written = () if transaction is None else seen.history_indices_of_operation(transaction.operation)
             findings.append(
-                Finding(
+                AnomalyInstance(
                     name=wrong,
                     partition=name,
                     ops=(*written, *seen.history_indices_of_operation(operation)),

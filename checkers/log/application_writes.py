@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext
-from ...harness.app.client_activity import ClientActivity
-from ...harness.app.endpoints import get_input_topics
-from ..findings import Finding
+from ...harness.api.client_activity import ClientActivity
+from ..findings import AnomalyInstance
 
 
-def drop_app_findings(findings: Sequence[Finding], context: CheckContext) -> list[Finding]:
+def drop_app_findings(findings: Sequence[AnomalyInstance], context: CheckContext) -> list[AnomalyInstance]:
     """Drop the phantom reads and duplicates that the application's own writes explain.
 
     If the brokers do not report their clients' activity, any record that chaos never sent may be the
@@ -19,7 +19,7 @@ def drop_app_findings(findings: Sequence[Finding], context: CheckContext) -> lis
     activity = ClientActivity(context.events)
     own = activity.collect_written_offsets(get_input_topics(context.config))
 
-    def is_explained(finding: Finding) -> bool:
+    def is_explained(finding: AnomalyInstance) -> bool:
         if finding.name == "phantom-read" and not finding.detail["early"]:
             return (finding.partition, finding.offset) in own or not context.config.get("client.reports")
         if finding.name == "duplicate" and finding.detail["told"] is None:

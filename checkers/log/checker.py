@@ -9,11 +9,11 @@ from typing import Any
 import msgspec
 
 from ...harness.api.anomalies import get_anomaly_descriptions
+from ...harness.api.app_input import is_http_input
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.results import NO_FINAL_READ, Result, Verdict
-from ...harness.app.http_input import is_http_input
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .application_writes import drop_app_findings
 from .contradictions import find_conflicting_offsets, find_vanished_reads
 from .dirty_reads import find_aborted_reads, find_phantom_reads
@@ -127,7 +127,7 @@ def _get_minimum_record_lifetime_ms(config: Mapping[str, Any]) -> float | None:
 
 def find_anomalies(
     seen: Observations, transaction_timeout_ms: float = 10_000, *, retention_ms: float | None = None
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Run all log checks (such as those for lost, duplicated and reordered records) and return every
     proven anomaly instance.
     """
@@ -156,7 +156,7 @@ def find_anomalies(
     return findings + find_position_jumps(seen, orders)
 
 
-def find_inconclusive_reason(seen: Observations, findings: list[Finding]) -> str | None:
+def find_inconclusive_reason(seen: Observations, findings: list[AnomalyInstance]) -> str | None:
     """Return the reason why a run without anomalies tested too little to be valid, or None if it tested
     enough.
     """
@@ -191,7 +191,7 @@ def find_inconclusive_reason(seen: Observations, findings: list[Finding]) -> str
     return None
 
 
-def _describe_skipped_records(seen: Observations, findings: list[Finding]) -> str | None:
+def _describe_skipped_records(seen: Observations, findings: list[AnomalyInstance]) -> str | None:
     """Return the reason why the verdict depends on where consumers start, or None if it does not."""
     has_unseen = any(finding.name == "unseen" for finding in findings)
     skipped = find_probably_lost_records(seen) if has_unseen and seen.begins is None else []

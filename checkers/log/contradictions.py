@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Value
 from .version_order import did_every_send_of_value_fail
 
 
-def find_conflicting_offsets(seen: Observations, partition: Partition) -> list[Finding]:
+def find_conflicting_offsets(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Return a finding for each offset at which acknowledgements and reads saw more than one value."""
     first: dict[int, tuple[Value, int]] = {}
     others: dict[int, dict[Value, int]] = {}
@@ -24,7 +24,7 @@ def find_conflicting_offsets(seen: Observations, partition: Partition) -> list[F
     for offset, value, operation in zip(reads.offset, reads.value, reads.operation, strict=True):
         record_value_at_offset(offset, value, operation)
     return [
-        Finding(
+        AnomalyInstance(
             name="inconsistent-offsets",
             partition=partition.name,
             ops=tuple(
@@ -40,7 +40,7 @@ def find_conflicting_offsets(seen: Observations, partition: Partition) -> list[F
     ]
 
 
-def find_vanished_reads(seen: Observations, partition: Partition) -> list[Finding]:
+def find_vanished_reads(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find values that were read at an offset but are not at that offset in the final log.
 
     This includes unacknowledged records, because anything delivered to a consumer must persist. These cases
@@ -55,7 +55,7 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Findin
     if final is None:
         return []
     began = seen.history_index_of_invocation(final.operations[0])
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     found: set[tuple[int, Value]] = set()
     reads = partition.reads
     for offset, value, operation in zip(reads.offset, reads.value, reads.operation, strict=True):
@@ -75,7 +75,7 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Findin
         rows = partition.writers.get(value, [])
         written = seen.history_indices_of_operation(partition.writes.operation[rows[0]]) if rows else ()
         findings.append(
-            Finding(
+            AnomalyInstance(
                 name="vanished-read",
                 partition=partition.name,
                 ops=(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Value
 
 _NON_WRITING_OPERATIONS: Final = (
@@ -17,7 +17,7 @@ _NON_WRITING_OPERATIONS: Final = (
 )
 
 
-def find_aborted_reads(seen: Observations, partition: Partition) -> list[Finding]:
+def find_aborted_reads(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find values that were read although their send definitely failed (G1a).
 
     A send is recorded as `fail` only if it was rejected before any side effect. The writes of aborted
@@ -33,7 +33,7 @@ def find_aborted_reads(seen: Observations, partition: Partition) -> list[Finding
         )
         and _get_operation_name(seen, partition, rows[0]) not in allowed
     }
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for offset, value, operation in _find_first_read_of_each_value(partition):
         row = failed.get(value)
         if row is not None:
@@ -42,12 +42,14 @@ def find_aborted_reads(seen: Observations, partition: Partition) -> list[Finding
                 *seen.history_indices_of_operation(operation),
             )
             findings.append(
-                Finding(name="aborted-read", partition=partition.name, ops=ops, value=value, offset=offset)
+                AnomalyInstance(
+                    name="aborted-read", partition=partition.name, ops=ops, value=value, offset=offset
+                )
             )
     return findings
 
 
-def find_phantom_reads(seen: Observations, partition: Partition) -> list[Finding]:
+def find_phantom_reads(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find values that were never written, or that were read before their write began.
 
     This requires all written values to be known. Partitions that transfers write to are skipped, because a
@@ -59,7 +61,7 @@ def find_phantom_reads(seen: Observations, partition: Partition) -> list[Finding
         return []
     if not writes.value and not _does_history_record_every_write(seen):
         return []
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for offset, value, operation in _find_first_read_of_each_value(partition):
         rows = partition.writers.get(value, [])
         begun = min((seen.history_index_of_invocation(writes.operation[row]) for row in rows), default=None)
@@ -70,7 +72,7 @@ def find_phantom_reads(seen: Observations, partition: Partition) -> list[Finding
                 else (begun, *seen.history_indices_of_operation(operation))
             )
             findings.append(
-                Finding(
+                AnomalyInstance(
                     name="phantom-read",
                     partition=partition.name,
                     ops=ops,

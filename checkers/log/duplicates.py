@@ -5,21 +5,21 @@ See docs/developers/rules.md, judging 8.
 
 from __future__ import annotations
 
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Value
 from .version_order import offsets_by_value
 
 
 def find_duplicate_records(
     seen: Observations, partition: Partition, order: dict[int, Value]
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Find values that appear in a partition more often than they can have been sent, counting successful
     sends and sends with an unknown outcome.
 
     As in Jepsen's workload, an acknowledged offset counts as a copy. If that offset holds a different record,
     the anomaly is `inconsistent-offsets` instead.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for value, offsets in offsets_by_value(order).items():
         rows = partition.writers.get(value, [])
         unread = _find_unread_offset(partition, order, value, rows)
@@ -34,7 +34,7 @@ def find_duplicate_records(
                 for op in seen.history_indices_of_operation(partition.writes.operation[row])
             )
             findings.append(
-                Finding(
+                AnomalyInstance(
                     name="duplicate",
                     partition=partition.name,
                     ops=ops,

@@ -5,7 +5,7 @@ offset stops advancing (`lso-stuck`).
 from __future__ import annotations
 
 from ...harness.histories.fault_intervals import get_last_fault_end_time
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition
 
 NS_PER_MS = 1_000_000
@@ -15,7 +15,7 @@ transaction.
 """
 
 
-def find_end_offset_regression(seen: Observations, partition: Partition) -> list[Finding]:
+def find_end_offset_regression(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find the first end offset, queried in the final phase of the run, that is lower than an end offset
     returned earlier.
 
@@ -32,7 +32,7 @@ def find_end_offset_regression(seen: Observations, partition: Partition) -> list
         for operation, end, final in partition.ends
         if final
     )
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     highest: tuple[int, int] | None = None
     position = 0
     for index, end, operation in asked:
@@ -42,7 +42,7 @@ def find_end_offset_regression(seen: Observations, partition: Partition) -> list
             position += 1
         if highest is not None and end < highest[0]:
             findings.append(
-                Finding(
+                AnomalyInstance(
                     name="nonmonotonic-end-offset",
                     partition=partition.name,
                     ops=(
@@ -59,7 +59,7 @@ def find_end_offset_regression(seen: Observations, partition: Partition) -> list
 
 def find_stuck_last_stable_offset(
     seen: Observations, partition: Partition, transaction_timeout_ms: float
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Report a last stable offset that stays below the high watermark after all open transactions should
     have expired.
     """
@@ -71,7 +71,7 @@ def find_stuck_last_stable_offset(
     if since is None or last.start - since < (transaction_timeout_ms + SLACK_MS) * NS_PER_MS:
         return []
     return [
-        Finding(
+        AnomalyInstance(
             name="lso-stuck",
             partition=partition.name,
             ops=seen.history_indices_of_operation(final.operations[-1]),

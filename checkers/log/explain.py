@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.ops import Op
 from ...harness.api.results import Anomaly
-from ..findings import Explanation, Finding, group_findings_into_anomalies
+from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from .explain_loss import (
     explain_end_offset_regression,
     explain_inconsistent_offsets,
@@ -28,7 +28,7 @@ from .lost import count_acknowledged_writes
 from .observations import Observations
 from .timeline import ExplanationContext, build_explanation_context
 
-EXPLANATIONS: Mapping[str, Callable[[ExplanationContext, Finding, list[Op]], Explanation]] = {
+EXPLANATIONS: Mapping[str, Callable[[ExplanationContext, AnomalyInstance, list[Op]], Explanation]] = {
     "lost-write": explain_lost_write,
     "unseen": explain_never_read_record,
     "duplicate": explain_duplicate_record,
@@ -47,14 +47,14 @@ EXPLANATIONS: Mapping[str, Callable[[ExplanationContext, Finding, list[Op]], Exp
 
 
 def explain_findings(
-    seen: Observations, findings: Sequence[Finding], context: CheckContext
+    seen: Observations, findings: Sequence[AnomalyInstance], context: CheckContext
 ) -> tuple[Anomaly, ...]:
     """Convert `findings` to anomalies with timelines, sorted by name and then by partition."""
     if not findings:
         return ()
     place = build_explanation_context(seen, context)
 
-    def count_acknowledged_records(finding: Finding) -> tuple[int, str] | None:
+    def count_acknowledged_records(finding: AnomalyInstance) -> tuple[int, str] | None:
         if finding.name not in ("lost-write", "unseen"):
             return None
         return count_acknowledged_writes(seen, seen.partitions[finding.partition]), "acknowledged records"

@@ -8,7 +8,7 @@ from typing import Any
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
 from ...harness.histories.timeline import RankedEntry, fault_entries
-from ..findings import Explanation, Finding
+from ..findings import AnomalyInstance, Explanation
 from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas
 from .observations import Value
@@ -25,7 +25,7 @@ from .timeline import (
 )
 
 
-def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_lost_write(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     name = finding.partition
     value = finding.value
     offset = finding.offset
@@ -92,7 +92,9 @@ def explain_lost_write(place: ExplanationContext, finding: Finding, ops: list[Op
     )
 
 
-def explain_never_read_record(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_never_read_record(
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
+) -> Explanation:
     name = finding.partition
     value = finding.value
     writing = place.find_operation_that_wrote_value(name, value)
@@ -110,7 +112,7 @@ def explain_never_read_record(place: ExplanationContext, finding: Finding, ops: 
     )
 
 
-def explain_vanished_read(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_vanished_read(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     name = finding.partition
     value = finding.value
     offset = finding.offset
@@ -149,7 +151,9 @@ def explain_vanished_read(place: ExplanationContext, finding: Finding, ops: list
     return _build_explanation(place, finding, summary, beats, start, loss, min(stood, known))
 
 
-def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_inconsistent_offsets(
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
+) -> Explanation:
     """Explain why two different values were seen at one offset (`inconsistent-offsets`), by tracing the
     value that was overwritten.
     """
@@ -223,7 +227,7 @@ def explain_inconsistent_offsets(place: ExplanationContext, finding: Finding, op
 
 
 def explain_poll_that_went_backwards(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
 ) -> Explanation:
     name = finding.partition
     expected = finding.detail["expected"]
@@ -279,7 +283,9 @@ def explain_poll_that_went_backwards(
     )
 
 
-def explain_end_offset_regression(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_end_offset_regression(
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
+) -> Explanation:
     name = finding.partition
     before = finding.detail["before"]
     asked = ops[0]
@@ -305,7 +311,7 @@ def explain_end_offset_regression(place: ExplanationContext, finding: Finding, o
     return _build_explanation(place, finding, summary, beats, asked.time, loss, asked.time, offset=before - 1)
 
 
-def _format_partition_and_offset(finding: Finding) -> str:
+def _format_partition_and_offset(finding: AnomalyInstance) -> str:
     return finding.partition if finding.offset is None else f"{finding.partition} offset {finding.offset}"
 
 
@@ -332,7 +338,7 @@ def _describe_final_value_at_offset(
     return f"has {format_value(final.values[offset])} at offset {offset}"
 
 
-def _skipping_poll_step(place: ExplanationContext, poll: Op, finding: Finding) -> list[RankedEntry]:
+def _skipping_poll_step(place: ExplanationContext, poll: Op, finding: AnomalyInstance) -> list[RankedEntry]:
     operation = place.find_operation_by_history_index(poll.index)
     text = (
         f"process {poll.process} reads {finding.partition} past offset {finding.offset} without receiving "
@@ -382,7 +388,7 @@ def _overwrite_steps(
 
 def _build_explanation(
     place: ExplanationContext,
-    finding: Finding,
+    finding: AnomalyInstance,
     summary: str,
     beats: list[RankedEntry],
     start: int,

@@ -8,7 +8,7 @@ from ...harness.api.formatting import format_seconds, format_value, join_names_a
 from ...harness.api.history.ops import Op
 from ...harness.api.results import TimelineEntry
 from ...harness.histories.timeline import RankedEntry, fault_entries
-from ..findings import Explanation, Finding
+from ..findings import AnomalyInstance, Explanation
 from .timeline import (
     ExplanationContext,
     build_timeline_steps_for_send,
@@ -21,7 +21,9 @@ MAX_APPEND_WINDOW_NS = 2_000_000_000
 """The time of a duplicate append is reported only if it can be narrowed down to this interval."""
 
 
-def explain_duplicate_record(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_duplicate_record(
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
+) -> Explanation:
     value = finding.value
     offsets = finding.detail["offsets"]
     sends = finding.detail["sends"]
@@ -46,7 +48,7 @@ def explain_duplicate_record(place: ExplanationContext, finding: Finding, ops: l
 
 
 def _duplicate_read_steps(
-    place: ExplanationContext, finding: Finding, offsets: list[int]
+    place: ExplanationContext, finding: AnomalyInstance, offsets: list[int]
 ) -> list[RankedEntry]:
     """Return timeline steps that show a duplicated record being read: in the final read or, if there is
     none, in the first read of each copy.
@@ -71,7 +73,9 @@ def _duplicate_read_steps(
     return beats
 
 
-def _duplicate_append_step(place: ExplanationContext, finding: Finding, offset: int) -> list[RankedEntry]:
+def _duplicate_append_step(
+    place: ExplanationContext, finding: AnomalyInstance, offset: int
+) -> list[RankedEntry]:
     """Return a timeline step for the append of the duplicate at `offset`, if its time and leader can be
     inferred.
 
@@ -119,7 +123,7 @@ def _duplicate_append_step(place: ExplanationContext, finding: Finding, offset: 
     ]
 
 
-def explain_reordering(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_reordering(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     """Explain an anomaly in which a producer's records were stored out of send order (`nonmonotonic-send`
     or `int-nonmonotonic-send`).
     """
@@ -144,7 +148,7 @@ def explain_reordering(place: ExplanationContext, finding: Finding, ops: list[Op
     return _build_explanation(place, finding, summary, beats, ops)
 
 
-def explain_poll_skip(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_poll_skip(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     """Explain an anomaly in which a consumer skipped records, between two polls (`poll-skip`) or within
     one operation (`int-poll-skip`).
     """
@@ -176,7 +180,7 @@ def explain_poll_skip(place: ExplanationContext, finding: Finding, ops: list[Op]
     return _build_explanation(place, finding, summary, beats, ops)
 
 
-def explain_aborted_read(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_aborted_read(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     """Explain the read of a record whose send definitely failed."""
     failed = next((op for op in ops if op.type == "fail"), None)
     why = "its operation failed" if failed is None or failed.error is None else str(failed.error)
@@ -189,7 +193,7 @@ def explain_aborted_read(place: ExplanationContext, finding: Finding, ops: list[
 
 
 def _explain_send_and_read(
-    place: ExplanationContext, finding: Finding, summary: str, ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, summary: str, ops: list[Op]
 ) -> Explanation:
     beats = _build_timeline_step_for_read(place, finding, ops)
     if (writing := place.find_operation_that_wrote_value(finding.partition, finding.value)) is not None:
@@ -197,7 +201,7 @@ def _explain_send_and_read(
     return _build_explanation(place, finding, summary, beats, ops)
 
 
-def explain_phantom_read(place: ExplanationContext, finding: Finding, ops: list[Op]) -> Explanation:
+def explain_phantom_read(place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]) -> Explanation:
     why = "before it was sent" if finding.detail["early"] else "although it was never sent"
     summary = (
         f"{finding.partition} offset {finding.offset}: process {ops[-1].process} read "
@@ -207,7 +211,7 @@ def explain_phantom_read(place: ExplanationContext, finding: Finding, ops: list[
 
 
 def _build_timeline_step_for_read(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
 ) -> list[RankedEntry]:
     reading = place.find_operation_by_history_index(ops[-1].index)
     text = f"process {ops[-1].process} reads {format_value(finding.value)} at offset {finding.offset}"
@@ -215,7 +219,7 @@ def _build_timeline_step_for_read(
 
 
 def explain_stuck_last_stable_offset(
-    place: ExplanationContext, finding: Finding, ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, ops: list[Op]
 ) -> Explanation:
     high_watermark = finding.detail["high_watermark"]
     summary = (
@@ -229,7 +233,7 @@ def explain_stuck_last_stable_offset(
 
 
 def _build_explanation(
-    place: ExplanationContext, finding: Finding, summary: str, beats: list[RankedEntry], ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, summary: str, beats: list[RankedEntry], ops: list[Op]
 ) -> Explanation:
     start = min([op.time for op in ops] + [beat.moment.time for beat in beats])
     end = max(op.time for op in ops)

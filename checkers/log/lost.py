@@ -10,7 +10,7 @@ import msgspec
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Process
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import FinalRead, Observations, Partition, Value
 from .start_positions import StartPositions
 
@@ -20,7 +20,7 @@ operation).
 """
 
 
-def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
+def find_lost_and_never_read_records(seen: Observations) -> list[AnomalyInstance]:
     """Find acknowledged values that are missing from the log.
 
     Only `ok` counts as an acknowledgement. In addition, an `info` transaction is known to be committed once
@@ -31,7 +31,7 @@ def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
     `find_early_deletions`). Without a complete final read, a missing record is lost only if a consumer
     passed its offset after the acknowledgement. Otherwise it is `unseen`.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     get_passages = cache(partial(_collect_polled_offset_ranges, seen))
     for partition in seen.partitions.values():
         absent = _find_missing_writes(seen, partition)
@@ -45,10 +45,10 @@ def find_lost_and_never_read_records(seen: Observations) -> list[Finding]:
     return findings
 
 
-def find_probably_lost_records(seen: Observations) -> list[Finding]:
+def find_probably_lost_records(seen: Observations) -> list[AnomalyInstance]:
     """Find the records that are lost if no send with an unknown outcome arrived after it had ended."""
     passages = _collect_polled_offset_ranges(seen, unacknowledged=True)
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for partition in seen.partitions.values():
         if partition.final is None:
             rows = _find_missing_writes(seen, partition)
@@ -56,7 +56,7 @@ def find_probably_lost_records(seen: Observations) -> list[Finding]:
     return [finding for finding in findings if finding.name == "lost-write"]
 
 
-def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[Finding]:
+def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find committed records that retention removed before their transaction requested its commit
     (`lost-write`).
 
@@ -66,7 +66,7 @@ def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[F
     if partition.final is None:
         return []
     starts = {position: start for position, start in partition.begins if seen.operations[position].f == "txn"}
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for row in _find_acknowledged_writes(seen, partition) if starts else ():
         offset, position = partition.writes.offset[row], partition.writes.operation[row]
         if offset is not None and offset < starts.get(position, 0):
@@ -75,7 +75,9 @@ def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[F
     return findings
 
 
-def find_early_deletions(seen: Observations, partition: Partition, retention_ms: float) -> list[Finding]:
+def find_early_deletions(
+    seen: Observations, partition: Partition, retention_ms: float
+) -> list[AnomalyInstance]:
     """Find acknowledged records that time-based retention removed before `retention_ms` had passed
     (`lost-write`).
 
@@ -84,7 +86,7 @@ def find_early_deletions(seen: Observations, partition: Partition, retention_ms:
     """
     if partition.final is None:
         return []
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for row in _find_acknowledged_writes(seen, partition):
         offset = partition.writes.offset[row]
         if offset is None or offset >= partition.log_start:
@@ -144,7 +146,9 @@ def _is_provably_committed(seen: Observations, partition: Partition, row: int) -
     return partition.writes.transactional[row] and partition.writes.operation[row] in seen.proven_transfers
 
 
-def _classify_by_final_read(seen: Observations, partition: Partition, final: FinalRead, row: int) -> Finding:
+def _classify_by_final_read(
+    seen: Observations, partition: Partition, final: FinalRead, row: int
+) -> AnomalyInstance:
     """Use the partition's final read to classify a missing record as definitely lost (`lost-write`) or
     possibly only delayed (`unseen`).
 
@@ -166,12 +170,12 @@ def _classify_by_final_read(seen: Observations, partition: Partition, final: Fin
 
 def _make_missing_write_finding(
     seen: Observations, partition: Partition, row: int, name: str, proof: int | None
-) -> Finding:
+) -> AnomalyInstance:
     writes = partition.writes
     ops = seen.history_indices_of_operation(writes.operation[row])
     if proof is not None:
         ops = (*ops, *seen.history_indices_of_operation(proof)[-1:])
-    return Finding(
+    return AnomalyInstance(
         name=name,
         partition=partition.name,
         ops=ops,
@@ -183,7 +187,7 @@ def _make_missing_write_finding(
 
 def _classify_by_polls(
     seen: Observations, partition: Partition, rows: list[int], passages: list[PolledRange]
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Use consumer polls to classify missing records as definitely lost (`lost-write`) or possibly only
     delayed (`unseen`). This applies if the partition has no final read.
 
@@ -192,7 +196,7 @@ def _classify_by_polls(
     """
     offsets = sorted({offset for row in rows if (offset := partition.writes.offset[row]) is not None})
     passed = _last_spanning_polls(passages, offsets)
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for row in rows:
         offset = partition.writes.offset[row]
         poll = None if offset is None else passed.get(offset)

@@ -10,7 +10,7 @@ from bisect import bisect_left
 from typing import NamedTuple
 
 from ...harness.api.history.ops import Process
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Poll, Value
 from .version_order import did_every_send_of_value_fail
 
@@ -27,7 +27,7 @@ class _ConsumerPosition(NamedTuple):
     lowest: int
 
 
-def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]]) -> list[Finding]:
+def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]]) -> list[AnomalyInstance]:
     """Find consumer polls that skip ahead or go back, instead of continuing from the consumer's previous
     position in a partition.
 
@@ -47,7 +47,7 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
     """
     known = {name: _visible_offsets(seen, name, order) for name, order in orders.items()}
     stood: dict[tuple[Process, str], _ConsumerPosition] = {}
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for poll in seen.polls:
         process = seen.operations[poll.operation].process
         poll.forget_positions(stood, process)
@@ -60,13 +60,13 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
     return findings
 
 
-def find_disordered_batches(seen: Observations, partition: Partition) -> list[Finding]:
+def find_disordered_batches(seen: Observations, partition: Partition) -> list[AnomalyInstance]:
     """Find batches of records in which the offsets do not increase, or begin before the requested offset.
 
     This covers final reads and the inputs of pipelines. Polls and the turns of group members have
     stricter checks.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     reads = partition.reads
     current = None
     expected = 0
@@ -97,11 +97,11 @@ def _check_continuity(
     known: dict[str, list[int]],
     stood: dict[tuple[Process, str], _ConsumerPosition],
     unsure: set[str],
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Check that one poll continues from the consumer's previous positions, and update those positions
     (`stood`). Reassigned partitions (`unsure`) are skipped.
     """
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     for name, offset, value in poll.records:
         expected, before, lowest = stood.get((process, name), _ConsumerPosition(offset, None, offset))
         after = offset + 1 if poll.settled else min(lowest, offset)
@@ -151,13 +151,13 @@ def _jump_finding(
     record: tuple[int, Value],
     expected: int,
     before: int | None,
-) -> Finding:
+) -> AnomalyInstance:
     earlier = (
         seen.history_indices_of_operation(before)[-1:]
         if before is not None and before != poll.operation
         else ()
     )
-    return Finding(
+    return AnomalyInstance(
         name=kind,
         partition=name,
         ops=(*earlier, *seen.history_indices_of_operation(poll.operation)),

@@ -10,13 +10,13 @@ from collections.abc import Collection
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Process
-from ..findings import Finding
+from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Value
 
 
 def find_reordered_sends(
     seen: Observations, partition: Partition, order: dict[int, Value], lost: Collection[Value] = ()
-) -> list[Finding]:
+) -> list[AnomalyInstance]:
     """Find sends of one process whose offsets decrease, across operations or within one
     (`int-nonmonotonic-send`).
 
@@ -43,7 +43,7 @@ def find_reordered_sends(
         and writes.value[row] not in lost
     }
     highest: dict[Process, tuple[int, int]] = {}  # process -> (offset, row) of its highest write so far
-    findings: list[Finding] = []
+    findings: list[AnomalyInstance] = []
     row = 0
     count = len(writes.value)
     while row < count:
@@ -97,10 +97,10 @@ def _make_send_order_finding(
     first: tuple[int, int],
     second: tuple[int, int],
     unread: Collection[int],
-) -> Finding:
+) -> AnomalyInstance:
     writes = partition.writes
     operations = dict.fromkeys((writes.operation[first[1]], writes.operation[second[1]]))
-    return Finding(
+    return AnomalyInstance(
         name=name,
         partition=partition.name,
         ops=tuple(op for operation in operations for op in seen.history_indices_of_operation(operation)),

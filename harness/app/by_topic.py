@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from ..api.errors import UserError
-from .comparison import LOST, TORN, Expectations, Finding, Input, Output, check_delivery_guarantee
+from .comparison import LOST, TORN, Expectations, Input, InputAnomaly, Output, check_delivery_guarantee
 from .endpoints import get_output_topics
 
 
@@ -33,12 +33,12 @@ def parse_expected_outputs_per_input(config: Mapping[str, Any]) -> tuple[int, ..
 
 def check_outputs_per_topic(
     inputs: Sequence[Input], made: Sequence[Output], expected: Expectations, counts: Mapping[str, int]
-) -> list[Finding]:
+) -> list[InputAnomaly]:
     """Check that each input has the expected number of outputs in each output topic, as given in `counts`.
     An input with outputs in only some of the topics is reported as torn (partially written).
     """
     named = {id for output in made for id in output.of}
-    found: dict[tuple[str, str], Finding] = {}
+    found: dict[tuple[str, str], InputAnomaly] = {}
     for name, count in counts.items():
         there = [output for output in made if get_topic_of_output_record(output) == name]
         for finding in check_delivery_guarantee(inputs, there, msgspec.structs.replace(expected, each=count)):

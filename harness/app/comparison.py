@@ -13,7 +13,7 @@ from enum import StrEnum
 
 import msgspec
 
-from .http_input import HTTP_INPUT
+from ..api.app_input import HTTP_INPUT
 from .order import find_out_of_order_elements
 
 LOST = "lost-output"
@@ -79,7 +79,7 @@ class Output(msgspec.Struct, frozen=True):
     text: str = ""
 
 
-class Finding(msgspec.Struct, frozen=True):
+class InputAnomaly(msgspec.Struct, frozen=True):
     """One anomaly, such as a lost or duplicate output, that concerns a single input record.
 
     `outputs` holds the evidence. For a reordering, `swapped` holds the late input and the input that overtook
@@ -98,7 +98,7 @@ class Finding(msgspec.Struct, frozen=True):
 
 def check_delivery_guarantee(
     inputs: Iterable[Input], outputs: Iterable[Output], expected: Expectations
-) -> list[Finding]:
+) -> list[InputAnomaly]:
     """Compare outputs with inputs and return the findings in input order.
 
     If a retried send stored an input twice, each copy counts as an input and may have its own outputs.
@@ -116,7 +116,7 @@ def check_delivery_guarantee(
         for finding in _check_output_count(stood, made.get(id, ()), expected)
     ]
     found += [
-        Finding(
+        InputAnomaly(
             PHANTOM,
             id,
             f"an output at {_format_output_location(outputs[0])} names {id}, "
@@ -135,11 +135,11 @@ def check_delivery_guarantee(
 
 def _check_output_count(
     stood: Sequence[Input], made: Sequence[Output], expected: Expectations
-) -> Iterable[Finding]:
+) -> Iterable[InputAnomaly]:
     first = stood[0]
     label = f"{first.id} ({format_record_location(first.place, first.offset)})"
     if not made:
-        yield Finding(LOST, first.id, f"{label} has no output", first)
+        yield InputAnomaly(LOST, first.id, f"{label} has no output", first)
         return
     where = _format_output_locations(made)
     if expected.each == 0:
@@ -148,7 +148,7 @@ def _check_output_count(
             alike.setdefault(output.text, []).append(output)
         most = max(alike.values(), key=len)
         if len(most) > len(stood):
-            yield Finding(
+            yield InputAnomaly(
                 DOUBLED,
                 first.id,
                 f"{label} has the same output more than once: {_format_output_locations(most)}",
@@ -159,7 +159,7 @@ def _check_output_count(
     # An application may deduplicate copies of an input, so outputs for fewer copies are also correct.
     right = expected.each * len(stood)
     if len(made) < right and (missing := -len(made) % expected.each):
-        yield Finding(
+        yield InputAnomaly(
             TORN,
             first.id,
             f"{label} has {len(made)} outputs instead of {len(made) + missing}: {where}",
@@ -168,7 +168,7 @@ def _check_output_count(
         )
     elif len(made) > right:
         instead = f" instead of {right}" if right > 1 else ""
-        yield Finding(
+        yield InputAnomaly(
             DOUBLED, first.id, f"{label} has {len(made)} outputs{instead}: {where}", first, tuple(made)
         )
 
@@ -177,7 +177,7 @@ def _find_reordered_inputs(
     places: Mapping[str, Sequence[Input]],
     made: Mapping[str, Sequence[Output]],
     keys: Mapping[tuple[str, int], str | None] | None,
-) -> Iterable[Finding]:
+) -> Iterable[InputAnomaly]:
     """Yield a finding for each input whose output is out of order. As few inputs as possible are reported:
     without them, the remaining outputs are in order.
 
@@ -211,7 +211,7 @@ def _find_reordered_inputs(
                 continue
             reported.add(input.id)
             (late, after), (early, first) = lane[min(number, other)], lane[max(number, other)]
-            yield Finding(
+            yield InputAnomaly(
                 REORDERED,
                 input.id,
                 f"for key {key}, {late.id} precedes {early.id} in the input but follows it in the output: "

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, unquote_plus, urlencode, urlsplit
 
+from ..api.app_input import HTTP_INPUT, get_input_topics, is_http_input
 from ..api.errors import UserError
 from ..api.topology import RELAY as RELAY
-from .http_input import HTTP_INPUT, is_http_input
 
 SCHEMA = "chaos_app"
 """The only PostgreSQL schema that chaos modifies."""
@@ -84,11 +84,6 @@ def list_user_servers(config: Mapping[str, Any]) -> list[str]:
 def is_container_app(config: Mapping[str, Any]) -> bool:
     """Return True if the application's command names a container image or a Compose service."""
     return _CONTAINER_COMMAND.match(str(config.get("app.command", ""))) is not None
-
-
-def get_input_topics(config: Mapping[str, Any]) -> list[str]:
-    """Return the input topics, or an empty list if the input is HTTP requests."""
-    return [] if is_http_input(config) else _split_topic_names(str(config["app.input"]))
 
 
 def get_input_names(config: Mapping[str, Any]) -> list[str]:

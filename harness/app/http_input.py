@@ -8,11 +8,6 @@ from typing import Any, NamedTuple
 
 from ..api.errors import UserError
 
-HTTP_INPUT = "http:"
-"""The name that stands for the input topic.
-
-The key of a `send` is `http:/N`, where N spreads the input keys.
-"""
 READY_PATH = "/.chaos/ready"
 """The path at which an instance's supervisor responds with 204 if the application accepts connections."""
 NOT_LISTENING_HEADER = "chaos-not-listening"
@@ -24,10 +19,6 @@ class HttpInput(NamedTuple):
     path: str
     port: int = 0
     """The port on which the application always listens, or 0 if it uses the port that chaos assigns."""
-
-
-def is_http_input(config: Mapping[str, Any]) -> bool:
-    return str(config.get("app.input", "")).startswith(HTTP_INPUT)
 
 
 def parse_http_input(config: Mapping[str, Any]) -> HttpInput:

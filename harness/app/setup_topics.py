@@ -14,8 +14,9 @@ from typing import Any
 
 import msgspec
 
+from ..api.app_input import get_input_topics
 from ..api.errors import UserError
-from .endpoints import get_input_topics, get_output_topics, validate_topic_name
+from .endpoints import get_output_topics, validate_topic_name
 
 MAX_PARTITIONS = 1_000
 MAX_PREFILL_BYTES = 10_000_000

@@ -126,13 +126,15 @@ MAX_WARNINGS = 4
 @click.option(
     "--tolerate",
     multiple=True,
-    metavar="FAILURE",
+    metavar="SCENARIO",
     help=(
-        "Additional failure scenarios that the configuration must survive without losing data, "
-        "or `all` for every scenario.  [default: single-node failures]"
+        "Additional scenarios that the configuration must survive without losing data, "
+        "or `all` for every scenario.  [default: single-node]"
     ),
 )
-@click.option("--only", multiple=True, metavar="FAILURE", help="Test only these failures, or `single-node`.")
+@click.option(
+    "--only", multiple=True, metavar="SCENARIO", help="Test only these scenarios, or `single-node`."
+)
 @click.option("--no-fixes", is_flag=True, help="Do not search for changes that prevent the losses.")
 @click.option(
     "--system",
@@ -151,7 +153,7 @@ MAX_WARNINGS = 4
     "--seeds",
     type=click.IntRange(1, MAX_SEEDS),
     metavar="N",
-    help=f"Runs per scenario.  [default: {SIMULATED_SEEDS}; {REAL_SEEDS} on local]",
+    help=f"Runs for each variant of a scenario.  [default: {SIMULATED_SEEDS}; {REAL_SEEDS} on local]",
 )
 @click.option("--seed", type=int, default=0, show_default=True, metavar="N", help="First random seed.")
 @click.option(
@@ -177,7 +179,7 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
 
     Example: chaos audit --bootstrap kafka:9092 application.log
 
-    The exit code is 1 if data is lost under a failure that must be tolerated, and 3 if something relevant
+    The exit code is 1 if data is lost in a scenario that must be tolerated, and 3 if something relevant
     could not be read or tested.
     """
     request = _request_from_options(files, given)

@@ -22,6 +22,14 @@ from .unused_options import warn_about_ineffective_flags
 GROUPS: tuple[registry.Group, ...] = ("systems", "workloads", "nemeses", "checkers", "backends")
 OTHER_TOPICS = ("anomalies", "faults", "settings", "profiles")
 SYSTEM_DETAILS = ("bugs", "situations", "steps")
+SELECTED_BY_COMMANDS = {
+    "systems": ("compose", "program", "program-on-kafka", "program-there"),
+    "workloads": ("compose", "program"),
+    "nemeses": ("checklist",),
+    "checkers": ("compose", "program", "client-progress", "fencing", "reported-failures", "stored-commits"),
+    "backends": ("compose",),
+}
+"""The components that `chaos app`, `chaos client` and `chaos compose` select by themselves."""
 
 
 @click.command("list")
@@ -36,20 +44,34 @@ SYSTEM_DETAILS = ("bugs", "situations", "steps")
     "--workload", default="eos", show_default=True, help="Workload whose settings and profiles to include."
 )
 @click.option("--on", "backend", metavar="BACKEND", help="Backend for which to list the nemeses that apply.")
+@click.option(
+    "--all",
+    "show_all",
+    is_flag=True,
+    help="Include the components that only `chaos app`, `client` and `compose` use, as --json does.",
+)
 @options.add_json_option
 @options.add_debug_option
-def command(what: str | None, system: str, workload: str, as_json: bool, backend: str | None = None) -> int:
+def command(
+    what: str | None,
+    system: str,
+    workload: str,
+    as_json: bool,
+    backend: str | None = None,
+    show_all: bool = False,
+) -> int:
     """List the available systems, workloads, nemeses, checkers and backends. With an argument, list only
     that topic: also anomalies, fault kinds, or a system's settings, profiles, bugs, situations (coverage
     points) or protocol steps.
     """
+    show_all = show_all or as_json
     if what == "nemeses":
         source = click.get_current_context().get_parameter_source
         given = {"--system": system, "--workload": workload}
         given = {
             flag: name for flag, name in given.items() if source(flag[2:]) is not ParameterSource.DEFAULT
         }
-        _print_nemeses(given | ({"--on": backend} if backend else {}), as_json)
+        _print_nemeses(given | ({"--on": backend} if backend else {}), as_json, show_all)
         return 0
     warn_about_ineffective_flags("--on", "here: it applies to `chaos list nemeses`")
     if what not in ("settings", "profiles"):
@@ -95,13 +117,13 @@ def command(what: str | None, system: str, workload: str, as_json: bool, backend
             as_json,
         )
     else:
-        _print_tables({g: _describe_plugins(g) for g in GROUPS if what in (None, g)}, as_json)
+        _print_tables({g: _describe_plugins(g, show_all) for g in GROUPS if what in (None, g)}, as_json)
     return 0
 
 
-def _print_nemeses(given: Mapping[str, str], as_json: bool) -> None:
+def _print_nemeses(given: Mapping[str, str], as_json: bool, show_all: bool) -> None:
     """Print the nemeses by purpose. With options, print only those that apply, and why the others do not."""
-    described = _describe_plugins("nemeses")
+    described = _describe_plugins("nemeses", show_all)
     test, obstacles = find_obstacles(described, given) if given else (None, {})
     usable = {name: text for name, text in described.items() if name not in obstacles}
     if as_json:
@@ -120,7 +142,7 @@ def _print_nemeses(given: Mapping[str, str], as_json: bool) -> None:
         )
 
 
-def _describe_plugins(group: registry.Group) -> dict[str, str]:
+def _describe_plugins(group: registry.Group, show_all: bool) -> dict[str, str]:
     """Return the description of each plugin in `group`. A plugin that cannot be loaded is listed with its
     error.
     """
@@ -128,6 +150,8 @@ def _describe_plugins(group: registry.Group) -> dict[str, str]:
         {ANY: "a random combination of the nemeses below, chosen per seed"} if group == "nemeses" else {}
     )
     for name in registry.list_names(group):
+        if name in SELECTED_BY_COMMANDS[group] and not show_all:
+            continue
         try:
             described[name] = registry.load(group, name).description
         except UserError as error:

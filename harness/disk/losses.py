@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from ..api.formatting import format_count
 from . import operations as ops
-from .model import DiskModel, Span, Step, list_kept_spans
+from .model import DiskModel, DroppableOperation, Span, list_kept_spans
 from .operations import Loss
 
 MAX_SENTENCES = 6
@@ -79,7 +79,7 @@ def describe_operation(operation: ops.Operation) -> str:
     )
 
 
-def list_damage(model: DiskModel, loss: Loss) -> list[tuple[str, list[Step]]]:
+def list_damage(model: DiskModel, loss: Loss) -> list[tuple[str, list[DroppableOperation]]]:
     """Return groups of steps with their fate: `lost`, `torn` or `zeroed`.
 
     The writes to one file form a group, and so do a lost change of name or size and those that ext4
@@ -88,7 +88,7 @@ def list_damage(model: DiskModel, loss: Loss) -> list[tuple[str, list[Step]]]:
     loss = model.close_loss(loss)
     fates = dict.fromkeys(loss.dropped, "lost") | {at: "torn" for at, _, _ in loss.torn}
     fates |= dict.fromkeys(loss.zeroed, "zeroed")
-    groups: dict[object, tuple[str, list[Step]]] = {}
+    groups: dict[object, tuple[str, list[DroppableOperation]]] = {}
     for at in sorted(fates):
         step = model.pending[at]
         key = (
@@ -106,7 +106,7 @@ def describe_loss(model: DiskModel, loss: Loss) -> list[str]:
     return sentences
 
 
-def _describe_damage(model: DiskModel, loss: Loss, fate: str, steps: Sequence[Step]) -> str:
+def _describe_damage(model: DiskModel, loss: Loss, fate: str, steps: Sequence[DroppableOperation]) -> str:
     first = steps[0].operation
     if not isinstance(first, ops.Write):
         subject = "the file" if isinstance(first, ops.Resize) else "its directory"

@@ -48,7 +48,7 @@ TICK_NS = 10_000_000
 EMPTY = Content()
 
 
-class Step(msgspec.Struct, frozen=True):
+class DroppableOperation(msgspec.Struct, frozen=True):
     """An operation that a power loss can drop."""
 
     position: int
@@ -102,7 +102,7 @@ class _Image:
         self._own.clear()
         return _Image(self)
 
-    def apply(self, step: Step) -> None:
+    def apply(self, step: DroppableOperation) -> None:
         match operation := step.operation:
             case ops.Write():
                 self.edit_file(operation.inode).put(step.pages, step.size)
@@ -123,14 +123,14 @@ class DiskModel:
         self.rules = rules
         self.position = 0
         """The number of operations that have been applied."""
-        self.pending: dict[int, Step] = {}
+        self.pending: dict[int, DroppableOperation] = {}
         """The steps that are not durable, by position."""
         self.paths: dict[int, str] = {}
         """The last name that each inode was given."""
         self._attributes: dict[int, Attributes] = {}
         self._cache = _Image()
         self._durable = _Image()
-        self._recent: list[Step] = []
+        self._recent: list[DroppableOperation] = []
         """The steps that `_durable` lacks: the pending ones, and the durable ones that must be applied
         after them.
         """
@@ -174,7 +174,7 @@ class DiskModel:
                 self._discarded.clear()
         self.position += 1
 
-    def _add(self, step: Step) -> None:
+    def _add(self, step: DroppableOperation) -> None:
         self._cache.apply(step)
         self._recent.append(step)
         self.pending[step.position] = step
@@ -194,7 +194,9 @@ class DiskModel:
             self._allocated_ns[inode] = write.time_ns
         changed_ns = write.time_ns - (0 if allocates else TICK_NS)
         self._changed_ns[inode] = max(self._changed_ns.get(inode, changed_ns), changed_ns)
-        self._add(Step(self.position, write, pages, size, is_allocating=allocates, is_write=True))
+        self._add(
+            DroppableOperation(self.position, write, pages, size, is_allocating=allocates, is_write=True)
+        )
 
     def _resize(self, resize: ops.Resize) -> None:
         self._changed_ns[resize.inode] = self._allocated_ns[resize.inode] = resize.time_ns
@@ -203,7 +205,7 @@ class DiskModel:
         shrinks = resize.size < cached.size
         cuts_page = shrinks and rest and last in cached.pages
         pages = cached.overlay(resize.size, bytes(PAGE - rest)) if cuts_page else {}
-        self._add(Step(self.position, resize, pages, is_replacing=shrinks))
+        self._add(DroppableOperation(self.position, resize, pages, is_replacing=shrinks))
 
     def _change_name(self, operation: Naming) -> None:
         inode = operation.inode
@@ -218,7 +220,11 @@ class DiskModel:
             )
         self.paths[inode] = operation.path
         exists = _get_name(operation.path) in self._cache.directories.get(operation.parent, ())
-        self._add(Step(self.position, operation, is_replacing=exists and isinstance(operation, ops.Rename)))
+        self._add(
+            DroppableOperation(
+                self.position, operation, is_replacing=exists and isinstance(operation, ops.Rename)
+            )
+        )
 
     def _sync(self, sync: ops.Sync) -> None:
         writes = self._list_writes(sync.inode)
@@ -231,10 +237,10 @@ class DiskModel:
             changes = [step for step in changes if last_ns is not None and step.operation.time_ns <= last_ns]
         self._commit([step.position for step in (*covered, *changes)])
 
-    def _list_writes(self, inode: int) -> list[Step]:
+    def _list_writes(self, inode: int) -> list[DroppableOperation]:
         return [step for step in self.pending.values() if step.is_write and step.operation.inode == inode]
 
-    def _commits_whole_journal(self, sync: ops.Sync, writes: list[Step]) -> bool:
+    def _commits_whole_journal(self, sync: ops.Sync, writes: list[DroppableOperation]) -> bool:
         if sync.inode == ROOT or stat.S_ISDIR(self._attributes[sync.inode].mode):
             return True
         # The synced pages of a write that stays pending get their blocks now, in the newest transaction.
@@ -335,7 +341,9 @@ class DiskModel:
             file.resize(file.size)  # Bytes past the end must not reappear when the file grows.
         return image
 
-    def _tear(self, step: Step, file: Content, kept: list[Span]) -> tuple[dict[int, bytes], int]:
+    def _tear(
+        self, step: DroppableOperation, file: Content, kept: list[Span]
+    ) -> tuple[dict[int, bytes], int]:
         """Return the pages and the size that result if only some parts of a write reach the disk."""
         unit = PAGE if self.rules == "ext4" else SECTOR
         pages: dict[int, bytes] = {}
@@ -384,7 +392,9 @@ class DiskModel:
         losses.append(Loss(tuple(at for at in writes if rng.random() < 0.5)))
         return list(dict.fromkeys(map(self.close_loss, losses)))
 
-    def _single_out(self, step: Step, writes: tuple[int, ...], rng: random.Random) -> Iterator[Loss]:
+    def _single_out(
+        self, step: DroppableOperation, writes: tuple[int, ...], rng: random.Random
+    ) -> Iterator[Loss]:
         at = step.position
         later = tuple(other for other in self.pending if other > step.position)
         yield Loss((at,))

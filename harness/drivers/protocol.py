@@ -229,7 +229,7 @@ class Begin(Request, tag="begin"):
     read_only: bool
 
 
-class Step(Request, tag="step"):
+class TransactionStep(Request, tag="step"):
     """Run one step of the open transaction, as in `transact`, and return the value of a read."""
 
     f: str
@@ -587,7 +587,7 @@ CAPABILITIES: Mapping[str, Capability] = {
     "counters": Capability((Increment, Count)),
     "sets": Capability((Add, Remove, Members)),
     "transactions": Capability((Prepare, Transact)),
-    "interactive-transactions": Capability((Prepare, Begin, Step, Commit, Rollback)),
+    "interactive-transactions": Capability((Prepare, Begin, TransactionStep, Commit, Rollback)),
     "locks": Capability((Acquire, Release)),
     "fencing": Capability((Use,), "locks"),
     "messages": Capability((Send, Receive)),

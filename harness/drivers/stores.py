@@ -107,7 +107,7 @@ class TransactionClient(StoreClient):
         return result
 
     async def do(self, f: str, key: str, argument: Any) -> MicroOperation:
-        response = await self._call(protocol.Step(f, key, argument))
+        response = await self._call(protocol.TransactionStep(f, key, argument))
         return f, key, response.value if f == "r" else argument
 
     async def read(self, key: str) -> Any:

@@ -27,7 +27,7 @@ LEASE_MS = 30_000
 """The lock lease. It is longer than the self-test, so that no lock is released by expiry."""
 
 
-class Finding(msgspec.Struct, frozen=True):
+class CheckOutcome(msgspec.Struct, frozen=True):
     """The result of one adapter self-test check. `good` is True for a pass, False for a failure, and None
     for a purely informational result.
     """
@@ -165,8 +165,8 @@ class AdapterSelfTest:
         self._numbers = itertools.count(1)
         self._write, self._read = self._means.names
 
-    async def run_checks(self) -> list[Finding]:
-        found: list[Finding | None] = [await self._check_write_then_read()]
+    async def run_checks(self) -> list[CheckOutcome]:
+        found: list[CheckOutcome | None] = [await self._check_write_then_read()]
         if not self._system.embedded:
             found.append(await self._check_assigned_nodes())
         if self._compares and found[0] is not None and found[0].good:
@@ -232,7 +232,7 @@ class AdapterSelfTest:
                 await asyncio.sleep(SETTLE_S / 2)
         return ""
 
-    async def _check_write_then_read(self) -> Finding:
+    async def _check_write_then_read(self) -> CheckOutcome:
         write = self._write
         read = self._read
         refusing = []
@@ -242,11 +242,11 @@ class AdapterSelfTest:
             at = self._get_node_assigned_to_client(slot)
             put = await self._write_key(slot, key, number)
             if put.kind == "unknown":
-                return Finding(f"{write} at {at} failed on a healthy cluster: {put.why}", good=False)
+                return CheckOutcome(f"{write} at {at} failed on a healthy cluster: {put.why}", good=False)
             if put.kind == "refused":
                 refusing.append(at)
                 if shown := await self._describe_false_rejection(key, number):
-                    return Finding(
+                    return CheckOutcome(
                         f"{write} at {at} {self.rejection} ({put.why}), but {shown}: {self.rejection_advice} "
                         "if the write did not and will not take effect",
                         good=False,
@@ -254,24 +254,24 @@ class AdapterSelfTest:
                 continue
             got = await self._read_key_with_retries(slot, key)
             if got.kind == "ok" and got.value != self._means.made(number):
-                return Finding(
+                return CheckOutcome(
                     f"{write} at {at} succeeded, but {read} at the same node returned {got.value!r} instead "
                     f"of {self._means.made(number)!r}: the write function must wait for the acknowledgement, "
                     "and the read function must return values unchanged",
                     good=False,
                 )
             if got.kind == "unknown":
-                return Finding(f"{read} at {at} failed on a healthy cluster: {got.why}", good=False)
+                return CheckOutcome(f"{read} at {at} failed on a healthy cluster: {got.why}", good=False)
         if len(refusing) == len(self._clients):
-            return Finding(
+            return CheckOutcome(
                 f"{write} is rejected by every node (at {at}: {put.why}); "
                 "if the nodes must first elect a leader, make ready return False until there is one",
                 good=False,
             )
         but = f"; {', '.join(refusing)} reject {self._means.things} without applying them" if refusing else ""
-        return Finding(f"{read} returns what {write} wrote{but}")
+        return CheckOutcome(f"{read} returns what {write} wrote{but}")
 
-    async def _check_compare_and_set(self) -> Finding | None:
+    async def _check_compare_and_set(self) -> CheckOutcome | None:
         """Check that compare-and-set writes only if the old value matches, and reports whether it did.
         Return None if no node accepts writes.
         """
@@ -286,22 +286,22 @@ class AdapterSelfTest:
                 )
                 held = (await self._read_key(slot, key)).value
                 if response.kind == "unknown":
-                    return Finding(
+                    return CheckOutcome(
                         f"compare_and_set at {self._get_node_assigned_to_client(slot)}: {response.why}",
                         good=False,
                     )
                 if (response.kind == "ok" and response.value) != sets or held != new:
-                    return Finding(
+                    return CheckOutcome(
                         f"compare_and_set at {self._get_node_assigned_to_client(slot)} from {expected} to "
                         f"{wanted}, with current value {old if sets else new}, returned {response.value!r}, "
                         f"and get then returned {held!r}: compare_and_set must write only if the current "
                         "value equals the expected one, and must return whether it wrote",
                         good=False,
                     )
-            return Finding("compare_and_set writes only if the expected value matches")
+            return CheckOutcome("compare_and_set writes only if the expected value matches")
         return None
 
-    async def _check_assigned_nodes(self) -> Finding | None:
+    async def _check_assigned_nodes(self) -> CheckOutcome | None:
         """Check that a client that is partitioned from its node gets no response, and does not report a
         write as successful.
         """
@@ -323,23 +323,23 @@ class AdapterSelfTest:
             await self._cluster.heal(self._hosts[slot], at)
         astray = [at for (_, at), outcome in zip(pairs, reads, strict=True) if outcome.kind == "ok"]
         if astray:
-            return Finding(
+            return CheckOutcome(
                 f"{self._read} at {astray[0]} succeeds although its client is cut off from {astray[0]}: "
                 "connect to the node that the function is given (node.host, node.port)",
                 good=False,
             )
         if put.kind == "ok" and not await self._find_node_with_value(key, number):
-            return Finding(
+            return CheckOutcome(
                 f"{self._write} at {pairs[0][1]} returned although its client was cut off "
                 f"from {pairs[0][1]}, and no node has the value: let exceptions propagate, "
                 "so that the outcome is recorded as unknown",
                 good=False,
             )
-        return Finding(
+        return CheckOutcome(
             f"each client uses its assigned node: {', '.join(dict.fromkeys(at for _, at in pairs))}"
         )
 
-    async def _check_paused_write(self) -> Finding:
+    async def _check_paused_write(self) -> CheckOutcome:
         """Write while all other nodes are paused, and check that the reported outcome matches what
         happened to the write.
         """
@@ -354,14 +354,14 @@ class AdapterSelfTest:
             await self._cluster.resume(node)
         await self._system.recovered(self._cluster)
         if put.kind == "ok":
-            return Finding(
+            return CheckOutcome(
                 f"{at} acknowledges {self._means.things} while all other nodes are paused", good=None
             )
         if put.kind == "refused" and (shown := await self._describe_false_rejection(key, number)):
-            return Finding(
+            return CheckOutcome(
                 f"{self._write} at {at} raised DefiniteFailure "
                 f"({put.why}) while the other nodes were paused, but {shown} now: "
                 "let such exceptions propagate, so that the outcome is recorded as unknown",
                 good=False,
             )
-        return Finding(f"an isolated node does not acknowledge {self._means.things}: {put.why}")
+        return CheckOutcome(f"an isolated node does not acknowledge {self._means.things}: {put.why}")

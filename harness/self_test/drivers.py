@@ -14,7 +14,7 @@ from ..drivers.kafka import KafkaClient
 from ..drivers.pool import Pool
 from ..drivers.system import DrivenSystem
 from ..run.planning.drivers import Driver
-from .base import PROBES, AdapterSelfTest, CapabilityProbe, Finding
+from .base import PROBES, AdapterSelfTest, CapabilityProbe, CheckOutcome
 from .locks import LockSelfTest
 
 TOPIC = "doctor"
@@ -54,11 +54,11 @@ DRIVER_PROBES: Mapping[str, CapabilityProbe] = {
 
 async def check_driver(
     driver: Driver, system: System, capabilities: Sequence[str], cluster: Cluster, config: Mapping[str, Any]
-) -> list[Finding]:
+) -> list[CheckOutcome]:
     """Check each capability on a healthy cluster. Raises `UserError` if the driver breaks the protocol."""
     declaration = driver.declaration
     name = " ".join(filter(None, (declaration.library or "the driver", declaration.version)))
-    found = [Finding(f"{name} declares {', '.join(sorted(declaration.capabilities))}")]
+    found = [CheckOutcome(f"{name} declares {', '.join(sorted(declaration.capabilities))}")]
     with contextlib.closing(Pool(driver.command, config)) as pool:
         driven = DrivenSystem(system, declaration, pool)
         await driven.verify(cluster, config)
@@ -66,7 +66,7 @@ async def check_driver(
             test = DriverLockSelfTest if capability == "locks" else DriverSelfTest
             found += await test(driven, cluster, config, capability).run_checks()
             pool.raise_error()
-        return found + [Finding(problem, good=False) for problem in pool.list_crashes()]
+        return found + [CheckOutcome(problem, good=False) for problem in pool.list_crashes()]
 
 
 class DriverSelfTest(AdapterSelfTest):
@@ -83,7 +83,7 @@ class DriverSelfTest(AdapterSelfTest):
         self._driven = system
         self.answer_s = config["op.timeout.ms"] / 1000
 
-    async def run_checks(self) -> list[Finding]:
+    async def run_checks(self) -> list[CheckOutcome]:
         await self._driven.start_created()
         if self._capability == "transactions":
             await self._clients[0].prepare()
@@ -100,7 +100,7 @@ class DriverSelfTest(AdapterSelfTest):
             await client.close()
         return found
 
-    async def _check_lost_response(self) -> Finding:
+    async def _check_lost_response(self) -> CheckOutcome:
         """Write while all responses to the client are dropped.
 
         The write takes effect, so it must not be `fail`.
@@ -131,27 +131,27 @@ class DriverSelfTest(AdapterSelfTest):
         self._driven.pool.raise_error()
         match outcome:
             case "info":
-                return Finding(f"{write} responds with `info` if the server's response is lost")
+                return CheckOutcome(f"{write} responds with `info` if the server's response is lost")
             case "none":
-                return Finding(
+                return CheckOutcome(
                     f"{write} waits longer than op.timeout.ms ({timeout_s:g} s) for a lost response, so the "
                     "driver's handling of timeouts was not checked",
                     good=None,
                 )
             case "ok":
-                return Finding(
+                return CheckOutcome(
                     f"{write} succeeded although no response could reach the driver: wait for the "
                     "acknowledgement, do not hide errors, and connect to the addresses in `open`",
                     good=False,
                 )
         shown = await self._describe_false_rejection(key, number)
         if shown:
-            return Finding(
+            return CheckOutcome(
                 f"{write} responded with `fail` ({reason}) when the server's response was lost, "
                 "but the write took effect: respond with `info` after a timeout",
                 good=False,
             )
-        return Finding(
+        return CheckOutcome(
             f"{write} responded with `fail` ({reason}) while responses were lost, and had no effect. That is "
             "correct only if it failed before it sent the write, so its timeout was not checked",
             good=None,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .base import LEASE_MS, AdapterSelfTest, Finding
+from .base import LEASE_MS, AdapterSelfTest, CheckOutcome
 
 
 class LockSelfTest(AdapterSelfTest):
@@ -15,7 +15,7 @@ class LockSelfTest(AdapterSelfTest):
                 return ""
         return "no client can acquire the lock afterwards"
 
-    async def _check_write_then_read(self) -> Finding:
+    async def _check_write_then_read(self) -> CheckOutcome:
         serving = []
         refusing = []
         for slot in range(len(self._clients)):
@@ -23,25 +23,25 @@ class LockSelfTest(AdapterSelfTest):
             at = self._get_node_assigned_to_client(slot)
             had = await self._write_key(slot, key, next(self._numbers))
             if had.kind == "unknown":
-                return Finding(f"acquire at {at} failed on a healthy cluster: {had.why}", good=False)
+                return CheckOutcome(f"acquire at {at} failed on a healthy cluster: {had.why}", good=False)
             if had.kind == "ok":
                 serving.append((slot, key, had.value))
                 continue
             refusing.append(at)
             if shown := await self._describe_false_rejection(key, 0):
-                return Finding(
+                return CheckOutcome(
                     f"acquire at {at} reported failure ({had.why}), but {shown}: "
                     "if the lock may have been granted, let the exception propagate",
                     good=False,
                 )
         if not serving:
-            return Finding("acquire() fails at every node, although the lock is free", good=False)
+            return CheckOutcome("acquire() fails at every node, although the lock is free", good=False)
         for place, (slot, key, token) in enumerate(serving):
             other = serving[(place + 1) % len(serving)][0]
             if wrong := await self._check_exclusion(slot, other, key, token):
-                return Finding(wrong, good=False)
+                return CheckOutcome(wrong, good=False)
         but = f"; {', '.join(refusing)} grant no locks" if refusing else ""
-        return Finding(f"a lock has one holder, and is free once it is released{but}")
+        return CheckOutcome(f"a lock has one holder, and is free once it is released{but}")
 
     async def _check_exclusion(self, slot: int, other: int, key: str, token: object) -> str:
         """Check that a held lock excludes other clients and is free after its release. Return the problem,

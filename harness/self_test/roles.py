@@ -14,12 +14,12 @@ from ..adapters.single_file.node_info import Node
 from ..adapters.single_file.threads import DedicatedThread
 from ..api.cluster import Cluster
 from ..api.errors import find_user_line_in_traceback
-from .base import ANSWER_S, Finding
+from .base import ANSWER_S, CheckOutcome
 
 
 async def check_role_function(
     adapter: Adapter, cluster: Cluster, config: Mapping[str, Any]
-) -> Finding | None:
+) -> CheckOutcome | None:
     """Call `role` on every node and return the result, or None if the adapter does not define it.
 
     Normal runs silently ignore errors in `role`, so this check is where they are reported.
@@ -42,15 +42,15 @@ async def check_role_function(
             if isinstance(error, AttributeError) and error.obj is node:
                 why += ": role receives the node and not a connection, so call connect(node) in it"
             at = find_user_line_in_traceback(error)
-            return Finding(
+            return CheckOutcome(
                 f"role at {name} failed on a healthy cluster: {at}{': ' * bool(at)}{why}", good=False
             )
         finally:
             thread.stop()
     summary = ", ".join(f"{word} for {' and '.join(nodes)}" for word, nodes in sorted(nodes_by_role.items()))
     if any(word.lower() in LEADER_ROLES for word in nodes_by_role):
-        return Finding(f"role returns {summary}")
-    return Finding(
+        return CheckOutcome(f"role returns {summary}")
+    return CheckOutcome(
         f"role returns {summary}: faults can target a leader only if its role is one of "
         f"{', '.join(sorted(LEADER_ROLES))}",
         good=None,

@@ -14,7 +14,7 @@ from ..drivers.protocol import list_provided
 from ..run.planning.drivers import find_driver
 from ..run.planning.nemesis_selection import list_injectable_fault_kinds
 from ..run.planning.plan import Plan, resolve_plan
-from .base import PROBES, AdapterSelfTest, Finding
+from .base import PROBES, AdapterSelfTest, CheckOutcome
 from .drivers import DRIVER_PROBES, check_driver
 from .locks import LockSelfTest
 from .roles import check_role_function
@@ -79,7 +79,7 @@ def list_supported_faults(plan: Plan) -> list[str]:
     return [name for name in kinds if not (plan.system.embedded and name in CLUSTER_FAULTS)]
 
 
-async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Cluster) -> list[Finding]:
+async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Cluster) -> list[CheckOutcome]:
     """Start the cluster, run the self-tests and stop it. Raises `UserError` if the cluster does not become
     ready.
     """

@@ -17,7 +17,7 @@ from .host import DEAD, Host, Process
 from .socket_stub import Endpoint, SimSocket
 
 if TYPE_CHECKING:
-    from .link import Link
+    from .link import SimulatedLink
     from .network import Network
 
 MAX_SIZE: Final = 65_507
@@ -182,7 +182,7 @@ class DatagramNetwork:
         for key in [k for k, socket in self._sockets.items() if socket.process is process]:
             process.graveyard.append(self._sockets.pop(key))
 
-    def heal(self, link: Link) -> None:
+    def heal(self, link: SimulatedLink) -> None:
         """Send the datagrams that the link held back while it was cut."""
         for datagram in self._held.pop(link.key, ()):
             self._send_datagram_over_link(datagram)
@@ -257,7 +257,7 @@ class _Datagram:
     __slots__ = ("data", "line", "link", "port", "sender", "target")
 
     def __init__(
-        self, sender: SimDatagramTransport, link: Link, target: Host, port: int, data: bytes
+        self, sender: SimDatagramTransport, link: SimulatedLink, target: Host, port: int, data: bytes
     ) -> None:
         self.sender = sender
         self.link = link

@@ -22,7 +22,7 @@ cut.
 PACKET_OVERHEAD_BYTES: Final = 40
 
 
-class Link:
+class SimulatedLink:
     """One direction of the network path between two hosts. `cut` says how a network partition currently
     blocks it, if at all, and `cuts` counts the partitions so far.
     """

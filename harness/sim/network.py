@@ -18,7 +18,7 @@ from .choices import RETRANSMIT, Choices
 from .datagrams import DatagramNetwork, SimDatagramTransport
 from .handles import Handle
 from .host import DEAD, Host, Process
-from .link import Link
+from .link import SimulatedLink
 from .loop import SimLoop
 from .pipe import Pipe
 from .server import SimServer
@@ -64,7 +64,7 @@ class Network:
         self.on_late_delivery: Callable[[dict[str, Any]], None] = lambda fields: None
         self._connections_made = 0
         self._by_address: dict[str, Host] = {}
-        self._links: dict[tuple[str, str], Link] = {}
+        self._links: dict[tuple[str, str], SimulatedLink] = {}
         self._listeners: dict[tuple[str, int], SimServer] = {}
         self._parked: list[_ConnectAttempt] = []
         self.datagrams = DatagramNetwork(self)
@@ -86,11 +86,11 @@ class Network:
             )
         return host
 
-    def get_link(self, source: str, target: str) -> Link:
+    def get_link(self, source: str, target: str) -> SimulatedLink:
         key = (source, target)
         link = self._links.get(key)
         if link is None:
-            link = Link(
+            link = SimulatedLink(
                 self.hosts[source], self.hosts[target], self.choices, self.physics, lambda: self.loop.now_ns
             )
             self._links[key] = link

@@ -16,7 +16,7 @@ from .choices import RETRANSMIT
 from .handles import Handle
 
 if TYPE_CHECKING:
-    from .link import Link
+    from .link import SimulatedLink
     from .network import Network
     from .transport import SimTransport
 
@@ -61,7 +61,9 @@ class Pipe:
         "wanted",
     )
 
-    def __init__(self, network: Network, link: Link, sender: SimTransport, receiver: SimTransport) -> None:
+    def __init__(
+        self, network: Network, link: SimulatedLink, sender: SimTransport, receiver: SimTransport
+    ) -> None:
         self._network = network
         self._loop = network.loop
         self.link = link
@@ -248,7 +250,7 @@ class Pipe:
         when = self._loop.now_ns + self._network.physics.user_timeout_ns
         self._loop.create_simulator_internal_timer(when, self._handle_ack_timeout, back, back.cuts)
 
-    def _handle_ack_timeout(self, back: Link, cut: int) -> None:
+    def _handle_ack_timeout(self, back: SimulatedLink, cut: int) -> None:
         self._unacked = False
         if back.cut == "drop" and back.cuts == cut:
             self.drop()

@@ -7,7 +7,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...harness.api.app_input import is_http_input
 from ...harness.api.catalogue import Entry
+from ...harness.api.client_steps import COMMIT
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
@@ -31,9 +33,8 @@ from ...harness.app.endpoints import (
     output_server_address,
 )
 from ...harness.app.fault_spacing import space_out_app_faults
-from ...harness.app.http_input import is_http_input, parse_http_input
+from ...harness.app.http_input import parse_http_input
 from ...harness.app.state_directory import reset_state_directories
-from ...harness.app.steps import COMMIT
 from .config_template import validate_config_template
 from .coroutine_entry import is_python_entry_point
 from .http_gateway import find_free_port

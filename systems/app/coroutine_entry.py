@@ -18,9 +18,10 @@ from collections.abc import Callable, Coroutine, Mapping
 from types import ModuleType
 from typing import Any
 
+from ...harness.api.app_input import is_http_input
 from ...harness.api.errors import UserError, find_user_line_in_traceback
 from ...harness.api.node import Address, NodeEnvironment
-from ...harness.app.http_input import is_http_input, parse_http_input
+from ...harness.app.http_input import parse_http_input
 from .events import AppExited, AppStarted
 from .http_gateway import start_http_gateway
 from .instance import FIRST_REST_S, LONGEST_REST_S, resolve_instance_placeholders, wait_until_app_topics_exist

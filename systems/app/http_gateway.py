@@ -11,10 +11,10 @@ import asyncio
 import contextlib
 import socket
 
+from ...harness.api.client_steps import COMMIT, FETCH
 from ...harness.api.errors import UserError
 from ...harness.api.node import Address, NodeEnvironment
 from ...harness.app.http_input import NOT_LISTENING_HEADER, READY_PATH
-from ...harness.app.steps import COMMIT, FETCH
 
 READ_SIZE = 65_536
 RESPONSE_DELIVERY_S = 0.001

@@ -17,17 +17,11 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 from kio.schema.metadata.v12.request import MetadataRequest
 
+from ...harness.api.app_input import get_input_topics, is_http_input
+from ...harness.api.client_activity import EXIT_MARK
 from ...harness.api.node import Address, NodeEnvironment
-from ...harness.app.client_activity import EXIT_MARK
-from ...harness.app.endpoints import (
-    RECORDER,
-    REGISTRY,
-    RELAY,
-    get_input_topics,
-    get_output_topics,
-    is_container_app,
-)
-from ...harness.app.http_input import is_http_input, parse_http_input
+from ...harness.app.endpoints import RECORDER, REGISTRY, RELAY, get_output_topics, is_container_app
+from ...harness.app.http_input import parse_http_input
 from ...harness.app.setup_topics import list_setup_topics
 from ...harness.nodes.end_with_parent import (
     become_subreaper,

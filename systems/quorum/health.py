@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from ...harness.api.cluster import Cluster
-from ..rpc import Link
+from ..rpc import RpcClient
 from .messages import CODEC, Probe, State
 
 PROBE_HOST = "health-probe"
@@ -75,7 +75,7 @@ async def _query_health_of_all_nodes(cluster: Cluster) -> list[State | None]:
 
 
 async def _query_node_health(cluster: Cluster, node: str) -> State | None:
-    link = Link(cluster.address(node, client=PROBE_HOST), CODEC)
+    link = RpcClient(cluster.address(node, client=PROBE_HOST), CODEC)
     try:
         state: State = await link.call(Probe(), timeout_ms=TIMEOUT_MS)
         return state

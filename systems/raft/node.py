@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from ...harness.api.node import Disk
-from ..rpc import Link
+from ..rpc import RpcClient
 from .core import NO_NODE, RaftConfig, RaftCore, SaveEntries, SaveVote
 from .leadership import LeadershipConfirmations, NotLeader
 from .messages import AppendReply, ObserveRequest, PeerReply, PeerRequest, Snapshot, VoteReply, VoteRequest
@@ -52,7 +52,7 @@ class RaftNode:
         *,
         disk: Disk,
         rng: random.Random,
-        links: Mapping[int, Link],
+        links: Mapping[int, RpcClient],
         leader_entry: Callable[[int], bytes],
         step: Callable[[str], None],
         folder: str = "raft",

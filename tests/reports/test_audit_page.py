@@ -64,7 +64,7 @@ def test_the_page_escapes_text_and_links_relatively() -> None:
 
 def test_the_page_puts_the_fix_first_and_marks_optional_losses() -> None:
     page = render_audit_html_page(RESULT)
-    assert page.index("Next step") < page.index("<h2>Fix</h2>") < page.index("<h2>Failures</h2>")
+    assert page.index("Next step") < page.index("<h2>Fix</h2>") < page.index("<h2>Scenarios</h2>")
     assert 'class="found lost"' in page
     assert 'class="found lost optional"' in render_audit_html_page(replace(RESULT, tolerated=("disk",)))
 

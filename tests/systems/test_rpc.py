@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.rpc import PREAMBLE, Codec, Link, ServerConnection
+from chaos_harness.systems.rpc import PREAMBLE, Codec, RpcClient, ServerConnection
 
 
 class Ask(msgspec.Struct, frozen=True, tag="ask"):
@@ -45,7 +45,7 @@ def test_responses_find_their_requests_in_any_order() -> None:
 
     async def scenario() -> None:
         server, address = await listening(lambda m: late(m) if m.number % 2 else Answer(m.number))
-        link = Link(address, CODEC)
+        link = RpcClient(address, CODEC)
         answers = await asyncio.gather(*(link.call(Ask(i), timeout_ms=5000) for i in range(50)))
         assert [a.number for a in answers] == list(range(50))
         link.close()
@@ -61,7 +61,7 @@ def test_a_call_that_times_out_takes_its_connection_down_and_the_next_dials_agai
 
     async def scenario() -> None:
         server, address = await listening(lambda m: never(m) if m.number == 13 else Answer(m.number))
-        link = Link(address, CODEC)
+        link = RpcClient(address, CODEC)
         together = await asyncio.gather(
             link.call(Ask(13), timeout_ms=50), link.call(Ask(13), timeout_ms=5000), return_exceptions=True
         )
@@ -78,7 +78,7 @@ def test_listener_appears_later() -> None:
         server, address = await listening(lambda m: Answer(m.number))
         server.close()
         await server.wait_closed()
-        link = Link(address, CODEC)
+        link = RpcClient(address, CODEC)
         with pytest.raises(OSError, match=r"refused|failed"):
             await link.call(Ask(1), timeout_ms=1000)
         loop = asyncio.get_running_loop()
@@ -96,7 +96,7 @@ def test_one_way_messages_arrive_without_an_answer() -> None:
     async def scenario() -> None:
         got: list[int] = []
         server, address = await listening(lambda m: got.append(m.number))
-        link = Link(address, CODEC)
+        link = RpcClient(address, CODEC)
         link.send(Ask(0))  # nobody is connected yet: dropped, but dialled
         await asyncio.sleep(0.1)
         link.send(Ask(1))
@@ -123,7 +123,7 @@ def test_invalid_frame_ends_the_connection(garbage: bytes) -> None:
         except ConnectionResetError:
             pass
         writer.close()
-        link = Link(address, CODEC)
+        link = RpcClient(address, CODEC)
         assert await link.call(Ask(3), timeout_ms=1000) == Answer(3)
         link.close()
         server.close()

@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Collection
 from typing import Any
 
+from ...harness.api.client_activity import ClientActivity
 from ...harness.api.workload import Test
-from ...harness.app.client_activity import ClientActivity
 
 PROBE_HOST = "health-probe"
 QUERY_INTERVAL_S = 0.5

@@ -24,13 +24,13 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from ...harness.api.app_input import is_http_input
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
 from ...harness.app import endpoints
 from ...harness.app.committed_offsets import compute_min_committed_offsets
 from ...harness.app.comparison import DeliveryGuarantee
-from ...harness.app.http_input import is_http_input
 from ...harness.app.matching import OutputRecord, distinct_id_extractor
 from ...harness.app.settings import ADAPTIVE_WAIT
 from ..kafka.operations.committed_offsets import CommittedOffsets

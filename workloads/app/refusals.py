@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...harness.api.client_activity import REFUSED, ClientActivity, Committed, Read, Wrote
 from ...harness.api.errors import UserError
 from ...harness.api.node import NodeEvent
-from ...harness.app.client_activity import REFUSED, ClientActivity, Committed, Read, Wrote
 
 MIN_REFUSALS = 5
 """A client may probe a version once or twice before it falls back to another."""

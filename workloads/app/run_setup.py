@@ -9,14 +9,11 @@ from typing import Any
 
 from aiokafka.partitioner import murmur2
 
+from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Log
+from ...harness.api.client_activity import ClientActivity
 from ...harness.api.workload import Test
-from ...harness.app.client_activity import ClientActivity
-from ...harness.app.endpoints import (
-    get_input_topics,
-    get_output_topics,
-    search_path_hint,
-)
+from ...harness.app.endpoints import get_output_topics, search_path_hint
 from ...harness.app.setup_topics import PrefilledRecord, SetupTopic, list_setup_topics, read_prefilled_records
 from ..kafka.operations.topics import create_topics
 

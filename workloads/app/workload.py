@@ -17,7 +17,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
+from ...harness.api.app_input import is_http_input
 from ...harness.api.capabilities import Log, Producer, TopicPartition
+from ...harness.api.client_activity import EXIT_MARK, ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.generators import BySlot, Generator, Phases, Repeat, Until
 from ...harness.api.pacer import PacedRun, RunPacer
@@ -30,9 +32,8 @@ from ...harness.app.by_topic import parse_expected_outputs_per_input
 from ...harness.app.checklist.app_monitor import AppMonitor
 from ...harness.app.checklist.results import summarize_executions
 from ...harness.app.checklist.scenario_runner import INCOMPLETE, ScenarioRunner
-from ...harness.app.client_activity import EXIT_MARK, ClientActivity
 from ...harness.app.contract.validation import validate_contract
-from ...harness.app.http_input import is_http_input, parse_http_input
+from ...harness.app.http_input import parse_http_input
 from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
 from ...harness.app.scenarios import ROUNDS, list_scenarios
 from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS

@@ -13,7 +13,7 @@ from ....harness.app.comparison import (
     UNEXPECTED,
     DeliveryGuarantee,
     Expectations,
-    Finding,
+    InputAnomaly,
     format_record_location,
 )
 from ....harness.app.contract.evaluation import FoldedKey
@@ -23,7 +23,7 @@ from ..final_reads import Observations
 from .totals import Total
 
 
-def check_folded_states(known: Observations, expected: Expectations) -> tuple[list[Finding], str | None]:
+def check_folded_states(known: Observations, expected: Expectations) -> tuple[list[InputAnomaly], str | None]:
     """Return the anomalies, and a message if the result is inconclusive.
 
     If the state only grows, a smaller state is a loss and a larger one is a duplicate. Any other difference
@@ -41,7 +41,9 @@ def check_folded_states(known: Observations, expected: Expectations) -> tuple[li
         wanted = format_excerpt(convert_to_text(folded.finals[0]))
         if not standing:
             if key in known.due and known.evaluation.initial not in folded.finals:
-                found.append(Finding(LOST, key, f"key {key} has no output, but fold gives {wanted}", None))
+                found.append(
+                    InputAnomaly(LOST, key, f"key {key} has no output, but fold gives {wanted}", None)
+                )
             continue
         total = _find_wrong_state(known, standing, folded, ordered)
         if total is None:
@@ -65,7 +67,7 @@ def check_folded_states(known: Observations, expected: Expectations) -> tuple[li
             forbidden = FORBIDDEN_ANOMALIES[expected.promise]
             # A loss or a duplicate also changes fields such as the last order, which is no further anomaly.
             for name in sorted(names - {UNEXPECTED} or names):
-                found.append(Finding(name, key, sentence, None, allowed=name not in forbidden))
+                found.append(InputAnomaly(name, key, sentence, None, allowed=name not in forbidden))
     return found, reason
 
 

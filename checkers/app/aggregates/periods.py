@@ -12,8 +12,8 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
+from ....harness.api.client_activity import ClientActivity
 from ....harness.api.node import NodeEvent
-from ....harness.app.client_activity import ClientActivity
 from ....harness.app.matching import OutputRecord
 from ....harness.histories.fault_intervals import Outage
 from ..final_reads import Observations

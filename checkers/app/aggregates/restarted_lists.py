@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from ....harness.api.formatting import format_seconds
-from ....harness.app.comparison import LOST, DeliveryGuarantee, Finding, format_record_location
+from ....harness.app.comparison import LOST, DeliveryGuarantee, InputAnomaly, format_record_location
 from ....harness.app.matching import distinct_id_extractor
 from ..explain.diagnosis import Diagnosis, make_anomaly_timeline_entry
 from ..final_reads import Observations
@@ -33,8 +33,8 @@ class RestartedLists:
                 last[place[0], record.key] = place, ids
 
     def review_losses(
-        self, found: Sequence[Finding], promise: DeliveryGuarantee
-    ) -> tuple[list[Finding], str | None]:
+        self, found: Sequence[InputAnomaly], promise: DeliveryGuarantee
+    ) -> tuple[list[InputAnomaly], str | None]:
         """Reword the losses that a restarted list explains. If a list started again while its instance kept
         running, the restart may be intended: drop these losses, and return a message under exactly-once.
         """
@@ -50,10 +50,10 @@ class RestartedLists:
         )
         return rest, None if promise is not DeliveryGuarantee.EXACTLY_ONCE else reason
 
-    def explains(self, finding: Finding) -> bool:
+    def explains(self, finding: InputAnomaly) -> bool:
         return finding.name == LOST and finding.id in self._restarts
 
-    def diagnose(self, finding: Finding) -> Diagnosis | None:
+    def diagnose(self, finding: InputAnomaly) -> Diagnosis | None:
         if (takeover := self._find_takeover(finding)) is None:
             return None
         return Diagnosis(
@@ -64,11 +64,11 @@ class RestartedLists:
             (make_anomaly_timeline_entry(takeover, "another instance takes over the partition"),),
         )
 
-    def _describe(self, finding: Finding) -> str:
+    def _describe(self, finding: InputAnomaly) -> str:
         before, after = (format_record_location(*place) for place in self._restarts[finding.id])
         return f"{finding.id} is in the list of its key in {before}, but missing from {after} onwards"
 
-    def _find_takeover(self, finding: Finding) -> int | None:
+    def _find_takeover(self, finding: InputAnomaly) -> int | None:
         """Return the time of a takeover between the two lists, or None.
 
         A list that chaos did not see while the run lasted was written at its end.

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.comparison import DOUBLED, LOST, Expectations, Finding
+from ....harness.app.comparison import DOUBLED, LOST, Expectations, InputAnomaly
 from ....harness.app.contract.model import INCREMENTS, RUNNING
 from ....harness.app.endpoints import get_output_topics, is_database_output
 from ..final_reads import Observations
@@ -32,7 +32,7 @@ from .windows import MIN_UNIX_MS, Span, infer_window_shape
 
 def check_output_sums_and_counts(
     known: Observations, expected: Expectations, config: Mapping[str, Any]
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     """Check the sums or counts that the application wrote. The values may be running totals, per-window
     totals or increments, so only anomalies that hold in all cases are returned. Also return a message if
     the result is inconclusive.
@@ -63,7 +63,9 @@ def check_output_sums_and_counts(
     return wrong, reason
 
 
-def _check_declared_totals(known: Observations, expected: Expectations) -> tuple[list[Finding], str | None]:
+def _check_declared_totals(
+    known: Observations, expected: Expectations
+) -> tuple[list[InputAnomaly], str | None]:
     """Check the totals in the one way that `--totals` and `--per` declare."""
     assert known.totals is not None
     if known.contract.totals == INCREMENTS:
@@ -96,7 +98,7 @@ def _restarting_fields(known: Observations, names: Sequence[str]) -> str:
 
 def _check_inferred_totals(
     known: Observations, expected: Expectations, config: Mapping[str, Any]
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     assert known.totals is not None
     rows = is_database_output(config)
     windows = compute_expected_window_totals(known)
@@ -130,7 +132,7 @@ def _check_inferred_totals(
             if as_running and not len(alike) == len(as_running) == len(as_added):
                 return alike, _describe_ambiguity(as_running, as_added)
 
-    def find_wrong_totals() -> tuple[list[Finding], str | None]:
+    def find_wrong_totals() -> tuple[list[InputAnomaly], str | None]:
         assert known.totals is not None
         return check_both_readings(
             due, list_interpretations_of_totals(known.totals, rows=rows), expected.promise, open
@@ -176,7 +178,7 @@ def _check_inferred_totals(
     )
 
 
-def _describe_ambiguity(as_running: Sequence[Finding], as_added: Sequence[Finding]) -> str:
+def _describe_ambiguity(as_running: Sequence[InputAnomaly], as_added: Sequence[InputAnomaly]) -> str:
     """Return a message about a key whose verdict depends on whether its output values are running totals
     or increments.
     """
@@ -213,8 +215,8 @@ def _describe_stale_topic(
 
 
 def _drop_window_effects(
-    found: list[Finding], spans: Collection[Span], keys: int, times: int
-) -> tuple[list[Finding], str | None]:
+    found: list[InputAnomaly], spans: Collection[Span], keys: int, times: int
+) -> tuple[list[InputAnomaly], str | None]:
     """Drop the "total too low" or "total too high" findings if they affect most keys, because unclosed or
     overlapping time windows may be the cause.
 

@@ -16,7 +16,7 @@ from ....harness.app.comparison import (
     FORBIDDEN_ANOMALIES,
     LOST,
     DeliveryGuarantee,
-    Finding,
+    InputAnomaly,
     format_record_location,
 )
 from .windows import Span
@@ -53,7 +53,7 @@ def compare_final_totals(
     totals: Iterable[Total],
     promise: DeliveryGuarantee = DeliveryGuarantee.EXACTLY_ONCE,
     open: Mapping[str, Sequence[Number]] = MappingProxyType({}),
-) -> list[Finding]:
+) -> list[InputAnomaly]:
     """Compare the final total of each key with the sum of its inputs.
 
     `due` maps each key to that sum; every input adds more than 0. `open` holds the amounts of inputs that the
@@ -75,7 +75,7 @@ def compare_final_totals(
     for key, sum in sorted(due.items()):
         if key not in reported:
             found.append(
-                Finding(
+                InputAnomaly(
                     LOST,
                     key,
                     f"key {key} has no total in the output, although its inputs add up to {sum:g}",
@@ -90,7 +90,7 @@ def compare_final_totals(
                 f"the total of key {key} is {abs(value - sum):g} {how} than the sum of its inputs: "
                 f"{value:g} {where}, not {sum:g}"
             )
-            found.append(Finding(name, key, wrong, None))
+            found.append(InputAnomaly(name, key, wrong, None))
     breaks = FORBIDDEN_ANOMALIES[promise]
     return [msgspec.structs.replace(each, allowed=each.name not in breaks) for each in found]
 
@@ -100,7 +100,7 @@ def check_both_readings(
     readings: Iterable[Sequence[Total]],
     promise: DeliveryGuarantee = DeliveryGuarantee.EXACTLY_ONCE,
     open: Mapping[str, Sequence[Number]] = MappingProxyType({}),
-) -> tuple[list[Finding], str | None]:
+) -> tuple[list[InputAnomaly], str | None]:
     """Check the application's totals under each possible interpretation in `readings`, such as running
     totals or increments. Return the anomalies common to all interpretations, and a key on which they
     disagree, if any.

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from ....harness.app.comparison import PHANTOM, Finding, Input, Output
+from ....harness.app.comparison import PHANTOM, Input, InputAnomaly, Output
 from ..final_reads import Observations
 from .time_windows import get_partition_number_of_input, last_closed_windows
 from .windows import WindowGrid, infer_window_shape
@@ -41,12 +41,12 @@ class WindowLayout(msgspec.Struct, frozen=True):
         ]
 
     def check_window_series(
-        self, made: Sequence[Output], judge: Callable[[Sequence[Input], Sequence[Output]], list[Finding]]
-    ) -> list[Finding]:
+        self, made: Sequence[Output], judge: Callable[[Sequence[Input], Sequence[Output]], list[InputAnomaly]]
+    ) -> list[InputAnomaly]:
         """Split overlapping time windows into series of non-overlapping windows, and check the inputs and
         outputs of each series with `judge`. Return the findings without duplicates.
         """
-        found: dict[tuple[str, str], Finding] = {}
+        found: dict[tuple[str, str], InputAnomaly] = {}
         for row in range(self.grid.max_windows_per_timestamp):
             inputs = [
                 each

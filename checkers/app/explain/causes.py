@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from ....harness.api.client_activity import ClientActivity
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity
-from ....harness.app.comparison import DOUBLED, LOST, REORDERED, TORN, Finding, Input
+from ....harness.app.comparison import DOUBLED, LOST, REORDERED, TORN, Input, InputAnomaly
 from ....harness.histories.timeline import RankedEntry
 from .context import DiagnosisContext
 from .diagnosis import (
@@ -25,7 +25,7 @@ from .duplicates import diagnose_backward_seek, diagnose_duplicate_output
 from .losses import diagnose_missing_output
 
 
-def find_root_cause_of_anomaly(finding: Finding, around: DiagnosisContext) -> Diagnosis | None:
+def find_root_cause_of_anomaly(finding: InputAnomaly, around: DiagnosisContext) -> Diagnosis | None:
     """Return the root cause of a lost, duplicate or reordered output, based on the activity of one
     consumer group. Return None if the cause is unknown.
     """
@@ -41,7 +41,7 @@ def find_root_cause_of_anomaly(finding: Finding, around: DiagnosisContext) -> Di
     return None
 
 
-def find_common_cause(finding: Finding, views: Sequence[DiagnosisContext]) -> Diagnosis | None:
+def find_common_cause(finding: InputAnomaly, views: Sequence[DiagnosisContext]) -> Diagnosis | None:
     """Diagnose an anomaly once per consumer group that read the input. Return the root cause if the
     diagnoses agree, otherwise None.
 
@@ -67,7 +67,7 @@ def common_diagnosis(stories: Iterable[Diagnosis | None]) -> Diagnosis | None:
 
 
 def _diagnose_out_of_order_outputs(
-    finding: Finding, before: Input, overtaker: Input, program: ClientActivity
+    finding: InputAnomaly, before: Input, overtaker: Input, program: ClientActivity
 ) -> Diagnosis | None:
     """Explain why the outputs of two inputs were written in the wrong order.
 

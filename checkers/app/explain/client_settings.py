@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import StrEnum
 
-from ....harness.app.client_activity import ClientActivity, ClientIdentified, Read
+from ....harness.api.client_activity import ClientActivity, ClientIdentified, Read
 
 
 class ClientMisconfiguration(StrEnum):

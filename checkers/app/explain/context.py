@@ -6,8 +6,8 @@ from bisect import bisect_right
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from ....harness.app.client_activity import ClientActivity, Committed, Wrote
-from ....harness.app.comparison import DOUBLED, Finding
+from ....harness.api.client_activity import ClientActivity, Committed, Wrote
+from ....harness.app.comparison import DOUBLED, InputAnomaly
 from ....harness.histories.fault_intervals import Outage
 from ..final_reads import Observations
 from ..latency import measure_input_to_output_latency
@@ -51,7 +51,7 @@ class DiagnosisContext:
 
 def collect_group_facts(
     known: Observations,
-    found: Sequence[Finding],
+    found: Sequence[InputAnomaly],
     program: ClientActivity,
     hits: Sequence[int],
     away: Sequence[tuple[int, int]],

@@ -7,9 +7,9 @@ from itertools import pairwise
 
 import msgspec
 
+from ....harness.api.client_activity import ClientActivity, Committed, Wrote
 from ....harness.api.results import TimelineEntry
-from ....harness.app.client_activity import ClientActivity, Committed, Wrote
-from ....harness.app.comparison import Finding, Input, Output
+from ....harness.app.comparison import Input, InputAnomaly, Output
 from ....harness.histories.timeline import ESSENTIAL, RankedEntry
 from .client_settings import (
     AUTO_COMMIT_INTERVALS_NS,
@@ -163,7 +163,7 @@ def describe_output_origin(wrote: Wrote, outputs: Sequence[Output]) -> str:
     return f"offset {offset} of {wrote.partition}{how}"
 
 
-def describe_output_writes(finding: Finding, program: ClientActivity) -> list[RankedEntry]:
+def describe_output_writes(finding: InputAnomaly, program: ClientActivity) -> list[RankedEntry]:
     """Return a timeline entry for the write of each of a finding's first outputs, if the brokers
     reported it.
     """

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ....harness.api.client_activity import SOON_NS, ClientActivity, Committed, Read, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.api.results import TimelineEntry
-from ....harness.app.client_activity import SOON_NS, ClientActivity, Committed, Read, Wrote
 from ....harness.app.comparison import Input, Output
 from ....harness.histories.timeline import TELLING, RankedEntry
 from ..groups import diagnose_new_group, diagnose_two_groups

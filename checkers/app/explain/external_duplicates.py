@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from ....harness.api.client_activity import ClientActivity, SentWithoutAcks, Wrote
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, SentWithoutAcks, Wrote
-from ....harness.app.comparison import DOUBLED, Finding, Input
+from ....harness.app.comparison import DOUBLED, Input, InputAnomaly
 from ....harness.app.endpoints import RECORDER
 from ..groups import diagnose_new_group
 from .context import DiagnosisContext
@@ -20,7 +20,7 @@ IDEMPOTENCY_KEY_ADVICE = (
 )
 
 
-def diagnose_external_duplicate(finding: Finding, around: DiagnosisContext) -> Diagnosis | None:
+def diagnose_external_duplicate(finding: InputAnomaly, around: DiagnosisContext) -> Diagnosis | None:
     """Explain a duplicate output in a system other than Kafka: either the input was delivered again, or
     the application retried the write.
 

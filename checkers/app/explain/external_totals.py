@@ -15,8 +15,8 @@ from functools import cached_property
 
 import msgspec
 
+from ....harness.api.client_activity import ClientActivity, Read
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, Read
 from ....harness.app.comparison import Input
 from ....harness.histories.timeline import RankedEntry
 from ..aggregates.external import find_redeliveries, group_inputs_by_key

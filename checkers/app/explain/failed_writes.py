@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ....harness.api.client_activity import FailedCall, SentWithoutAcks, SequenceReused, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.app.calls import SinkFailure
-from ....harness.app.client_activity import FailedCall, SentWithoutAcks, SequenceReused, Wrote
 from ....harness.app.comparison import Input
 from ....harness.app.input_ids import find_input_ids_in_text
 from ....harness.histories.timeline import RankedEntry

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ....harness.api.client_activity import GENERATION
 from ....harness.api.node import NodeEvent
-from ....harness.app.client_activity import GENERATION
 from ....harness.histories.fault_intervals import Outage
 
 STARTED = "program-started"

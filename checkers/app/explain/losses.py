@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
+from ....harness.api.client_activity import ClientActivity, Committed, Read, Wrote
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, Committed, Read, Wrote
-from ....harness.app.comparison import TORN, Finding, Input
+from ....harness.app.comparison import TORN, Input, InputAnomaly
 from ....harness.histories.timeline import RankedEntry
 from .client_settings import (
     ClientMisconfiguration,
@@ -37,7 +37,9 @@ pool's queue.
 Place = tuple[str, int]
 
 
-def diagnose_missing_output(finding: Finding, input: Input, around: DiagnosisContext) -> Diagnosis | None:
+def diagnose_missing_output(
+    finding: InputAnomaly, input: Input, around: DiagnosisContext
+) -> Diagnosis | None:
     """Explain why an input has no output or only some of its outputs. Return None if the cause is unknown."""
     program = around.program
     done = first_commit_past(input, program)

@@ -15,7 +15,7 @@ from itertools import accumulate, pairwise
 
 import msgspec
 
-from ....harness.app.client_activity import ClientActivity, Read, Wrote
+from ....harness.api.client_activity import ClientActivity, Read, Wrote
 from ....harness.app.comparison import Input
 from ..aggregates.totals import Total
 

@@ -8,8 +8,8 @@ import re
 from collections.abc import Sequence
 from itertools import pairwise
 
+from ....harness.api.client_activity import ClientActivity, Wrote
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, Wrote
 from ....harness.app.comparison import Input
 from ..final_reads import Observations
 from .client_settings import ClientMisconfiguration

@@ -4,9 +4,9 @@ recorded.
 
 from __future__ import annotations
 
+from ....harness.api.client_activity import ClientActivity, Committed
 from ....harness.api.formatting import format_seconds
-from ....harness.app.client_activity import ClientActivity, Committed
-from ....harness.app.comparison import DOUBLED, Finding
+from ....harness.app.comparison import DOUBLED, InputAnomaly
 from ....harness.histories.timeline import RankedEntry
 from ..final_reads import Observations
 from .client_settings import (
@@ -25,7 +25,9 @@ from .miscounts import Miscount, MiscountKind, find_miscounted_inputs
 from .state_stores import diagnose_double_count
 
 
-def diagnose_wrong_total(finding: Finding, known: Observations, program: ClientActivity) -> Diagnosis | None:
+def diagnose_wrong_total(
+    finding: InputAnomaly, known: Observations, program: ClientActivity
+) -> Diagnosis | None:
     key = finding.id
     totals = [total for total in known.totals or () if total.key == key]
     inputs = [input for input in known.inputs if str(input.key) == key]

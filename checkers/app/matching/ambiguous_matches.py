@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.comparison import DOUBLED, Finding
+from ....harness.app.comparison import DOUBLED, InputAnomaly
 from ....harness.app.input_ids import ID_PREFIX, find_input_ids_in_text, normalize_input_id
 from ....harness.app.matching import OutputRecord
 
@@ -65,8 +65,8 @@ def _find_id_fields(ids_by_field: Sequence[Mapping[str, tuple[str, ...]]]) -> li
 
 
 def keep_common_findings(
-    found: Mapping[str, Sequence[Finding]],
-) -> tuple[list[Finding], str | None]:
+    found: Mapping[str, Sequence[InputAnomaly]],
+) -> tuple[list[InputAnomaly], str | None]:
     """Return the anomalies that appear under every candidate `--match` expression. If the candidates
     disagree, also return the expression to suggest to the user.
 
@@ -88,7 +88,7 @@ class _FindingSet:
     swapped record are equal even if they name different inputs of that record.
     """
 
-    def __init__(self, findings: Sequence[Finding]) -> None:
+    def __init__(self, findings: Sequence[InputAnomaly]) -> None:
         self._named = {(each.name, each.id) for each in findings}
         self._named |= {(each.name, input.id) for each in findings for input in each.swapped or ()}
         self._doubled: dict[tuple[str, int], set[str]] = {}
@@ -98,7 +98,7 @@ class _FindingSet:
                 self._doubled.setdefault((output.place, output.offset), set()).add(each.id)
 
     def __contains__(self, finding: object) -> bool:
-        assert isinstance(finding, Finding)
+        assert isinstance(finding, InputAnomaly)
         if (finding.name, finding.id) in self._named or finding.name != DOUBLED:
             return (finding.name, finding.id) in self._named
         places = {(output.place, output.offset) for output in finding.outputs}

@@ -28,8 +28,8 @@ from ..ordering.realtime import build_process_order_edges, label_with_real_time
 from ..ordering.topological_order import find_topological_positions
 from .components import label_strong_components
 from .walks import (
+    CycleStep,
     Mode,
-    Step,
     Timeline,
     WalkFinder,
     WalkRule,
@@ -47,7 +47,7 @@ MAX_COMPONENTS: Final = 20
 """The maximum number of components for which a cycle of one class is reported."""
 
 
-Cycle = tuple[Step, ...]
+Cycle = tuple[CycleStep, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,9 @@ class CycleSearchResult:
     order: Ints | None = None
 
 
-def classify_cycle_as_anomaly_type(cycle: Sequence[Step], same_process: Callable[[int, int], bool]) -> str:
+def classify_cycle_as_anomaly_type(
+    cycle: Sequence[CycleStep], same_process: Callable[[int, int], bool]
+) -> str:
     """Return the most specific anomaly name for a cycle, based only on its edges."""
     rw = [step.kind == RW for step in cycle]
     adjacent = any(a and b for a, b in zip(rw, rw[1:] + rw[:1], strict=True)) and len(rw) > 1
@@ -274,7 +276,7 @@ class CycleSearch:
         transaction.
         """
         steps = tuple(
-            Step(int(self.names[s.source]), int(self.names[s.target]), s.kind, s.edge) for s in cycle
+            CycleStep(int(self.names[s.source]), int(self.names[s.target]), s.kind, s.edge) for s in cycle
         )
         members = {step.source for step in steps}
         known = self.found.setdefault(name, [])
@@ -296,7 +298,7 @@ _CLASSES_WITHOUT_ADJACENT_RW: Final[tuple[tuple[str, int, Mode], ...]] = (
 def split_into_simple_cycles(walk: Cycle) -> list[Cycle]:
     """Split a closed walk into simple cycles at the nodes that it revisits."""
     cycles: list[Cycle] = []
-    path: list[Step] = []
+    path: list[CycleStep] = []
     for step in walk:
         path.append(step)
         for position, earlier in enumerate(path):
@@ -307,7 +309,7 @@ def split_into_simple_cycles(walk: Cycle) -> list[Cycle]:
     return cycles
 
 
-def is_long_fork(cycle: Sequence[Step]) -> bool:
+def is_long_fork(cycle: Sequence[CycleStep]) -> bool:
     """Return True if the cycle is a long fork: two readers, each of which observed the write that the
     other missed.
     """
@@ -315,7 +317,7 @@ def is_long_fork(cycle: Sequence[Step]) -> bool:
     return kinds in ([RW, WR, RW, WR], [WR, RW, WR, RW])
 
 
-def did_writers_write_different_keys(fork: Sequence[Step], keys: Sequence[int]) -> bool:
+def did_writers_write_different_keys(fork: Sequence[CycleStep], keys: Sequence[int]) -> bool:
     """Return True if the two writers in a cycle with the shape of a long fork wrote different keys.
 
     `keys` has the key of each edge. Writes to the same key are ordered, so readers cannot disagree about them

@@ -25,7 +25,7 @@ Mode = Literal["none", "spaced", "adjacent", "apart", "any"]
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class CycleStep:
     """One edge of a cycle. `edge` is its row in the graph, or -1 for a process-order or real-time edge."""
 
     source: int
@@ -130,7 +130,7 @@ class WalkFinder:
 
     def shortest_walk_through(
         self, start: int, rule: WalkRule, shorter_than: int | None
-    ) -> tuple[tuple[Step, ...], int]:
+    ) -> tuple[tuple[CycleStep, ...], int]:
         """Return the shortest closed walk that starts with the edge in row `start`, and the number of edges
         traversed.
 
@@ -189,16 +189,18 @@ class WalkFinder:
                 found += [(target, after, -1) for target in nodes[begin:end]]
         return found
 
-    def _reconstruct_walk(self, parents: dict[int, tuple[int, int]], state: int) -> tuple[Step, ...]:
-        steps: list[Step] = []
+    def _reconstruct_walk(self, parents: dict[int, tuple[int, int]], state: int) -> tuple[CycleStep, ...]:
+        steps: list[CycleStep] = []
         while state >= 0:
             before, row = parents[state]
             node = state // _STATES
             if row < 0:
                 assert self._timeline is not None
-                steps.append(Step(before // _STATES, node, self._timeline.kind, -1))
+                steps.append(CycleStep(before // _STATES, node, self._timeline.kind, -1))
             else:
-                steps.append(Step(int(self.source[row]), node, int(self.kind[row]), int(self._edge[row])))
+                steps.append(
+                    CycleStep(int(self.source[row]), node, int(self.kind[row]), int(self._edge[row]))
+                )
             state = before
         return tuple(reversed(steps))
 

@@ -17,7 +17,7 @@ import numpy as np
 
 from ..anomalies.components import label_strong_components
 from ..anomalies.cycles import CycleSearch, Layer, split_into_simple_cycles
-from ..anomalies.walks import Mode, Step, WalkRule
+from ..anomalies.walks import CycleStep, Mode, WalkRule
 from ..graph import DEPENDENCY, ITEM, RW, WR, WW, Graph, merge_graphs, single_kind_graph
 from ..micro_operations import NEVER, Flags, Ints, Transactions
 from ..own_writes import (
@@ -89,7 +89,7 @@ class Dependency:
 Contradiction = tuple[Dependency, ...]
 
 
-def convert_cycle_edge_to_dependency(graph: Graph, step: Step) -> Dependency:
+def convert_cycle_edge_to_dependency(graph: Graph, step: CycleStep) -> Dependency:
     """Convert one edge of a cycle found in `graph` to a `Dependency` that holds however the writes are
     ordered.
     """
@@ -181,7 +181,7 @@ class ForbiddenCycleFinder:
             np.concatenate([after, unhung, over]),
         )
 
-    def _search_graph_for_cycles(self, graph: Graph) -> tuple[list[tuple[Step, ...]], bool]:
+    def _search_graph_for_cycles(self, graph: Graph) -> tuple[list[tuple[CycleStep, ...]], bool]:
         level = self._level
         if level.mode is None:
             graph, rows = graph.filter_edges(graph.kind != RW), np.flatnonzero(graph.kind != RW)
@@ -193,7 +193,7 @@ class ForbiddenCycleFinder:
             return [], True
         search = CycleSearch(self._txns, graph, self._committed, on_cycle)
         walks = search.build_shortest_cycle_finder(level.layer)
-        found: list[tuple[Step, ...]] = []
+        found: list[tuple[CycleStep, ...]] = []
         until = self.spent + MAX_EDGES_PER_ROUND
         used: set[int] = set()
         rules = [(WalkRule(DEPENDENCY, "none", False), False)]
@@ -225,7 +225,7 @@ class ForbiddenCycleFinder:
                         used.add(edge)
                         found.append(
                             tuple(
-                                Step(
+                                CycleStep(
                                     int(search.names[s.source]),
                                     int(search.names[s.target]),
                                     s.kind,
@@ -246,7 +246,7 @@ class ForbiddenCycleFinder:
             source, target = np.concatenate([source, before]), np.concatenate([target, after])
         return label_strong_components(n, source, target, txns.invoked) >= 0
 
-    def _is_forbidden_cycle(self, cycle: Sequence[Step]) -> bool:
+    def _is_forbidden_cycle(self, cycle: Sequence[CycleStep]) -> bool:
         rw = [step.kind == RW for step in cycle]
         if self._level.mode == "none":
             return sum(rw) <= 1

@@ -13,7 +13,7 @@ import numpy as np
 from ..anomalies.causality import TooManySessionsError, find_causal_violation
 from ..anomalies.cycles import classify_cycle_as_anomaly_type, did_writers_write_different_keys, is_long_fork
 from ..anomalies.direct_anomalies import Inference
-from ..anomalies.walks import Step
+from ..anomalies.walks import CycleStep
 from ..graph import RW
 from ..micro_operations import Ints, Transactions
 from ..models import (
@@ -248,7 +248,7 @@ def name_for_level(txns: Transactions, level: IsolationRules, cycle: Contradicti
 
 def name_from_edges(txns: Transactions, cycle: Contradiction) -> str:
     """Return the anomaly name of a cycle, based only on its edges."""
-    steps = [Step(step.source, step.target, step.kind, -1) for step in cycle]
+    steps = [CycleStep(step.source, step.target, step.kind, -1) for step in cycle]
     if is_long_fork(steps) and did_writers_write_different_keys(
         steps, [int(txns.key[step.cause]) for step in cycle]
     ):

@@ -10,10 +10,10 @@ import itertools
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
 
+from ...api.app_input import HTTP_INPUT
+from ...api.client_activity import GENERATION, HARNESS
 from ...api.history.ops import Op
 from ...api.node import NodeEvent
-from ..client_activity import GENERATION, HARNESS
-from ..http_input import HTTP_INPUT
 
 SECOND_NS = 1_000_000_000
 INPUT_CYCLE_NS = 2_500_000_000

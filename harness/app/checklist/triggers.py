@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from ...api.client_steps import COMMIT, FETCH, OUTPUT, PRODUCE, UNACKNOWLEDGED_OUTPUT
 from ...api.cluster import Cluster
-from ..steps import COMMIT, FETCH, OUTPUT, PRODUCE, UNACKNOWLEDGED_OUTPUT
 
 
 class Trigger(NamedTuple):

@@ -10,7 +10,7 @@ import msgspec
 from ...api.results import Verdict
 from ..config import Origin, Risk, RiskName, Unresolved
 from .bounds import can_simulate, choose_bound, find_loss
-from .failures import Failure
+from .failures import ScenarioGroup
 from .fixes import Fix
 from .kafka_subject import KafkaSubject
 from .runner import Runner, Trial
@@ -80,7 +80,7 @@ def combine_verdicts(verdicts: Iterable[Verdict]) -> Verdict:
     return min(verdicts, key=(Verdict.INVALID, Verdict.UNKNOWN, Verdict.VALID).index)
 
 
-def select_failures(failures: Iterable[Failure], names: Collection[str]) -> list[Failure]:
+def select_failures(failures: Iterable[ScenarioGroup], names: Collection[str]) -> list[ScenarioGroup]:
     return [failure for failure in failures if failure.name in names]
 
 
@@ -149,7 +149,9 @@ def find_cause(
     )
 
 
-def _get_risk_state(risk: Risk, runner: Runner, failures: Sequence[Failure], seeds: int) -> RiskState | None:
+def _get_risk_state(
+    risk: Risk, runner: Runner, failures: Sequence[ScenarioGroup], seeds: int
+) -> RiskState | None:
     if risk.accepted:
         return "accepted"
     is_election = risk.name == RiskName.UNCLEAN_ELECTION

@@ -27,7 +27,7 @@ from ..config.defaults import (
     UNCLEAN,
 )
 from ..config.strength import rank
-from .failures import MAX_REPLICAS, Failure
+from .failures import MAX_REPLICAS, ScenarioGroup
 from .runner import Runner, Trial
 
 _SIMULATED = {
@@ -85,7 +85,7 @@ def apply_bound(configuration: Configuration, bound: dict[str, str]) -> Configur
     )
 
 
-def find_loss(runner: Runner, failures: Sequence[Failure], seeds: int) -> bool | None:
+def find_loss(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int) -> bool | None:
     """Run scenarios until one loses data. Return None if none did, but one was inconclusive."""
     is_conclusive = True
     # The harshest failures and scenarios come last.

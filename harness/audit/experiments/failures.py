@@ -56,9 +56,9 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     """The named risk that the scenario tests. The scenario is left out if the user accepts that risk."""
 
 
-class Failure(msgspec.Struct, frozen=True):
-    """A kind of failure that an audit tests, with its scenarios. It is one row of the audit's result
-    table.
+class ScenarioGroup(msgspec.Struct, frozen=True):
+    """The variants of what the audit's output calls one scenario, such as `broker-crash`. They form one row
+    of its result table.
     """
 
     name: str
@@ -87,7 +87,7 @@ class Failure(msgspec.Struct, frozen=True):
         )
 
 
-def select_failure_types_by_name(words: Iterable[str], failures: Sequence[Failure]) -> tuple[str, ...]:
+def select_failure_types_by_name(words: Iterable[str], failures: Sequence[ScenarioGroup]) -> tuple[str, ...]:
     """Return the names of the failure types, such as a broker crash, that the user selected with `words`,
     in the order of the audit's result table. Raises `UserError` for an unknown word.
 
@@ -98,6 +98,6 @@ def select_failure_types_by_name(words: Iterable[str], failures: Sequence[Failur
     selected: set[str] = set()
     for word in (part.strip() for text in words for part in text.split(",")):
         if word not in groups:
-            raise make_unknown_name_error("failure", word, groups)
+            raise make_unknown_name_error("scenario", word, groups)
         selected |= groups[word]
     return tuple(failure.name for failure in failures if failure.name in selected)

@@ -14,7 +14,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ..config import Patch
-from .failures import Failure, Scenario
+from .failures import Scenario, ScenarioGroup
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row, run_scenarios
@@ -235,7 +235,7 @@ class FixSearch:
             survivors = [change for change in survivors if change not in lossy]
         return survivors
 
-    def _failures_for_change(self, change: Change) -> tuple[Failure, ...]:
+    def _failures_for_change(self, change: Change) -> tuple[ScenarioGroup, ...]:
         """Return the failures to simulate once `change` is applied to the settings, or an empty tuple if
         the change lacks a companion or the system rejects it.
         """
@@ -247,7 +247,7 @@ class FixSearch:
             return ()
 
 
-def _list_harshest(failure: Failure) -> list[Scenario]:
+def _list_harshest(failure: ScenarioGroup) -> list[Scenario]:
     """Return the last scenario that depends on the settings of the topic and its clients, if there is one."""
     return [scenario for scenario in failure.scenarios if not scenario.risk or scenario.in_sync][-1:]
 

@@ -15,7 +15,7 @@ import msgspec
 
 from ...api.schedule import Fault
 from ..config.defaults import GROUP_TIMEOUTS_MS
-from .failures import Failure, Harm, Scenario
+from .failures import Harm, Scenario, ScenarioGroup
 
 PARTITION = "orders/0"
 LEADER = f"leader({PARTITION})"
@@ -83,48 +83,52 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
     policy: str
     simulated: bool
 
-    def list_failures(self) -> tuple[Failure, ...]:
+    def list_failures(self) -> tuple[ScenarioGroup, ...]:
         isolation = {"shape": "isolate"}
         return (
-            Failure(
+            ScenarioGroup(
                 "broker-crash",
                 "A broker crashes",
                 True,
                 self._build_leader_failure_scenarios("kill", "crashes"),
             ),
-            Failure(
+            ScenarioGroup(
                 "isolated-leader",
                 "The leader is isolated",
                 True,
                 self._build_leader_failure_scenarios("partition", "is isolated", isolation),
             ),
-            Failure("rolling-restart", "Rolling restart", True, (self._build_rolling_restart_scenario(),)),
-            Failure(
+            ScenarioGroup(
+                "rolling-restart", "Rolling restart", True, (self._build_rolling_restart_scenario(),)
+            ),
+            ScenarioGroup(
                 "power-loss-one-node",
                 "One broker loses power",
                 True,
                 self._build_leader_failure_scenarios("power", "loses power"),
             ),
-            Failure(
+            ScenarioGroup(
                 "lost-disk",
                 "One broker loses its disk",
                 True,
                 self._build_leader_failure_scenarios("wipe", "loses its disk"),
             ),
-            Failure(
+            ScenarioGroup(
                 "two-brokers-down",
                 "Two brokers are down",
                 False,
                 self._two_broker_scenarios(),
                 "" if self.brokers > 1 else "there is only one broker",
             ),
-            Failure(
+            ScenarioGroup(
                 "power-loss-everywhere",
                 "All brokers lose power",
                 False,
                 (self._build_power_outage_scenario(),),
             ),
-            Failure("consumer-crash", "A consumer crashes", True, (self._build_consumer_crash_scenario(),)),
+            ScenarioGroup(
+                "consumer-crash", "A consumer crashes", True, (self._build_consumer_crash_scenario(),)
+            ),
         )
 
     @property

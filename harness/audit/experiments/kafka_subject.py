@@ -31,7 +31,7 @@ from ..config.files import read_and_parse_config_files
 from ..config.reading import build_configuration
 from ..config.source import Source
 from .bounds import apply_bound
-from .failures import MAX_REPLICAS, Failure, Harm, Scenario
+from .failures import MAX_REPLICAS, Harm, Scenario, ScenarioGroup
 from .kafka_scenarios import (
     GROUP_SETTINGS,
     MAX_SHRINKABLE_REPLICAS,
@@ -93,7 +93,7 @@ class KafkaSubject:
         """The risks whose scenarios are run."""
         if RiskName.LAST_REPLICA not in options.accepted:
             self._risks.add(RiskName.LAST_REPLICA)
-        self._failures: dict[tuple[bytes, bool], tuple[Failure, ...]] = {}
+        self._failures: dict[tuple[bytes, bool], tuple[ScenarioGroup, ...]] = {}
 
     def list_other_groups(self) -> list[KafkaSubject]:
         """Return a subject for each other group of topics with equal safety settings."""
@@ -194,7 +194,7 @@ class KafkaSubject:
         defaults = {FLUSH: MAX_LONG, AUTO_COMMIT: "true", OFFSET_STORE: "true"}
         return {name: (defaults | {**current})[name] for name in names if name in edits}
 
-    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[Failure, ...]:
+    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         key = msgspec.json.encode(change, order="sorted"), simulated
         if key not in self._failures:
             configuration = build_configuration(self._apply(change).after) if change else self.configuration
@@ -209,7 +209,7 @@ class KafkaSubject:
             self._failures[key] = failures
         return self._failures[key]
 
-    def list_bound_failures(self, bound: dict[str, str]) -> tuple[Failure, ...]:
+    def list_bound_failures(self, bound: dict[str, str]) -> tuple[ScenarioGroup, ...]:
         """Return the simulated failures with the unresolved settings at the values in `bound`."""
         configuration = apply_bound(self.configuration, bound)
         return self._add_risks(_build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration)
@@ -247,13 +247,15 @@ class KafkaSubject:
         is_first = change.keys() & {AUTO_COMMIT, OFFSET_STORE} and not self._files.has_consumer()
         return {**change, OFFSET_RESET: "earliest"} if is_first else change
 
-    def _add_risks(self, failures: tuple[Failure, ...], configuration: Configuration) -> tuple[Failure, ...]:
+    def _add_risks(
+        self, failures: tuple[ScenarioGroup, ...], configuration: Configuration
+    ) -> tuple[ScenarioGroup, ...]:
         """Add the scenarios of the risks that are tested, and remove those of the others."""
         settings = configuration.chaos_settings
         is_at_limit = settings[ELR] == "0" and int(settings["min.insync.replicas"]) > 1
         extra = list(list_risk_scenarios(configuration, _choose_commit_policy(configuration)))
 
-        def list_scenarios(failure: Failure) -> tuple[Scenario, ...]:
+        def list_scenarios(failure: ScenarioGroup) -> tuple[Scenario, ...]:
             scenarios = [
                 msgspec.structs.replace(scenario, risk=RiskName.LAST_REPLICA)
                 if is_at_limit and scenario.in_sync and failure.name in ("power-loss-one-node", "lost-disk")
@@ -326,7 +328,7 @@ def _resolve_test_cluster_spec(
 
 def _build_failures_to_test(
     configuration: Configuration, system: str, backend: str, extra: Mapping[str, str]
-) -> tuple[Failure, ...]:
+) -> tuple[ScenarioGroup, ...]:
     resolved = _resolve_test_cluster_spec(configuration, system, backend, extra)
     cluster = Spec(system=system, backend=backend, nodes=resolved.nodes, settings=resolved.settings)
     policy = _choose_commit_policy(configuration)
@@ -348,7 +350,7 @@ def _build_failures_to_test(
     )
 
 
-def _fall_back_to_simulation(real: Failure, simulated: Failure) -> Failure:
+def _fall_back_to_simulation(real: ScenarioGroup, simulated: ScenarioGroup) -> ScenarioGroup:
     """Return the version of a failure that runs on the real cluster. Return the simulated version instead
     if Apache Kafka does not support its faults, such as power loss.
     """
@@ -425,7 +427,7 @@ def _list_untested_risks(
             and configuration.combined_controllers
             and (configuration.controllers or configuration.brokers) < 5,
             (
-                "Your controllers run in the brokers, so this failure can also stop leader elections, "
+                "Your controllers run in the brokers, so this scenario can also stop leader elections, "
                 "which the runs do not show."
             ),
         ),

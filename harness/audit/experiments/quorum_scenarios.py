@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...api.schedule import Fault
-from .failures import Failure, Harm, Scenario
+from .failures import Harm, Scenario, ScenarioGroup
 
 START_MS, ALONE_MS, OUTAGE_MS, SETTLE_MS = 1_000, 1_000, 5_000, 1_000
 FIRST, SECOND = "n1", "n2"
@@ -20,7 +20,7 @@ TIMEOUTS = {"coordinator.timeout.ms": 300, "client.timeout.ms": 600}
 """Short timeouts let clients move on from a failed node within the outage."""
 
 
-def quorum_failures(nodes: int) -> tuple[Failure, ...]:
+def quorum_failures(nodes: int) -> tuple[ScenarioGroup, ...]:
     """Return the failures that an audit tests on a quorum store with `nodes` replicas."""
     restart = Fault(
         at_ms=START_MS,
@@ -36,20 +36,20 @@ def quorum_failures(nodes: int) -> tuple[Failure, ...]:
         else ()
     )
     return (
-        Failure(
+        ScenarioGroup(
             "node-crash",
             "A node crashes",
             True,
             _build_node_failure_scenarios("kill", FIRST, "a node crashes", nodes),
         ),
-        Failure(
+        ScenarioGroup(
             "isolated-node",
             "A node is isolated",
             True,
             _build_node_isolation_scenarios() if nodes > 1 else (),
             "" if nodes > 1 else "there is only one node",
         ),
-        Failure(
+        ScenarioGroup(
             "rolling-restart",
             "Rolling restart",
             True,
@@ -59,26 +59,28 @@ def quorum_failures(nodes: int) -> tuple[Failure, ...]:
                 ),
             ),
         ),
-        Failure(
+        ScenarioGroup(
             "power-loss-one-node",
             "One node loses power",
             True,
             _build_node_failure_scenarios("power", FIRST, "a node loses power", nodes),
         ),
-        Failure(
+        ScenarioGroup(
             "lost-disk",
             "One node loses its disk",
             True,
             _build_node_failure_scenarios("wipe", FIRST, "a node loses its disk", nodes),
         ),
-        Failure("two-nodes-down", "Two nodes are down", False, two, "" if two else "there is only one node"),
-        Failure(
+        ScenarioGroup(
+            "two-nodes-down", "Two nodes are down", False, two, "" if two else "there is only one node"
+        ),
+        ScenarioGroup(
             "power-loss-everywhere",
             "All nodes lose power",
             False,
             (_write_once_scenario("all nodes lose power at the same moment", blackout, outage=0),),
         ),
-        Failure("clock-skew", "One node's clock is ahead", True, (_build_clock_skew_scenario(),)),
+        ScenarioGroup("clock-skew", "One node's clock is ahead", True, (_build_clock_skew_scenario(),)),
     )
 
 

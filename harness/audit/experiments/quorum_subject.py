@@ -12,7 +12,7 @@ from ...api.errors import UserError
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ..config import Change, Patch
-from .failures import MAX_REPLICAS, Failure
+from .failures import MAX_REPLICAS, ScenarioGroup
 from .quorum_scenarios import TIMEOUTS, quorum_failures
 
 QUORUM = "quorum"
@@ -64,7 +64,7 @@ class QuorumSubject:
         )
         return {key: value for key, value, applies in candidates if applies}
 
-    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[Failure, ...]:
+    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         resolved = self._resolve_test_cluster_spec(change, "sim" if simulated else self._backend)
         cluster = Spec(
             system=QUORUM, backend=resolved.backend, nodes=resolved.nodes, settings=resolved.settings

@@ -15,7 +15,7 @@ from ...campaign.engine import Engine
 from ...campaign.executors import Executor
 from ...campaign.runs import RunLine
 from ...run.stored import store
-from .failures import Failure, Scenario
+from .failures import Scenario, ScenarioGroup
 from .observation import Observation, read_findings_of_finished_run
 
 RETRIES = 2
@@ -34,7 +34,7 @@ class AuditProgress(NamedTuple):
 
 
 class Trial(NamedTuple):
-    failure: Failure
+    failure: ScenarioGroup
     scenario: Scenario
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from ..config import Change, Configuration, Patch
-from .failures import Failure
+from .failures import ScenarioGroup
 
 
 class Subject(Protocol):
@@ -22,7 +22,7 @@ class Subject(Protocol):
         setting that has one, cheapest change first.
         """
 
-    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[Failure, ...]:
+    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         """Return the failures to test once `change` is applied to the settings. Raises `UserError` if the
         system would reject the changed settings.
 

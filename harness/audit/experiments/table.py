@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 
 from ...api.registry import is_simulated
-from .failures import Failure, Harm, Scenario
+from .failures import Harm, Scenario, ScenarioGroup
 from .observation import Observation
 from .runner import Runner, Trial
 
@@ -61,7 +61,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
         return self.cells["lost"].state in ("not-found", "not-tested")
 
 
-def run_scenarios(runner: Runner, failures: Sequence[Failure], seeds: int) -> list[Row]:
+def run_scenarios(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int) -> list[Row]:
     """Run the scenarios of the failures with `seeds` seeds each, and return one row per failure.
 
     Real runs are slow, so a real failure whose first scenario loses data is not tested further.
@@ -88,7 +88,7 @@ def run_scenarios(runner: Runner, failures: Sequence[Failure], seeds: int) -> li
     return [build_result_row_for_failure(failure, runs[failure.name]) for failure in failures]
 
 
-def build_result_row_for_failure(failure: Failure, runs: Runs) -> Row:
+def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
     harms: tuple[Harm, ...] = ("lost", "duplicated", "reordered")
     cells: dict[str, Cell] = {
         harm: _summarize_anomalies(harm, runs, failure.doubts.get(harm, "")) for harm in harms

@@ -38,7 +38,7 @@ SEARCH_SHARE = 0.5
 """The fraction of the budget that searches for stale corpus entries may use before the tests have run."""
 
 
-class Failure(msgspec.Struct, frozen=True, kw_only=True):
+class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
     """A run with an anomaly that its test does not expect."""
 
     run: RunLine
@@ -58,7 +58,7 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     asked: int
     runs: int
     found: dict[str, int]
-    failures: tuple[Failure, ...]
+    failures: tuple[FailedRun, ...]
     seconds: float
     notes: tuple[str, ...] = ()
     unrecovered: str | None = None
@@ -186,7 +186,7 @@ class SuiteRunner:
             nearby = f", nor with {search.size} nearby seeds and timings" if search else ""
             outcome = PASSED
             reason = f"no {entry.anomaly} any more{nearby}"
-        failure = Failure(run=run, repro=_format_reproduction_command(spec, run), again="")
+        failure = FailedRun(run=run, repro=_format_reproduction_command(spec, run), again="")
         return SuiteTestResult(
             name=name,
             outcome=outcome,
@@ -257,7 +257,7 @@ class SuiteRunner:
             unrecovered=next((run.dir for run in runs if run.unrecovered), None),
         )
 
-    def _rerun_failing_seed(self, test: Test, run: RunLine) -> Failure:
+    def _rerun_failing_seed(self, test: Test, run: RunLine) -> FailedRun:
         spec = test.to_run_spec(run.seed)
         same = True
         seen: list[RunLine] = []
@@ -272,7 +272,7 @@ class SuiteRunner:
             again = "the same history when run again" if same else "a DIFFERENT history when run again"
         else:
             again = f"recurred in {sum(bool(r.anomalies) for r in seen)} of {len(seen)} more runs"
-        return Failure(
+        return FailedRun(
             run=run,
             repro=_format_reproduction_command(spec, run, test.schedule_file),
             again=again,

@@ -18,7 +18,7 @@ from ..explore.patterns import BUNDLED, read_patterns
 from ..explore.search import Exploration
 from ..process_pool import After
 from ..runs import RunLine
-from .run import FAILED, NOT_RUN, PASSED, UNKNOWN, Failure, SuiteTestResult
+from .run import FAILED, NOT_RUN, PASSED, UNKNOWN, FailedRun, SuiteTestResult
 from .suite import Test
 
 MAX_FAILURES = 3
@@ -62,7 +62,7 @@ def run_search_of_test(
         runs=exploration.runs,
         found={finding.name: 1 for finding, _ in exploration.found},
         failures=tuple(
-            Failure(
+            FailedRun(
                 run=run,
                 repro=format_repro_command(spec, schedule_file=shorten_path(f"{run.dir}/{store.SCHEDULE}")),
                 again="found by the search, and again in an ordinary run",

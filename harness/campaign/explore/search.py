@@ -36,7 +36,7 @@ class KeptRun(msgspec.Struct, frozen=True):
     run_number: int
 
 
-class Step(msgspec.Struct, frozen=True):
+class CoverageSample(msgspec.Struct, frozen=True):
     """The coverage that a search had reached after some runs and seconds."""
 
     runs: int
@@ -48,7 +48,7 @@ class Step(msgspec.Struct, frozen=True):
 class Exploration(msgspec.Struct, kw_only=True):
     runs: int = 0
     seconds: float = 0.0
-    curve: list[Step] = msgspec.field(default_factory=list)
+    curve: list[CoverageSample] = msgspec.field(default_factory=list)
     kept: list[KeptRun] = msgspec.field(default_factory=list)
     reached: dict[str, int] = msgspec.field(default_factory=dict)
     """The number of runs that reached each situation."""
@@ -127,7 +127,7 @@ class Exploration(msgspec.Struct, kw_only=True):
 
     def extend_curve(self, budget: Budget, points: int) -> None:
         self.seconds = round(budget.elapsed_seconds, 2)
-        self.curve.append(Step(self.runs, self.seconds, points, len(self.reached)))
+        self.curve.append(CoverageSample(self.runs, self.seconds, points, len(self.reached)))
 
     def finish(self, budget: Budget, situations: Iterable[str]) -> None:
         self.seconds = round(budget.elapsed_seconds, 2)
@@ -232,7 +232,7 @@ class Search:
                 KeptRun(spec, tuple(sorted(get_coverage_point_names(news))), exploration.runs)
             )
             exploration.curve.append(
-                Step(
+                CoverageSample(
                     exploration.runs,
                     exploration.seconds,
                     len(self._seen),

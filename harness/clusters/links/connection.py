@@ -8,7 +8,7 @@ from typing import cast
 
 from ...api.error_response import Interceptor
 from ...api.node import Address
-from .link import Link, Pipe, reset
+from .link import Pipe, ProxiedLink, reset
 from .namespace import Namespace
 
 CONNECT_RETRY_WINDOW_S = 0.25
@@ -24,8 +24,8 @@ class Connection:
     def __init__(
         self,
         number: int,
-        out: Link,
-        back: Link,
+        out: ProxiedLink,
+        back: ProxiedLink,
         target: Address,
         over: Callable[[int], object],
         *,

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Mapping, Set
 from typing import Any, NamedTuple
 
-from .link import Link
+from .link import ProxiedLink
 from .namespace import Namespace
 
 HOST = "127.0.0.1"
@@ -39,7 +39,7 @@ class DatagramRelay:
     """A relay for UDP datagrams between network namespaces. It runs in the proxy thread."""
 
     def __init__(
-        self, loop: Any, link: Callable[[str, str], Link], networks: Mapping[str, Namespace]
+        self, loop: Any, link: Callable[[str, str], ProxiedLink], networks: Mapping[str, Namespace]
     ) -> None:
         self._loop = loop
         self._link = link

@@ -24,7 +24,7 @@ WINDOW_BYTES: Final = 1 << 20
 """The number of bytes that a pipe buffers before it pauses the sender, like a TCP window."""
 
 
-class Link:
+class ProxiedLink:
     """The partition and delay state of the network path from one host to another. Access this state only
     from the event loop of the proxies.
     """
@@ -110,7 +110,7 @@ class Link:
 class Pipe:
     """One direction of a proxied connection. It delivers bytes from the sender to the receiver in order."""
 
-    def __init__(self, link: Link, number: int, finished: Callable[[], None]) -> None:
+    def __init__(self, link: ProxiedLink, number: int, finished: Callable[[], None]) -> None:
         """Create a pipe on a link. `finished` is called when the end of the stream has been delivered."""
         self.link = link
         self.finished = False

@@ -19,7 +19,7 @@ from ...api.request_delay import RequestDelay
 from .connection import Connection, Endpoint
 from .datagrams import DatagramRelay
 from .egress import EgressGateway
-from .link import Link
+from .link import ProxiedLink
 from .namespace import Namespace
 from .node_proxy import SharedProxyProtocol
 
@@ -44,7 +44,7 @@ class Links:
 
     def __init__(self, seed: int = 0) -> None:
         self._rng = random.Random(seed)
-        self._links: dict[tuple[str, str], Link] = {}
+        self._links: dict[tuple[str, str], ProxiedLink] = {}
         self.networks: dict[str, Namespace] = {}
         """The network namespace of each node that has its own."""
         self._places: dict[tuple[str, str, Address], Address] = {}
@@ -247,10 +247,10 @@ class Links:
         """Run a coroutine in the proxy thread and await its result."""
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(doing, self._loop))
 
-    def _get_link(self, source: str, target: str) -> Link:
+    def _get_link(self, source: str, target: str) -> ProxiedLink:
         key = (source, target)
         if key not in self._links:
-            self._links[key] = Link(source, target, self._rng)
+            self._links[key] = ProxiedLink(source, target, self._rng)
         return self._links[key]
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────────────

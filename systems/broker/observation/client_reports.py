@@ -10,7 +10,7 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 from kio.schema.index import api_key_map
 
-from ....harness.app import steps
+from ....harness.api import client_steps
 from ..groups.assignment_codec import decode_assignment, decode_owned_partitions
 from ..interfaces import Broker, Handler, RequestContext
 from ..log.batch import CorruptBatch, parse_batch_header
@@ -90,7 +90,7 @@ class ClientReports:
             ClientRefused(name, request.version, served, request.client_id or "").emit(self._broker.env)
 
     def _signal_received_records(self, context: RequestContext, request: Any) -> None:
-        steps.signal_step_if_client_is_app(self._broker.env, context.client_id, steps.PRODUCE)
+        client_steps.signal_step_if_client_is_app(self._broker.env, context.client_id, client_steps.PRODUCE)
 
     # Group membership. For the newer consumer protocol, the coordinator reports assignments
     # (`GroupMemberReconciled`).

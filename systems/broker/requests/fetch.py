@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from kio.schema.errors import ErrorCode
 
-from ....harness.app import steps
+from ....harness.api import client_steps
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..protocol import messages
 from ..protocol.server import Throttled
@@ -92,7 +92,7 @@ class Fetch(Service):
         if fetcher.is_follower:
             return Throttled(answer, 0)
         if size:
-            steps.signal_step_if_client_is_app(self._broker.env, context.client_id, steps.FETCH)
+            client_steps.signal_step_if_client_is_app(self._broker.env, context.client_id, client_steps.FETCH)
         throttle_ms = self._quotas.record_fetch_and_get_throttle_ms(context, answer.size)
         if throttle_ms:
             # Send no records. The consumer fetches again after the throttle time.

@@ -15,7 +15,7 @@ from ...raft.messages import VoteRequest
 from ...raft.node import RaftNode
 from ...raft.voters import ChangeRefused
 from ...raft.votes import End
-from ...rpc import Link
+from ...rpc import RpcClient
 from ..events import RangeLed, RangeVote, VotersChanged
 from ..violations import ALL_KEYS, report_violation
 from .machine import RangeMachine, encode_command
@@ -34,7 +34,7 @@ class _VoterLink:
     expects.
     """
 
-    def __init__(self, link: Link, number: int, to: int) -> None:
+    def __init__(self, link: RpcClient, number: int, to: int) -> None:
         self._link = link
         self._range = number
         self._to = to
@@ -53,7 +53,7 @@ class _Links(Mapping[int, Any]):
     including nodes that have not joined yet.
     """
 
-    def __init__(self, links: Mapping[int, Link], number: int) -> None:
+    def __init__(self, links: Mapping[int, RpcClient], number: int) -> None:
         self._links = links
         self._range = number
 
@@ -80,7 +80,7 @@ class RangeGroup:
         number: int,
         voter: int,
         founders: tuple[int, ...],
-        links: Mapping[int, Link],
+        links: Mapping[int, RpcClient],
         name_of: Callable[[int], str],
     ) -> None:
         election_ms = float(env.config["consensus.election.timeout.ms"])

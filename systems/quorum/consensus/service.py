@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
 from ....harness.api.node import NodeEnvironment
-from ...rpc import Link
+from ...rpc import RpcClient
 from ..coordinator import CLIENT
 from ..errors import Timeout, Unavailable
 from ..events import LeaderAnswered
@@ -36,7 +36,7 @@ class Consensus:
         self,
         env: NodeEnvironment,
         membership: Membership,
-        links: Mapping[str, Link],
+        links: Mapping[str, RpcClient],
         call: Callable[[str, Any], Awaitable[Any]],
         alive: Callable[[str], bool],
     ) -> None:

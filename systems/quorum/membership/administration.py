@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ....harness.api.cluster import Cluster, Evidence
-from ...rpc import Link
+from ...rpc import RpcClient
 from ..messages import CODEC
 from .messages import Begin, Progress
 from .state import Change
@@ -40,7 +40,7 @@ async def apply_membership_change(cluster: Cluster, change: Change) -> Evidence:
 
 
 async def _request_membership_change(cluster: Cluster, change: Change) -> Any:
-    link = Link(cluster.address(change.node, client=HOST), CODEC)
+    link = RpcClient(cluster.address(change.node, client=HOST), CODEC)
     try:
         return await link.call(Begin(change), timeout_ms=TIMEOUT_MS)
     except (OSError, TimeoutError):

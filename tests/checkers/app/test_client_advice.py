@@ -10,8 +10,8 @@ from chaos_harness.checkers.app.explain.client_settings import (
     revoke_callback_name,
 )
 from chaos_harness.checkers.app.explain.diagnosis import diagnose_early_commit
+from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.client_activity import ClientActivity
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,8 @@ from chaos_harness.checkers.app.aggregates.totals import Total
 from chaos_harness.checkers.app.explain.external_totals import ExternalTotalsAnalyzer
 from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inputs
 from chaos_harness.checkers.app.final_reads import Observations
+from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.client_activity import ClientActivity
 from chaos_harness.harness.app.comparison import Input
 
 S = 1_000_000_000

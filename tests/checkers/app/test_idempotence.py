@@ -11,9 +11,9 @@ from chaos_harness.checkers.app.explain.context import DiagnosisContext
 from chaos_harness.checkers.app.explain.external_duplicates import diagnose_external_duplicate
 from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inputs
 from chaos_harness.checkers.app.final_reads import Observations
+from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.client_activity import ClientActivity
-from chaos_harness.harness.app.comparison import Finding, Input, Output
+from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
 from chaos_harness.harness.app.matching import distinct_id_extractor
 from chaos_harness.workloads.app.output_readers.sources import SqliteOutputReader
 
@@ -97,7 +97,7 @@ def test_a_duplicated_row_came_of_an_input_that_was_read_again(
     seen = ClientActivity([NodeEvent(committed * S, "b1", "client-committed", done)])
     told.deeds += seen.deeds
     rows = tuple(Output(("chaos-3",), "invoices", at) for at in (4, 9))
-    finding = Finding("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
+    finding = InputAnomaly("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
     because = diagnose_external_duplicate(finding, DiagnosisContext(told, told))
     assert (because is not None) == caused
     assert because is None or (because.cause, len(because.beats)) == ("no-key", 2)
@@ -108,6 +108,6 @@ def test_calls_that_were_made_twice_need_the_same_key(reads: tuple[tuple[int, in
     told = program(*reads)
     for place, advice in (("recorder", "Idempotency-Key"), ("the table", "unique key")):
         rows = tuple(Output(("chaos-3",), place, at) for at in (4, 9))
-        finding = Finding("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
+        finding = InputAnomaly("doubled-output", "chaos-3", "", Input("chaos-3", "k", "orders/0", 3), rows)
         because = diagnose_external_duplicate(finding, DiagnosisContext(told, told))
         assert because is not None and advice in because.advice

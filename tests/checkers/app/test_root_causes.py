@@ -12,8 +12,8 @@ import pytest
 
 from chaos_harness.checkers.app.explain.causes import find_root_cause_of_anomaly
 from chaos_harness.checkers.app.explain.context import DiagnosisContext
-from chaos_harness.harness.app.client_activity import ClientActivity
-from chaos_harness.harness.app.comparison import Finding, Input, Output
+from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
 from tests.checkers.app.app_runs import run
 from tests.checkers.app.app_scenarios import S, events
 
@@ -460,7 +460,7 @@ def test_absent_instance_repeats_an_output(away: list[tuple[int, int]], known: b
     """By producers without idempotence, which have no number."""
     program = ClientActivity(events("1 reads 0, 14 reads 0, 15 writes 0, 21 writes 1"))
     outputs = tuple(Output(("chaos-1",), "invoices/0", offset) for offset in (0, 1))
-    finding = Finding("doubled-output", "chaos-1", "", Input("chaos-1", "a", "orders/0", 0), outputs)
+    finding = InputAnomaly("doubled-output", "chaos-1", "", Input("chaos-1", "a", "orders/0", 0), outputs)
     spans = [(start * S, end * S) for start, end in away]
     told = find_root_cause_of_anomaly(finding, DiagnosisContext(program, program, away=spans))
     assert (told is not None and told.cause == "no-transaction") == known

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from chaos_harness.checkers.transactions.anomalies.cycles import classify_cycle_as_anomaly_type, find_cycles
-from chaos_harness.checkers.transactions.anomalies.walks import Step
+from chaos_harness.checkers.transactions.anomalies.walks import CycleStep
 from chaos_harness.checkers.transactions.graph import RT, RW, WR, WW, Graph
 from chaos_harness.checkers.transactions.micro_operations import NEVER, Transactions
 from tests.seeds import seeds
@@ -70,16 +70,18 @@ def random_case(rng: random.Random) -> tuple[Transactions, Graph]:
     return txns, Graph(n, source, target, kind.astype(np.int8), source, target)
 
 
-def every_cycle(txns: Transactions, graph: Graph) -> Iterator[tuple[Step, ...]]:
+def every_cycle(txns: Transactions, graph: Graph) -> Iterator[tuple[CycleStep, ...]]:
     """All simple cycles, with an edge of real time wherever there is one."""
     steps = [
-        Step(int(s), int(t), int(k), -1)
+        CycleStep(int(s), int(t), int(k), -1)
         for s, t, k in zip(graph.source, graph.target, graph.kind, strict=True)
     ]
     n = len(txns)
-    steps += [Step(a, b, RT, -1) for a in range(n) for b in range(n) if txns.completed[a] < txns.invoked[b]]
+    steps += [
+        CycleStep(a, b, RT, -1) for a in range(n) for b in range(n) if txns.completed[a] < txns.invoked[b]
+    ]
 
-    def extend(path: list[Step]) -> Iterator[tuple[Step, ...]]:
+    def extend(path: list[CycleStep]) -> Iterator[tuple[CycleStep, ...]]:
         for step in steps:
             if step.source != path[-1].target or step.target < path[0].source:
                 continue

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 import pytest
 
+from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.client_activity import ClientActivity
 from chaos_harness.harness.app.committed_offsets import compute_min_committed_offsets
 
 

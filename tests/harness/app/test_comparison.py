@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from chaos_harness.harness.app.comparison import (
     DeliveryGuarantee,
     Expectations,
-    Finding,
     Input,
+    InputAnomaly,
     Output,
     check_delivery_guarantee,
 )
@@ -24,7 +24,7 @@ def outputs(*ids: str, place: str = "invoices/0") -> list[Output]:
     return [Output(tuple(id.split("+")), place, offset, id) for offset, id in enumerate(ids)]
 
 
-def named(found: list[Finding]) -> list[tuple[str, str]]:
+def named(found: list[InputAnomaly]) -> list[tuple[str, str]]:
     return [(each.name, each.id) for each in found]
 
 

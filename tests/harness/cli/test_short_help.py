@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.cli.group import COMMANDS, chaos
+from chaos_harness.harness.cli.list import SELECTED_BY_COMMANDS
 from chaos_harness.harness.cli.nemesis_list import PURPOSES, group_by_purpose
 from chaos_harness.harness.cli.short_help import asks_for_short_help
 
@@ -67,7 +68,9 @@ def test_a_nemesis_of_a_plugin_is_listed_last():
 
 @pytest.mark.long
 def test_every_nemesis_with_a_purpose_exists_and_is_listed_once():
-    listed = [line.split()[0] for line in run("list", "nemeses").splitlines() if line.startswith("  ")]
+    listed = [
+        line.split()[0] for line in run("list", "nemeses", "--all").splitlines() if line.startswith("  ")
+    ]
     assert sorted(listed) == sorted(json.loads(run("list", "nemeses", "--json"))["nemeses"])
     assert set(" ".join(PURPOSES.values()).split()) <= set(listed)
 
@@ -81,3 +84,13 @@ def test_a_system_lists_only_the_nemeses_that_apply():
     assert (
         "cpu" in json.loads(run("list", "nemeses", "--system", "etcd", "--on", "docker", "--json"))["nemeses"]
     )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("group", SELECTED_BY_COMMANDS)
+def test_list_hides_the_components_of_other_commands(group):
+    def list_names(*flags):
+        return {line.split()[0] for line in run("list", group, *flags).splitlines() if line.startswith("  ")}
+
+    assert list_names("--all") - list_names() == set(SELECTED_BY_COMMANDS[group])
+    assert set(json.loads(run("list", group, "--json"))[group]) == list_names("--all")

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from chaos_harness.harness.api.client_activity import EXIT_MARK
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.client_activity import EXIT_MARK
 from chaos_harness.systems.broker.observation.client_reports import ClientReports
 from chaos_harness.systems.broker.protocol.server import Server, UnsupportedRequest
 from chaos_harness.workloads.app.refusals import MIN_REFUSALS, RefusalWatch

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from ....disk import operations as ops
 from ....disk.losses import classify_path, list_damage
-from ....disk.model import Naming, Step
+from ....disk.model import DroppableOperation, Naming
 from ..candidates import Candidate, keep_steps
 from .results import Cause, Flaw
 
@@ -39,7 +39,7 @@ class Flaws:
     def classify_file(self, inode: int) -> str:
         return classify_path(self._paths.get(inode, "."))
 
-    def attribute_step(self, step: Step) -> Flaw:
+    def attribute_step(self, step: DroppableOperation) -> Flaw:
         """Return the fsync that would have saved a step."""
         if isinstance(step.operation, Naming):
             return Flaw("unsynced-directory", self.classify_file(step.operation.parent))

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.audit.experiments.failures import Failure, Scenario
+from chaos_harness.harness.audit.experiments.failures import Scenario, ScenarioGroup
 from chaos_harness.harness.audit.experiments.fixes import Fix, FixSearch
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.table import run_scenarios
@@ -51,7 +51,8 @@ class RuledSystem:
         if change and set(change) == self.rejected:
             raise UserError("rejected")
         return tuple(
-            Failure(name, name, True, (SCENARIO,), cluster=Spec(settings=dict(change))) for name in self.cures
+            ScenarioGroup(name, name, True, (SCENARIO,), cluster=Spec(settings=dict(change)))
+            for name in self.cures
         )
 
     def build_patches(self, change):
@@ -62,7 +63,7 @@ class RuledSystem:
     def run_trials(self, trials, seeds):
         return [[self.observe(trial.failure, seed) for seed in range(seeds)] for trial in trials]
 
-    def observe(self, failure: Failure, seed: int) -> Observation:
+    def observe(self, failure: ScenarioGroup, seed: int) -> Observation:
         keys = set(failure.cluster.settings)
         if keys and keys == self.unproven:
             return Observation(seed=seed, dir="", doubt="no effect")

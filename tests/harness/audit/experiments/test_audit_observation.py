@@ -9,7 +9,7 @@ import pytest
 
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.audit.experiments.failures import Failure, Scenario
+from chaos_harness.harness.audit.experiments.failures import Scenario, ScenarioGroup
 from chaos_harness.harness.audit.experiments.kafka_scenarios import LEADER, LOG_HARMS, PRODUCE_SETTINGS
 from chaos_harness.harness.audit.experiments.observation import read_findings_of_finished_run
 from chaos_harness.harness.run.execution.execute import execute_spec
@@ -30,7 +30,7 @@ SCENARIO = Scenario(
 
 
 def execute(scenario: Scenario, root: Path) -> tuple[Path, Spec]:
-    spec = Failure("f", "F", True).build_run_spec_for_scenario(scenario, 0)
+    spec = ScenarioGroup("f", "F", True).build_run_spec_for_scenario(scenario, 0)
     folder = execute_spec(spec, root=root).folder
     assert folder is not None
     return folder, spec

@@ -8,7 +8,11 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.audit.experiments.assessment import compute_audit_verdict
-from chaos_harness.harness.audit.experiments.failures import Failure, Scenario, select_failure_types_by_name
+from chaos_harness.harness.audit.experiments.failures import (
+    Scenario,
+    ScenarioGroup,
+    select_failure_types_by_name,
+)
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.table import Row, build_result_row_for_failure
 
@@ -28,7 +32,7 @@ MISSED = Observation(seed=2, dir="missed", doubt="the fault did not take effect"
 
 def make_row(*scenarios: list[Observation], doubt: str = "") -> Row:
     return build_result_row_for_failure(
-        Failure("f", "F", True, doubts={"lost": doubt}), [(SCENARIO, runs) for runs in scenarios]
+        ScenarioGroup("f", "F", True, doubts={"lost": doubt}), [(SCENARIO, runs) for runs in scenarios]
     )
 
 
@@ -61,7 +65,11 @@ def test_a_column_that_no_scenario_checks_is_not_tested() -> None:
 
 
 def test_failures_are_selected_by_name_or_group() -> None:
-    failures = [Failure("one", "", True), Failure("two", "", False), Failure("three", "", False)]
+    failures = [
+        ScenarioGroup("one", "", True),
+        ScenarioGroup("two", "", False),
+        ScenarioGroup("three", "", False),
+    ]
     assert select_failure_types_by_name(["three, single-node"], failures) == ("one", "three")
     assert select_failure_types_by_name(["all"], failures) == ("one", "two", "three")
     with pytest.raises(UserError, match="three"):

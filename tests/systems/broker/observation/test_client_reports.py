@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from chaos_harness.harness.api.client_activity import HARNESS, KINDS, ClientActivity, Committed, Read, Wrote
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.app.client_activity import HARNESS, KINDS, ClientActivity, Committed, Read, Wrote
 from chaos_harness.harness.run.execution.runner import Runner
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.recording import Interrupt, Recording

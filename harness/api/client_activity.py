@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ..api.node import NodeEvent
+from .node import NodeEvent
 
 HARNESS = re.compile(r"client-\d+|health-probe")
 """Matches the client ids that the harness itself uses.

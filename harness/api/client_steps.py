@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..api.node import NodeEnvironment
-from ..api.topology import COMMIT_STEP, OUTPUT_STEP
 from .client_activity import HARNESS
+from .node import NodeEnvironment
+from .topology import COMMIT_STEP, OUTPUT_STEP
 
 OUTPUT = OUTPUT_STEP
 COMMIT = COMMIT_STEP
