@@ -1,10 +1,10 @@
 """The workflow and the composite action are well formed, and the action's commands gate on a suite."""
 
-import json
 import os
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 from pathlib import Path
 from xml.etree import ElementTree
@@ -14,7 +14,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from tests.installation.conftest import ROOT
+from tests.installation.conftest import ROOT, Installed
 
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
 INSTALL, *STEPS, UPLOAD = ACTION["runs"]["steps"]
@@ -111,14 +111,12 @@ def test_action_gates_on_a_suite(installed, tmp_path, acks, inputs, code):
 
 
 @pytest.mark.real
+@pytest.mark.campaign
 @pytest.mark.timeout(900)
 def test_action_installs_chaos_with_extras(installed, tmp_path):
-    """pip only resolves the packages, because other tests share the environment."""
-    job = Job(installed, tmp_path, extras="nats")
-    job.environment |= {"PIP_DRY_RUN": "1", "PIP_REPORT": str(tmp_path / "report.json")}
-    done = job.run(INSTALL)
+    subprocess.run([sys.executable, "-m", "venv", tmp_path / "venv"], check=True)
+    empty = Installed(tmp_path / "venv" / "bin", installed.wheel, installed.checkout)
+    done = Job(empty, tmp_path, extras="nats").run(INSTALL)
     assert done.returncode == 0, done.stdout + done.stderr
-    [package] = [
-        each for each in json.loads((tmp_path / "report.json").read_text())["install"] if each["requested"]
-    ]
-    assert (package["metadata"]["name"], package["requested_extras"]) == ("chaos-harness", ["ci", "nats"])
+    empty.run("python", "-c", "import junitparser, nats", cwd=tmp_path)
+    assert "exactly-once" in empty.run("chaos-harness", "list", "checkers", cwd=tmp_path)
