@@ -51,7 +51,7 @@ class Http1Decoder(StreamDecoder):
             shape = route_shape(line[1], line[2], self._max_names)
             self._requests.append((shape, True))
             self._pending.append(shape)
-            check_pending(self._pending)
+            check_pending(len(self._pending))
             size = _body_size(head, 0)
             if size == _CHUNKED:
                 yield from _skip_chunks()

@@ -15,9 +15,10 @@ MAX_TRANSACTION_LABELS = 16
 _MAX_SEGMENT_CHARS = 48
 
 _SEPARATORS = re.compile(r"([/:{}|]+)")
-# Eight or more letters from a to f are more likely a hexadecimal number than a word.
-_WORD = r"(?![a-f]{8})(?:v\d{1,2}|[A-Za-z][a-z]{0,14}|[A-Za-z][a-z]{1,14}(?:[A-Z][a-z]{2,14}){1,5})"
-_NUMBER = r"(?:\d+|[0-9a-f]{8,})(?:[-_.][0-9a-f]+)*"
+# Six or more letters from a to f are more likely a hexadecimal number than a word.
+_NOT_HEX = r"(?![a-f]{6,}(?![a-z]))"
+_WORD = _NOT_HEX + r"(?:v\d{1,2}|[A-Za-z][a-z]{0,14}|[A-Za-z][a-z]{1,14}(?:[A-Z][a-z]{2,14}){1,5})"
+_NUMBER = r"[0-9a-fA-F]+(?:[-_.][0-9a-fA-F]+)*"
 _NAME = re.compile(rf"([_.$]{{0,2}}{_WORD}(?:[-_.]{{1,2}}{_WORD})*_{{0,2}})(?:([-_.]){_NUMBER})?", re.ASCII)
 _REPEATED_VALUES = re.compile(r"\*(?:[/:|]+\*)+")
 _ONE_DIGIT = bytes.maketrans(b"123456789", b"000000000")

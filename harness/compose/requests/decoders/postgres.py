@@ -63,7 +63,7 @@ class PostgresDecoder(StreamDecoder):
                 if size:
                     yield -size
                 self._on_other(kind)
-            check_pending(self._pending)
+            check_pending(len(self._pending))
 
     def _on_query(self, body: bytes) -> None:
         for statement in parse_statements(body.partition(b"\0")[0], self._dialect, self._max_names):

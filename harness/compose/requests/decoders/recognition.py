@@ -5,12 +5,27 @@ from __future__ import annotations
 import re
 
 from ..shapes import Exchange, Shape, Undecodable
+from .amqp import AmqpDecoder
 from .http1 import Http1Decoder
+from .http2 import Http2Decoder
+from .kafka import KafkaDecoder
+from .mongodb import MongoDecoder
+from .mysql import MySqlDecoder
 from .postgres import PostgresDecoder
 from .redis import RedisDecoder
 from .streams import ENCRYPTED, UNKNOWN, StreamDecoder
 
-_DECODERS: tuple[type[StreamDecoder], ...] = (Http1Decoder, RedisDecoder, PostgresDecoder)
+# PostgreSQL precedes Kafka, because its start-up message also looks like a Metadata request.
+_DECODERS: tuple[type[StreamDecoder], ...] = (
+    Http1Decoder,
+    Http2Decoder,
+    RedisDecoder,
+    PostgresDecoder,
+    MySqlDecoder,
+    AmqpDecoder,
+    KafkaDecoder,
+    MongoDecoder,
+)
 _OPENING_BYTES = 16
 _TLS_HANDSHAKE = re.compile(rb"\x16\x03[\x00-\x04]..\x01", re.DOTALL)
 

@@ -78,7 +78,7 @@ class RedisDecoder(StreamDecoder):
                     yield MAX_NAME_BYTES - size - 2
             if command:
                 self._pending.append(self._on_command(command, arguments, count - 1))
-                check_pending(self._pending)
+                check_pending(len(self._pending))
 
     def _on_command(self, command: bytes, arguments: list[bytes], count: int) -> _Pending:
         channels = max(count, 1) if command in commands.SUBSCRIPTIONS else 0

@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import struct
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Sized
+from collections.abc import Generator
 from typing import ClassVar, TypeAlias, TypeVar
 
 from ..shapes import Exchange, Shape, Undecodable
@@ -83,8 +83,8 @@ def read_start(size: int, limit: int = MAX_READ_BYTES) -> Parser[bytes]:
     return start
 
 
-def check_pending(pending: Sized) -> None:
-    if len(pending) > MAX_PENDING:
+def check_pending(count: int) -> None:
+    if count > MAX_PENDING:
         raise Undecodable("too many requests wait for their responses")
 
 
