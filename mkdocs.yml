@@ -79,6 +79,11 @@ nav:
       - Workloads and settings: reference/settings.md
       - Nemeses and faults: reference/nemeses.md
       - Anomalies and checkers: reference/anomalies.md
+      - Crashes and stalls: reference/failure-detection.md
+      - How the searches work: reference/searches.md
+      - Notes on the servers: reference/servers.md
+      - Causes and examples of chaos app: reference/applications.md
+      - Related client guarantees: reference/client-guarantees.md
       - Python API: reference/api.md
       - Driver protocol: reference/driver-protocol.md
       - Files and environment variables: reference/formats.md

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 from aiokafka.partitioner import murmur2
 
+from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Record
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
@@ -64,7 +65,7 @@ class ContractSession:
         if not self._file.uses_registry:
             return
         self._registry = registry = RegistryClient(test)
-        for topic in endpoints.get_input_topics(self._config):
+        for topic in get_input_topics(self._config):
             for subject, schema in self._encoder.list_subjects(topic).items():
                 self._encoder.schema_ids[subject] = await registry.resolve_schema_id(subject, schema)
         if registry.is_bundled and self._file.output_schema is not None:

@@ -24,11 +24,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
+from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
-from ...harness.app import endpoints
 from ...harness.app.committed_offsets import compute_min_committed_offsets
 from ...harness.app.comparison import DeliveryGuarantee
 from ...harness.app.matching import OutputRecord, distinct_id_extractor
@@ -259,11 +258,11 @@ class OutputMonitor:
         # Query every partition, because an unacknowledged input may be the only record in its partition.
         partitions = [
             TopicPartition(topic, index)
-            for topic in endpoints.get_input_topics(self._test.config)
+            for topic in get_input_topics(self._test.config)
             for index in range(int(self._test.config["app.partitions"]))
         ]
         found: dict[str, dict[str, int]] = {}
-        for name in await list_consumer_groups(self._test, endpoints.get_input_topics(self._test.config)):
+        for name in await list_consumer_groups(self._test, get_input_topics(self._test.config)):
             if name not in self._groups:
                 self._groups[name] = CommittedOffsets(self._log, name, partitions)
             answer = await self._groups[name].fetch_committed_offsets(Invocation(f="committed"))
