@@ -51,6 +51,8 @@ class Hit(msgspec.Struct, frozen=True):
 
     operation: str
     path: str
+    is_short: bool = False
+    """True if a part of the data was written, so that the system call returned a count and no error."""
 
 
 class FaultyDisk(Protocol):

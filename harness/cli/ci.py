@@ -36,6 +36,7 @@ from ..run.stored.build_id import hash_build
 from . import options
 from .ci_audits import load_suite_audits, run_suite_audits
 from .ci_compose import load_suite_projects, run_suite_projects
+from .ci_programs import load_suite_programs, run_suite_programs
 from .help_sections import SectionedCommand
 from .progress import Progress
 from .unused_options import print_warning
@@ -89,6 +90,7 @@ def command(
     tests = run.select_tests_for_shard(asked.tests, index, count)
     audits = load_suite_audits(asked, path)[index - 1 :: count]
     projects = load_suite_projects(asked, path)[index - 1 :: count]
+    programs = load_suite_programs(asked, path)[index - 1 :: count]
     folder = path.parent / asked.corpus
     if asked.corpus != suite.CORPUS and not folder.is_dir() and not record:
         raise UserError(
@@ -133,6 +135,9 @@ def command(
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
         for answer in run_suite_projects(projects, root, engine, quiet=as_json):
+            answers.append(answer)
+            _print_test_result(answer, progress, as_json)
+        for answer in run_suite_programs(programs, root, asked.cores, engine, quiet=as_json):
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
         if record and not engine.interrupted:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -11,7 +10,7 @@ from typing import TYPE_CHECKING
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
 from ..campaign.ci.run import UNKNOWN, SuiteTestResult
-from ..campaign.ci.suite import Suite
+from ..campaign.ci.suite import Suite, split_command
 from ..campaign.engine import Engine
 from ..run.planning.config_parsing import convert_config_data_to_type
 from .ci_audits import OUTCOMES
@@ -38,19 +37,12 @@ def load_suite_projects(suite: Suite, path: Path) -> list[tuple[str, Subject]]:
             if name in projects or any(test.name == name for test in suite.tests):
                 raise UserError(f"{at}: another test is named '{name}' too")
             if isinstance(entry.get("command"), str):
-                entry["command"] = _split_command(entry["command"], at)
+                entry["command"] = split_command(entry["command"], at)
             projects[name] = Subject(convert_config_data_to_type(entry, Request, at), path.parent)
             projects[name].validate()
         except UserError as error:
             raise UserError(f"{path}: {error}") from None
     return list(projects.items())
-
-
-def _split_command(command: str, at: str) -> list[str]:
-    try:
-        return shlex.split(command)
-    except ValueError as error:
-        raise UserError(f"{at}.command: {error}: close the quote, or give a list of words") from None
 
 
 def run_suite_projects(

@@ -31,7 +31,7 @@ from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
 from .exploration import report_exploration, write_report_if_invalid
 from .help_sections import SectionedCommand
-from .programs import build_program_test, explore_program
+from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
 from .unused_options import warn_about_ineffective_flags
@@ -41,7 +41,9 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 """The defaults of `--strategy mutate`."""
 
 
-@click.command("explore", cls=SectionedCommand, sections={"Any program": "--setup --check --test-timeout"})
+@click.command(
+    "explore", cls=SectionedCommand, sections={"Any program": "--setup --check --test-timeout --junit"}
+)
 @click.argument("program", nargs=-1, metavar="[-- PROGRAM...]")
 @click.option("--setup", metavar="COMMAND", help="A shell command that fills {data}. Its files are durable.")
 @click.option(
@@ -54,10 +56,16 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 )
 @click.option(
     "--test-timeout",
-    default="30s",
+    default=DEFAULT_TIMEOUT,
     show_default=True,
     metavar="DURATION",
     help="Time limit for the setup, each run of the program and each check.",
+)
+@click.option(
+    "--junit",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Write JUnit XML, with a test for the verdict and for each finding.",
 )
 @options.with_test_options(BRANCHING_DEFAULTS, without=("seeds", "expect", "situations", "episodes"))
 @click.option("--budget", default="10m", show_default=True, help="Wall-clock time limit, after downloads.")
@@ -121,7 +129,8 @@ def command(
     program: tuple[str, ...] = (),
     setup: str | None = None,
     checks: tuple[str, ...] = (),
-    test_timeout: str = "30s",
+    test_timeout: str = DEFAULT_TIMEOUT,
+    junit: Path | None = None,
 ) -> int:
     """Search for anomalies until the budget is spent.
 
@@ -144,8 +153,15 @@ def command(
     """
     seconds = options.parse_duration_ms(budget, "--budget") / 1000
     if program or checks or setup is not None:
-        program_test = build_program_test(given, program, setup, checks, test_timeout)
-        return explore_program(program_test, Budget(seconds), out, cores, as_json)
+        from .ci import prepare_output_files
+
+        program_test = build_program_test(given, program, setup, checks, test_timeout, Path.cwd())
+        unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --journal"
+        warn_about_ineffective_flags(unused, "with a program")
+        prepare_output_files(junit)
+        return explore_program(program_test, Budget(seconds), out, cores, junit, as_json)
+    if junit is not None:
+        raise UserError("--junit needs a program after `--`: for other searches, use `chaos ci --junit`")
     warn_about_ineffective_flags("--test-timeout", "without a program")
     is_chosen = strategy is not None
     strategy = _choose_strategy(given, strategy, journal)

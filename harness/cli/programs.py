@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
+import secrets
+import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, cast
@@ -10,9 +11,10 @@ from typing import Any, cast
 import click
 import msgspec
 
+from ...reports import program_search as report
 from ..api.disk_settings import DISK_MODEL
 from ..api.errors import UserError
-from ..api.formatting import format_count, shorten_path
+from ..api.formatting import shorten_path
 from ..api.results import Verdict
 from ..campaign.crash_states.programs import findings
 from ..campaign.crash_states.programs.results import DATA, OUTPUT, ProgramFinding, ProgramSearch, ProgramTest
@@ -23,12 +25,12 @@ from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..disk.model import Rules
 from ..run.planning.config_parsing import parse_duration_ms
-from ..run.stored.crash_state import DIRECTORY
 from .crash_states import format_names
 from .progress import Progress
-from .unused_options import print_warning, warn_about_ineffective_flags
+from .unused_options import print_warning
 
 EXAMPLE = f"chaos explore --check 'jq . {DATA}/settings.json' -- ./save.sh {DATA}"
+DEFAULT_TIMEOUT = "30s"
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
 
 
@@ -38,6 +40,7 @@ def build_program_test(
     setup: str | None,
     checks: tuple[str, ...],
     timeout: str,
+    directory: Path,
 ) -> ProgramTest:
     """Return the test that the options describe. Raises `UserError` if they do not fit a program."""
     if not command:
@@ -56,24 +59,41 @@ def build_program_test(
     timeout_ms = parse_duration_ms(timeout, "--test-timeout")
     if timeout_ms <= 0:
         raise UserError("--test-timeout must be longer than 0")
-    unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --journal"
-    warn_about_ineffective_flags(unused, "with a program")
     return ProgramTest(
         command=command,
         checks=checks,
         setup=setup or "",
-        directory=str(Path.cwd()),
+        directory=str(directory),
         timeout_s=timeout_ms / 1000,
         rules=cast(Rules, rules),
         seed=options.get("seed", 0),
     )
 
 
-def explore_program(test: ProgramTest, budget: Budget, out: Path, cores: int | None, as_json: bool) -> int:
+def explore_program(
+    test: ProgramTest, budget: Budget, out: Path, cores: int | None, junit: Path | None, as_json: bool
+) -> int:
     """Search, print the result and return the exit code."""
+    result = run_search(test, budget, out.resolve(), cores, quiet=as_json)
+    if as_json:
+        click.echo(msgspec.json.encode(result, order="deterministic").decode())
+    else:
+        _print_result(result)
+    if junit is not None:
+        try:
+            junit.write_bytes(report.render_program_junit(test, result))
+        except OSError as error:
+            raise UserError(f"cannot write {junit}: {error.strerror}") from None
+    return INTERRUPTED if result.interrupted else EXIT_CODES[result.verdict]
+
+
+def run_search(
+    test: ProgramTest, budget: Budget, root: Path, cores: int | None, *, quiet: bool
+) -> ProgramSearch:
+    """Search with a progress line, and write the page under `root`."""
     printed: set[str] = set()
     with Progress(
-        quiet=as_json, budget_s=budget.remaining_seconds, activity="recording the program"
+        quiet=quiet, budget_s=budget.remaining_seconds, activity="recording the program"
     ) as progress:
 
         def print_news(result: ProgramSearch) -> None:
@@ -83,17 +103,21 @@ def explore_program(test: ProgramTest, budget: Budget, out: Path, cores: int | N
                     progress.clear()
                     click.echo(f"chaos: {line}", err=True)
             if result.states:
-                progress.draw_progress_line(f"{_describe_scope(result)}; {_count_findings(result)}")
+                progress.draw_progress_line(
+                    f"{report.describe_scope(result)}; {report.count_findings(result)}"
+                )
 
-        result = search_program(test, budget, out.resolve(), cores, print_news)
+        result = search_program(test, budget, root, cores, print_news)
     for warning in result.warnings:
         if f"warning: {warning}" not in printed:
             print_warning(warning)
-    if as_json:
-        click.echo(msgspec.json.encode(result, order="deterministic").decode())
-    else:
-        _print_result(result)
-    return INTERRUPTED if result.interrupted else EXIT_CODES[result.verdict]
+    page = root / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{secrets.token_hex(3)}.html"
+    try:
+        report.write_program_page(page, test, result)
+        result.page = str(page)
+    except OSError as error:
+        print_warning(f"cannot write {page}: {error.strerror}")
+    return result
 
 
 def _announce(finding: ProgramFinding) -> str:
@@ -105,47 +129,22 @@ def _announce(finding: ProgramFinding) -> str:
 def _print_result(result: ProgramSearch) -> None:
     for finding in result.found:
         _print_finding(finding)
-        path = shorten_path(finding.folder)
-        click.echo(f"  files  {path}/{DIRECTORY}\n  next   chaos replay {shlex.quote(path)}")
     if result.files:
         click.echo(f"the program changed {format_names(result.files)}")
-        click.echo(
-            f"tried {result.checked_points} of {format_count(result.points, 'crash point')} and "
-            f"{result.injected_errors} of {format_count(result.errors, 'disk error')}"
-        )
+        click.echo(report.describe_coverage(result))
     if result.untried_errors:
         click.echo(f"not tried: {format_names(result.untried_errors)}")
-    for doubt in result.doubts if result.found else result.doubts[1:]:
-        click.echo(f"note: {doubt}")
-    click.echo(_format_verdict(result))
+    for note in report.list_notes(result):
+        click.echo(f"note: {note}")
+    if result.page:
+        click.echo(f"page   {shorten_path(result.page)}")
+    click.echo(": ".join(report.describe_outcome(result)))
 
 
 def _print_finding(finding: ProgramFinding) -> None:
-    click.secho(f"{min(finding.cause).kind}: {finding.summary}", fg="red")
-    for sentence in finding.explanation:
-        click.echo(f"  cause  {sentence}")
-    click.echo(f"  check  {finding.check}")
-    for note in finding.notes:
-        click.echo(f"  note   {note}")
-
-
-def _format_verdict(result: ProgramSearch) -> str:
-    outcome = f"{_count_findings(result)} in {_describe_scope(result)} ({result.seconds:.0f} s)"
-    if result.interrupted:
-        return f"interrupted: {outcome}"
-    if result.verdict is Verdict.UNKNOWN:
-        return f"unknown: {outcome}, but {result.doubts[0]}"
-    is_open = result.verdict is Verdict.VALID and not result.is_complete
-    return f"{result.verdict.value}: {outcome}" + ("; a larger budget may find one" if is_open else "")
-
-
-def _count_findings(result: ProgramSearch) -> str:
-    return format_count(len(result.found), "finding") if result.found else "no finding"
-
-
-def _describe_scope(result: ProgramSearch) -> str:
-    states = format_count(result.states, "crash state")
-    return f"{states} and {format_count(result.injected_errors, 'disk error')}"
+    click.secho(report.format_title(finding), fg="red")
+    for label, text in report.list_details(finding):
+        click.echo(f"  {label:<6} {text}")
 
 
 def replay_program(folder: Path, as_json: bool) -> int:

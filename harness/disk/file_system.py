@@ -52,6 +52,8 @@ class Handle:
     """True if an fsync through another handle has failed, and this one has yet to report it."""
     write_end: int | None = None
     """The offset at which the last write ended."""
+    write_call: tuple[int, str] | None = None
+    """The system call of the last write, if a further request may belong to it."""
     failing_offset: int | None = None
     """The offset at which the next write fails, because the program has not seen an injected error yet."""
     synchronous: dict[int, Span] = field(default_factory=dict)
@@ -383,9 +385,10 @@ class FileSystem:
     def write(self, path: str | None, data: bytes, offset: int, descriptor: int) -> int:
         name = self._get_name(path, descriptor)
         handle = self.handles[descriptor]
-        self._raise_write_error(handle, name, offset)
+        has_begun = handle.write_call is not None and handle.write_call == self.faults.identify_write_call()
+        self._raise_write_error(handle, name, offset, has_begun=has_begun)
         if self.faults.limits_space:
-            data = self._fit_on_disk(descriptor, name, offset, data)
+            data = self._fit_on_disk(descriptor, name, offset, data, has_begun=has_begun)
         status = os.fstat(descriptor)
         others = self.handles.values() if status.st_nlink > 1 and offset < status.st_size else ()
         if any(other.inode == handle.inode and other.path != handle.path for other in others):
@@ -393,13 +396,14 @@ class FileSystem:
         count = os.pwrite(descriptor, data, offset)
         self.log.append(Write(monotonic_ns(), handle.inode, name, offset, data[:count]))
         handle.write_end = offset + count
+        handle.write_call = None if handle.write_end % PAGE else self.faults.identify_write_call()
         if self.is_synchronous:
             earlier = handle.synchronous.get(get_caller())
             handle.synchronous[get_caller()] = Span(earlier.start if earlier else offset, offset + count)
         self.faults.hold()
         return count
 
-    def _raise_write_error(self, handle: Handle, name: str, offset: int) -> None:
+    def _raise_write_error(self, handle: Handle, name: str, offset: int, *, has_begun: bool) -> None:
         """Raise `OSError` if the write must fail.
 
         The kernel splits a system call into requests at page boundaries, and turns an error in a later
@@ -409,15 +413,17 @@ class FileSystem:
         handle.failing_offset = None
         if is_retry:
             raise _make_error(errno.EIO)
-        if self.faults.before("write", name):
+        if self.faults.before("write", name, has_begun=has_begun):
             if handle.write_end == offset and offset % PAGE == 0 and not self.faults.is_writeback:
                 handle.failing_offset = offset
             raise _make_error(errno.EIO)
 
-    def _fit_on_disk(self, descriptor: int, name: str, offset: int, data: bytes) -> bytes:
+    def _fit_on_disk(self, descriptor: int, name: str, offset: int, data: bytes, *, has_begun: bool) -> bytes:
         """Return the start of `data` for which there is space. Raises `OSError` if that is empty."""
         holes = list(self._find_holes(descriptor, Span(offset, offset + len(data))))
-        granted = self.faults.allocate(name, len(holes)) if holes else 0
+        if not holes:
+            return data
+        granted = self.faults.allocate(name, len(holes), has_begun=has_begun or holes[0] > offset)
         if granted == len(holes):
             return data
         if holes[granted] <= offset:

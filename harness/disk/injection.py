@@ -56,11 +56,13 @@ class Injection:
             faults.pop(key, None)
         self._fillers.discard(key)
 
-    def before(self, operation: str, path: str, old_path: str = "", *, done: bool = False) -> bool:
+    def before(
+        self, operation: str, path: str, old_path: str = "", *, done: bool = False, has_begun: bool = False
+    ) -> bool:
         """Count an operation, and return True if it must fail with EIO.
 
         If the node crashes first, block until the caller is killed and raise `OSError`. `done` means that the
-        caller already has the result.
+        caller already has the result, and `has_begun` that its system call has already written some data.
         """
         self.seen[operation, path] += 1
         if not done:
@@ -69,7 +71,7 @@ class Injection:
         if key is None:
             return False
         trigger, _ = self._triggers.pop(key)
-        hit = _make_hit(operation, path)
+        hit = _make_hit(operation, path, is_short=has_begun and not trigger.crash)
         if not trigger.crash:
             self._report(key, hit)
             return True
@@ -136,8 +138,11 @@ class Injection:
         """True if the disk is full, or can become so during a write."""
         return self.is_full or any(trigger.fills for trigger, _ in self._triggers.values())
 
-    def allocate(self, path: str, pages: int) -> int:
-        """Return how many of a write's new pages fit on the disk. If it fills the disk, half of them do."""
+    def allocate(self, path: str, pages: int, *, has_begun: bool) -> int:
+        """Return how many of a write's new pages fit on the disk. If it fills the disk, half of them do.
+
+        `has_begun` means that the system call writes some data before the first of these pages.
+        """
         if self.lacks_space():
             return 0
         key = None if self.is_writeback else self._find_trigger("write", path, "", fills=True)
@@ -145,7 +150,7 @@ class Injection:
             return pages
         del self._triggers[key]
         self._fillers.add(key)
-        self._report(key, _make_hit("write", path))
+        self._report(key, _make_hit("write", path, is_short=has_begun or pages > 1))
         return pages // 2
 
     def lacks_space(self) -> bool:
@@ -178,6 +183,20 @@ class Injection:
         status = self._read_caller_status()
         return status.get("Tgid") != str(os.getppid()) and status.get("Name") != SETUP_THREAD
 
+    def identify_write_call(self) -> tuple[int, str] | None:
+        """Return a value that only the requests of one system call share, or None if no trigger needs it.
+
+        It is the thread and its number of completed writes, which Linux counts if it has I/O accounting.
+        """
+        caller = self._get_caller()
+        try:
+            lines = (
+                Path(f"/proc/{caller}/task/{caller}/io").read_text().splitlines() if self._triggers else []
+            )
+        except OSError:
+            return None
+        return next(((caller, line) for line in lines if line.startswith("syscw")), None)
+
     def _read_caller_status(self) -> dict[str, str]:
         try:
             lines = Path(f"/proc/{self._get_caller()}/status").read_text(errors="replace").splitlines()
@@ -186,5 +205,5 @@ class Injection:
         return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
 
 
-def _make_hit(operation: str, path: str) -> Hit:
-    return Hit(operation, path.encode(errors="replace").decode())
+def _make_hit(operation: str, path: str, *, is_short: bool) -> Hit:
+    return Hit(operation, path.encode(errors="replace").decode(), is_short)

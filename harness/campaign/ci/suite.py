@@ -26,6 +26,7 @@ output = "invoices"
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Annotated, Any
@@ -75,6 +76,8 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The `[[audits]]` entries, which `harness.audit` parses."""
     compose: tuple[dict[str, Any], ...] = ()
     """The `[[compose]]` entries, which `harness.compose` parses."""
+    programs: tuple[dict[str, Any], ...] = ()
+    """The `[[programs]]` entries, each a search of a program's crash states."""
 
 
 def find_suite_file(path: Path | None, where: Path) -> Path:
@@ -110,7 +113,9 @@ def load_suite(path: Path, report: Callable[[Resolution[Test]], object] = lambda
             key: convert_config_data_to_type(given[key], list[dict[str, Any]], key) for key in front_ends
         }
         rest = {name: value for name, value in given.items() if name not in ("tests", *entries)}
-        has_tests = any(key in given for key in ("tests", "audits", "compose")) or any(entries.values())
+        has_tests = any(key in given for key in ("tests", "audits", "compose", "programs")) or any(
+            entries.values()
+        )
         suite = convert_config_data_to_type({**rest, "tests": []} if has_tests else rest, Suite)
         found = [_parse_suite_test_entry(one, f"tests[{n}]", path.parent) for n, one in enumerate(tests)]
         for key, front_end in front_ends.items():
@@ -123,6 +128,14 @@ def load_suite(path: Path, report: Callable[[Resolution[Test]], object] = lambda
     for resolution in found:
         report(resolution)
     return suite
+
+
+def split_command(command: str, at: str) -> list[str]:
+    """Return the words of the `command` of the entry `at`."""
+    try:
+        return shlex.split(command)
+    except ValueError as error:
+        raise UserError(f"{at}.command: {error}: close the quote, or give a list of words") from None
 
 
 def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[Test]:
@@ -181,7 +194,7 @@ def _prefix_messages_with_test_name(
 
 
 def _validate_suite(suite: Suite, path: Path) -> None:
-    if not (suite.tests or suite.audits or suite.compose):
+    if not (suite.tests or suite.audits or suite.compose or suite.programs):
         raise UserError(f"{path}: no [[tests]] are defined")
     if suite.cores is not None and suite.cores < 1:
         raise UserError(f"{path}: cores: expected at least 1, got {suite.cores}")

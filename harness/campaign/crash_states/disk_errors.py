@@ -48,3 +48,12 @@ def list_fallible_operations(log: Sequence[ops.Operation], start: int = 0) -> It
 
 def name_error(*, fills: bool) -> str:
     return "ENOSPC" if fills else "EIO"
+
+
+def describe_effect(error: str, *, is_short: bool) -> str:
+    """Return what the program saw of an error, as the predicate of a sentence about the operation."""
+    if is_short:
+        return (
+            f"was short: it stored a part of the data without an error, and the rest would fail with {error}"
+        )
+    return f"failed with {error}"

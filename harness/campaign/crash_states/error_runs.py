@@ -19,7 +19,7 @@ from ...api.history.ops import Op
 from ...api.schedule import Condition, Fault
 from ...api.spec import Spec
 from ...disk.losses import classify_path
-from .disk_errors import list_fallible_operations, name_error
+from .disk_errors import describe_effect, list_fallible_operations, name_error
 from .recordings import MAX_WAIT_MS, Recording, build_pause, build_run, wait_for_writes
 
 ERROR_KINDS = ("EIO at write", "ENOSPC at write", "EIO at fsync", "EIO at read")
@@ -76,9 +76,16 @@ class Injected(NamedTuple):
     path: str
     start: int
     """The index in the history at which its fault began."""
+    is_short: bool = False
 
     def classify(self) -> str:
         return f"{self.error} at {self.operation} {classify_path(self.path)}".strip()
+
+    def describe(self) -> str:
+        if not self.path:
+            return "the disk was full"
+        subject = f"{'an' if self.operation == 'fsync' else 'a'} {self.operation} of `{self.path}`"
+        return f"{subject} {describe_effect(self.error, is_short=self.is_short)}"
 
 
 def list_usage(recording: Recording) -> list[Usage]:
@@ -192,20 +199,14 @@ def list_injected_errors(history: History) -> Iterator[Injected]:
             if start.f == "disk-full":
                 yield Injected("ENOSPC", "write", "", start.index)
             for file in op.value.get("files", ()):
-                yield Injected(
-                    start.value["params"].get("error", "EIO"), file["operation"], file["file"], start.index
-                )
+                error = start.value["params"].get("error", "EIO")
+                yield Injected(error, file["operation"], file["file"], start.index, "short" in file)
 
 
 def explain_errors(history: History) -> Iterator[str]:
     """Yield a sentence for each disk error of a run, and one for what followed it."""
     for injected in list_injected_errors(history):
-        subject = f"{'an' if injected.operation == 'fsync' else 'a'} {injected.operation}"
-        yield (
-            f"{subject} of `{injected.path}` failed with {injected.error}"
-            if injected.path
-            else "the disk was full"
-        )
+        yield injected.describe()
         later = history.ops[injected.start :]
         ending = next((op for op in later if op.is_fault and op.f in ("kill", "stop")), None)
         between = [op for op in later if not op.is_fault and (ending is None or op.index < ending.index)]

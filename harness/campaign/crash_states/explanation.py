@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import cast
-
-import msgspec
 
 from ...api.formatting import format_count
 from ...disk import operations as ops
@@ -26,12 +24,18 @@ def explain(recording: Recording, found: Assessment, notes: Sequence[str]) -> Cr
         notes.append(
             "the violation appears only after the store has been opened, written to, killed and opened again"
         )
+    crash_ns = recording.get_time(position)
+    acknowledgements = [
+        FileEvent(time, "", "a client's write is acknowledged", "acknowledged")
+        for time in recording.acknowledged_ns
+        if time < crash_ns
+    ]
     return CrashState(
-        time=recording.get_time(position),
+        time=crash_ns,
         events=recording.count_events(position),
         explanation=describe_crash(recording.log, found.candidate),
         notes=notes,
-        timeline=_build_timeline(recording, found.candidate),
+        timeline=build_timeline(recording.log, found.candidate, recording.get_time, acknowledgements),
         script=found.script,
     )
 
@@ -81,8 +85,17 @@ def list_caveats(log: Sequence[ops.Operation], candidate: Candidate) -> Iterator
             yield f"an fsync of `{each.path}` had failed, and Linux does not write its pages again"
 
 
-def _build_timeline(recording: Recording, candidate: Candidate) -> list[FileEvent]:
-    """Return the last events before the crash, and earlier ones that were damaged."""
+def build_timeline(
+    log: Sequence[ops.Operation],
+    candidate: Candidate,
+    get_time: Callable[[int], int],
+    acknowledgements: Sequence[FileEvent],
+    start: int = 0,
+) -> list[FileEvent]:
+    """Return the last events before the crash, and earlier ones that were damaged.
+
+    `get_time` returns the time of a position in the log. The operations before `start` are left out.
+    """
     model = candidate.model
     fates = {step.position: cast(Fate, fate) for fate, steps in list_damage(*candidate) for step in steps}
     events = []
@@ -93,32 +106,26 @@ def _build_timeline(recording: Recording, candidate: Candidate) -> list[FileEven
     def find_fate(at: int) -> Fate:
         if at > stop and at in model.pending and model.pending[at].is_allocating:
             return fates.get(at, "lost")
-        is_sync = isinstance(recording.log[at], ops.Sync)
+        is_sync = isinstance(log[at], ops.Sync)
         return fates.get(at) or ("sync" if is_sync else "kept" if at in model.pending else "synced")
 
     def identify(at: int) -> object:
-        operation = recording.log[at]
+        operation = log[at]
         return (operation.inode, find_fate(at)) if isinstance(operation, ops.Write) else at
 
-    changes = (at for at in range(model.position) if isinstance(recording.log[at], ops.Change))
-    for _, group in groupby(
-        (at for at in changes if not isinstance(recording.log[at], ops.Attributes)), identify
-    ):
+    changes = (at for at in range(start, model.position) if isinstance(log[at], ops.Change))
+    for _, group in groupby((at for at in changes if not isinstance(log[at], ops.Attributes)), identify):
         first, *others = positions = list(group)
-        operation = recording.log[first]
+        operation = log[first]
         assert isinstance(operation, ops.Change)
         text = describe_operation(operation).removeprefix("the ")
         if others:
-            size = sum(len(getattr(recording.log[at], "data", b"")) for at in positions)
+            size = sum(len(getattr(log[at], "data", b"")) for at in positions)
             text = (
                 f"{format_count(len(positions), 'write')} of {format_size(size)} in all to `{operation.path}`"
             )
-        events.append(FileEvent(recording.get_time(first), operation.path, text, find_fate(first)))
-    crash_ns = recording.get_time(model.position)
-    acknowledgement = FileEvent(0, "", "a client's write is acknowledged", "acknowledged")
-    events += [
-        msgspec.structs.replace(acknowledgement, time=t) for t in recording.acknowledged_ns if t < crash_ns
-    ]
+        events.append(FileEvent(get_time(first), operation.path, text, find_fate(first)))
+    events += acknowledgements
     events.sort(key=lambda event: event.time)
     earlier = [event for event in events[:-MAX_EVENTS] if event.fate in ("lost", "torn", "zeroed")]
     return [*earlier[: MAX_EVENTS // 3], *events[-MAX_EVENTS:]]

@@ -54,7 +54,8 @@ def _describe_hit(hit: Hit) -> str:
 
 
 def _describe_file(node: str, hit: Hit) -> dict[str, Any]:
-    return {"node": node, "file": hit.path, "operation": hit.operation}
+    file = {"node": node, "file": hit.path, "operation": hit.operation}
+    return {**file, "short": True} if hit.is_short else file
 
 
 class _AtOperation(FaultKind):

@@ -119,6 +119,16 @@ def test_one_write_fails_without_an_effect_and_a_read_fails_until_the_fault_ends
     assert run(disk, program)[0] == ["b'2'"]
 
 
+@pytest.mark.parametrize("fills", [False, True])
+def test_a_hit_is_short_only_if_its_system_call_has_written_something(disk, fills):
+    trigger = Trigger(("write",), nth=2, fills=fills)
+    output, [hit] = run(disk, "attempt(os.write, write('a', bytes(4096)), bytes(100))", trigger)
+    assert (output, hit.is_short) == ([str(-errno.ENOSPC if fills else -errno.EIO)], False)
+    run(disk, "os.ftruncate(write('b', b''), 100)")
+    output, [hit] = run(disk, "attempt(os.pwrite, write('b', b''), bytes(5000), 100)", trigger)
+    assert (output, hit.is_short) == (["3996"], True)
+
+
 def test_a_full_disk_rejects_only_new_blocks(disk):
     run(disk, "write('a', bytes(4000))")
     asyncio.run(disk.fill(True))
@@ -166,7 +176,7 @@ def test_a_disk_can_become_full_during_a_write_that_needs_space(disk):
 f = write('a', bytes(4096)); os.pwrite(f, b'overwritten', 0)
 attempt(os.write, f, bytes(4 * 4096)); attempt(os.write, f, b'x')"""
     output, hits = run(disk, program, Trigger(("write",), nth=2, fills=True))
-    assert (output, hits) == (["8192", str(-errno.ENOSPC)], [Hit("write", "a")])
+    assert (output, hits) == (["8192", str(-errno.ENOSPC)], [Hit("write", "a", is_short=True)])
     assert run(disk, "attempt(os.mkdir, 'd')")[0] == ["None"]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from ....api.disk_faults import Hit
 from ....disk import operations as ops
 from ....disk.losses import classify_path, list_damage
 from ....disk.model import DroppableOperation, Naming
@@ -17,11 +18,18 @@ SUMMARIES = {
     "early-output": "the program prints an acknowledgement before it has made the change",
     "mishandled-error": "the program does not handle a failed {}",
 }
+SHORT = "short "
 NOUNS = {ops.Create: "creation", ops.Unlink: "deletion", ops.Resize: "resizing"}
 
 
 def summarize(cause: Cause) -> str:
-    return ", and ".join(SUMMARIES[flaw.kind].format(flaw.subject) for flaw in sorted(cause))
+    return ", and ".join(map(_summarize_flaw, sorted(cause)))
+
+
+def _summarize_flaw(flaw: Flaw) -> str:
+    if flaw.kind == "mishandled-error" and flaw.subject.startswith(SHORT):
+        return f"the program does not handle a {flaw.subject}"
+    return SUMMARIES[flaw.kind].format(flaw.subject)
 
 
 class Flaws:
@@ -55,12 +63,12 @@ class Flaws:
         noun = NOUNS.get(type(operation), type(operation).__name__.lower())
         return frozenset({Flaw("not-atomic", f"{noun} of `{self.classify_file(operation.inode)}`")})
 
-    def attribute_error(self, operation: str, path: str) -> Cause:
+    def attribute_error(self, hit: Hit) -> Cause:
         """Return the cause of a check that fails after a disk error."""
-        named = (each.inode for each in self._log if isinstance(each, ops.Change) and each.path == path)
+        named = (each.inode for each in self._log if isinstance(each, ops.Change) and each.path == hit.path)
         inode = next(named, None)
-        kind = classify_path(path) if inode is None else self.classify_file(inode)
-        return frozenset({Flaw("mishandled-error", f"{operation} of `{kind}`")})
+        kind = classify_path(hit.path) if inode is None else self.classify_file(inode)
+        return frozenset({Flaw("mishandled-error", f"{SHORT * hit.is_short}{hit.operation} of `{kind}`")})
 
     def repair(self, candidate: Candidate, known: Collection[Cause]) -> Candidate:
         """Return what the crash would still lose if the program had the fsyncs that it is known to lack."""

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
+import re
 import signal
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -22,6 +23,9 @@ POLL_S = 0.2
 MAX_LOG_BYTES = 64 << 10
 MAX_OUTPUT_BYTES = 64 << 20
 MAX_QUOTE_LENGTH = 200
+TRACED_ERROR = re.compile(r"^(?=\S).*(?:error|exception).*(?=\n[ \t]+at )", re.IGNORECASE | re.MULTILINE)
+"""A message with its stack trace below it, as Node.js and Java print it."""
+BACKTRACE_HINT = "note: run with `RUST_BACKTRACE"
 
 
 class Stopped(Exception):
@@ -39,9 +43,15 @@ class Exit(NamedTuple):
             ending = "did not end within --test-timeout"
         else:
             ending = f"exited with {self.code}" if self.code >= 0 else f"was ended by signal {-self.code}"
-        lines = [line.strip() for line in self.log.splitlines() if line.strip()]
-        quote = "".join(each if each.isprintable() else "?" for each in lines[-1]) if lines else ""
-        return f"{ending}: {quote[:MAX_QUOTE_LENGTH]}" if quote else ending
+        quote = "".join(each if each.isprintable() else "?" for each in _find_message(self.log))
+        return f"{ending}: {quote}" if quote else ending
+
+
+def _find_message(log: str) -> str:
+    """Return the line that says why a command failed. That is the last one, unless a stack trace follows."""
+    lines = [line[:MAX_QUOTE_LENGTH] for line in log.splitlines() if not line.startswith(BACKTRACE_HINT)]
+    messages = TRACED_ERROR.findall("\n".join(lines)) or [line for line in lines if line.strip()]
+    return str(messages[-1]).strip() if messages else ""
 
 
 class Commands:
@@ -96,17 +106,21 @@ class Commands:
     def _wait(self, process: subprocess.Popen[bytes], outputs: Sequence[int]) -> bool:
         """Return False after the timeout. The process is not reaped, which reserves the id of its group."""
         deadline_s = time.monotonic() + self._timeout_s
-        descriptor = os.pidfd_open(process.pid)
-        try:
-            while not select.select([descriptor], [], [], POLL_S)[0]:
-                if self.must_stop():
-                    raise Stopped
-                if any(os.fstat(each).st_size > MAX_OUTPUT_BYTES for each in outputs):
-                    raise UserError(
-                        f"a command printed more than {MAX_OUTPUT_BYTES >> 20} MiB: make it quieter"
-                    )
-                if time.monotonic() > deadline_s:
-                    return False
-            return True
-        finally:
-            os.close(descriptor)
+        # Some builds of Python lack `os.pidfd_open`, with which no thread would be needed.
+        waiter = threading.Thread(target=_wait_without_reaping, args=(process.pid,), daemon=True)
+        waiter.start()
+        while True:
+            waiter.join(POLL_S)
+            if not waiter.is_alive():
+                return True
+            if self.must_stop():
+                raise Stopped
+            if any(os.fstat(each).st_size > MAX_OUTPUT_BYTES for each in outputs):
+                raise UserError(f"a command printed more than {MAX_OUTPUT_BYTES >> 20} MiB: make it quieter")
+            if time.monotonic() > deadline_s:
+                return False
+
+
+def _wait_without_reaping(pid: int) -> None:
+    with contextlib.suppress(ChildProcessError):  # It has been killed and reaped after a timeout.
+        os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)

@@ -11,7 +11,6 @@ from pathlib import Path
 import msgspec
 
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
 from ....disk.layer import check_layer_support
 from ....disk.trees import Tree, write_tree
 from ....files.atomic_write import write_atomically
@@ -45,19 +44,13 @@ def store_finding(
     when = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     try:
         root.mkdir(parents=True, exist_ok=True)
-        folder = store.create_unique_directory(root / f"{when}-program-{min(finding.cause).kind}")
+        folder = store.create_unique_directory(root / f"{when}-program-{finding.kind}")
         (folder / DIRECTORY).mkdir(mode=0o700)
         write_tree(tree, folder / DIRECTORY)
         (folder / OUTPUT_FILE).write_bytes(output)
         (folder / CHECK_LOG).write_text(check.exit.log)
-        masked = msgspec.structs.replace(
-            test,
-            command=tuple(map(mask_secrets_in_text, test.command)),
-            checks=tuple(map(mask_secrets_in_text, test.checks)),
-            setup=mask_secrets_in_text(test.setup),
-        )
         stored = StoredFinding(
-            test=masked,
+            test=test.mask_secrets(),
             finding=finding,
             project=os.path.relpath(test.directory, folder),
             scratch=str(workspace.scratch),
@@ -80,6 +73,14 @@ def read_finding(folder: Path) -> StoredFinding:
     return stored
 
 
+def read_check_log(finding: ProgramFinding) -> str:
+    """Return what the failed check printed, or an empty string if the finding has been removed."""
+    try:
+        return Path(finding.folder, CHECK_LOG).read_text(errors="replace")
+    except OSError:
+        return ""
+
+
 def locate_project(folder: Path, stored: StoredFinding) -> Path:
     """Return the working directory for a replay.
 
@@ -99,7 +100,7 @@ def locate_project(folder: Path, stored: StoredFinding) -> Path:
 def replay_finding(folder: Path, stored: StoredFinding, project: Path) -> FailedCheck | None:
     """Return the check that fails on a copy of a crash state, or after a new run with the same disk error."""
     test = msgspec.structs.replace(stored.test, directory=str(project))
-    with open_workspace(test, Path(stored.scratch)) as workspace:
+    with open_workspace(test, Path(stored.scratch), records=stored.finding.error is not None) as workspace:
         if stored.finding.error is not None:
             check_layer_support()
             workspace.set_up()

@@ -17,11 +17,12 @@ from ....api.disk_faults import Hit
 from ....api.errors import UserError
 from ....disk import operations as ops
 from ....nodes.end_with_parent import kill_self_when_parent_exits
+from ....run.stored.crash_state import FileEvent
 from ...explore.reduction import REDUCTION_SHARE
 from ...explore.worker_process import is_stopping, report_progress
 from ..candidates import Candidate
-from ..disk_errors import name_error
-from ..explanation import describe_crash, list_caveats
+from ..disk_errors import describe_effect, name_error
+from ..explanation import build_timeline, describe_crash, list_caveats
 from ..results import NOT_REDUCED
 from .causes import summarize
 from .commands import Stopped
@@ -33,6 +34,7 @@ from .workspace import FailedCheck, Trace, Workspace, open_workspace
 
 MAX_FINDINGS = 8
 """The limit for crash states, and again for disk errors. Without fsyncs, each file has a finding."""
+UNSEEN_SYNC = "this state is impossible if the program calls sync or syncfs, which chaos cannot observe here"
 
 
 class Job(msgspec.Struct, frozen=True, kw_only=True):
@@ -147,6 +149,7 @@ class _Work:
         shutil.rmtree(first.folder, ignore_errors=True)
 
     def _store_state(self, violation: Violation) -> ProgramFinding:
+        obstacle = self._trace.sync_obstacle
         finding = ProgramFinding(
             cause=violation.cause,
             summary=summarize(violation.cause),
@@ -155,7 +158,9 @@ class _Work:
             notes=[
                 *([] if violation.is_minimal else [NOT_REDUCED]),
                 *list_caveats(self._trace.log, violation.candidate),
+                *([f"{UNSEEN_SYNC} ({obstacle})"] if obstacle and violation.candidate.loss.positions else []),
             ],
+            timeline=_build_timeline(self._trace, violation.candidate),
         )
         return self._store(finding, self._trace, violation.candidate, violation.check)
 
@@ -184,13 +189,14 @@ class _Work:
         states = States(self._workspace, trace)
         final = states.get_intact(len(trace.log))
         failed = states.check(final)
-        cause = states.flaws.attribute_error(hit.operation, hit.path)
+        cause = states.flaws.attribute_error(hit)
         if not failed or cause in self._list_causes():
             return
         if not (self._has_room(of_errors=True) and self._recurs(states, final)):
             return
+        effect = describe_effect(name_error(fills=error.trigger.fills), is_short=hit.is_short)
         explanation = [
-            f"the {hit.operation} of `{hit.path}` failed with {name_error(fills=error.trigger.fills)}",
+            f"the {hit.operation} of `{hit.path}` {effect}",
             f"the program {trace.exit.describe()}",
         ]
         if any(isinstance(each, ops.Sync) and each.failed for each in trace.log):
@@ -235,3 +241,15 @@ class _Work:
     def _warn(self, warning: str) -> None:
         if warning not in self._result.warnings:
             self._result.warnings.append(warning)
+
+
+def _build_timeline(trace: Trace, candidate: Candidate) -> list[FileEvent]:
+    """Return the program's last events before the crash, with times that count down to it."""
+    log = trace.log[: candidate.model.position]
+    crash_ns = log[-1].time_ns
+    printed = [
+        FileEvent(each.time_ns - crash_ns, "", "the program prints output", "acknowledged")
+        for each in log
+        if isinstance(each, ops.Printed)
+    ]
+    return build_timeline(log, candidate, lambda at: log[at].time_ns - crash_ns, printed, start=trace.start)

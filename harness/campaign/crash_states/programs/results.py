@@ -7,8 +7,10 @@ from typing import Literal
 import msgspec
 
 from ....api.disk_faults import Trigger
+from ....api.masking import mask_secrets_in_text
 from ....api.results import Verdict
 from ....disk.model import Rules
+from ....run.stored.crash_state import FileEvent
 
 DATA = "{data}"
 OUTPUT = "{output}"
@@ -30,6 +32,14 @@ class ProgramTest(msgspec.Struct, frozen=True, kw_only=True):
     def reads_output(self) -> bool:
         return any(OUTPUT in check for check in self.checks)
 
+    def mask_secrets(self) -> ProgramTest:
+        return msgspec.structs.replace(
+            self,
+            command=tuple(map(mask_secrets_in_text, self.command)),
+            checks=tuple(map(mask_secrets_in_text, self.checks)),
+            setup=mask_secrets_in_text(self.setup),
+        )
+
 
 class Flaw(msgspec.Struct, frozen=True, order=True):
     """A place in the program that needs a fix. `subject` is a kind of file, or of operation and file."""
@@ -49,9 +59,15 @@ class ProgramFinding(msgspec.Struct, frozen=True, kw_only=True):
     check: str
     """How the check failed."""
     notes: list[str] = []
+    timeline: list[FileEvent] = []
+    """The last events before a crash, which is at time 0."""
     error: Trigger | None = None
     """The disk error that was injected, if the finding is not a crash state."""
     folder: str = ""
+
+    @property
+    def kind(self) -> str:
+        return min(self.cause).kind
 
 
 class ProgramSearch(msgspec.Struct, kw_only=True):
@@ -80,3 +96,5 @@ class ProgramSearch(msgspec.Struct, kw_only=True):
     error: str = ""
     """The message of the `UserError` with which the job ended."""
     interrupted: bool = False
+    page: str = ""
+    """The path of the HTML report."""

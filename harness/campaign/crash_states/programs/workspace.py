@@ -21,6 +21,7 @@ import msgspec
 
 from ....api.disk_faults import Hit, Trigger
 from ....api.errors import UserError
+from ....api.masking import mask_secrets_in_text
 from ....disk import operations as ops
 from ....disk.layer import Layer, Summary
 from ....disk.sync_calls import SyncCalls
@@ -37,7 +38,7 @@ class FailedCheck(NamedTuple):
     exit: Exit
 
     def describe(self) -> str:
-        return f"`{self.command}` {self.exit.describe()}"
+        return f"`{mask_secrets_in_text(self.command)}` {self.exit.describe()}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,6 +55,11 @@ class Trace:
     """The operation at which an error was injected."""
     gaps: list[str]
     """What the log lacks. It ends before the first operation that the layer does not model."""
+    sync_obstacle: str
+    """Why the log lacks the calls of `sync` and `syncfs`, if it does.
+
+    Its crash states then include all that are possible, so only a finding is in doubt.
+    """
 
     def get_output(self, position: int) -> bytes:
         """Return what the program had printed before the operation at `position`."""
@@ -103,8 +109,6 @@ class Workspace:
             hits = [hit for _, hit in layer.read_hits()]
         log, start = self._read_log(setup_bytes)
         gaps = [f"{each}, and no later crash state was checked" for each in summary.unmodelled[:1]]
-        if sync_calls.obstacle:
-            gaps.append(f"calls of sync and syncfs make nothing durable here ({sync_calls.obstacle})")
         return Trace(
             log=log,
             start=start,
@@ -113,6 +117,7 @@ class Workspace:
             reads=sum(counts.get("read", 0) for counts in summary.operations.values()),
             hit=hits[0] if hits else None,
             gaps=gaps,
+            sync_obstacle=sync_calls.obstacle,
         )
 
     def _read_log(self, setup_bytes: int) -> tuple[list[ops.Operation], int]:
@@ -147,9 +152,17 @@ class Workspace:
 
 
 @contextlib.contextmanager
-def open_workspace(test: ProgramTest, scratch: Path | None = None) -> Iterator[Workspace]:
-    """Yield a workspace, if possible at the path `scratch` that an earlier one had."""
-    with create_scratch_directory(scratch) as directory, contextlib.closing(UndoWatchdog()) as watchdog:
+def open_workspace(
+    test: ProgramTest, scratch: Path | None = None, *, records: bool = True
+) -> Iterator[Workspace]:
+    """Yield a workspace, if possible at the path `scratch` that an earlier one had.
+
+    Without `records`, it only runs checks.
+    """
+    with (
+        create_scratch_directory(scratch, for_mounts=records) as directory,
+        contextlib.closing(UndoWatchdog()) as watchdog,
+    ):
         yield Workspace(test, directory, watchdog)
 
 
