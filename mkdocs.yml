@@ -75,6 +75,7 @@ nav:
       - Kafka clients compared: reference/kafka-clients.md
       - Measurements: benchmarks/RESULTS.md
   - Reference:
+      - What works with each command: reference/features.md
       - Commands: reference/commands.md
       - Workloads and settings: reference/settings.md
       - Nemeses and faults: reference/nemeses.md
@@ -84,6 +85,7 @@ nav:
       - Notes on the servers: reference/servers.md
       - Causes and examples of chaos app: reference/applications.md
       - Related client guarantees: reference/client-guarantees.md
+      - Conventions for imported histories: reference/history-conventions.md
       - Python API: reference/api.md
       - Driver protocol: reference/driver-protocol.md
       - Files and environment variables: reference/formats.md
