@@ -16,7 +16,7 @@ from ..harness.compose.scenarios import Target
 from ..harness.compose.summary import Summary
 from ..harness.files.atomic_write import write_atomically
 from . import compose_properties
-from .compose_text import build_matrices, format_cell, list_remarks, strip_control
+from .compose_text import build_matrices, explain_cells, format_cell, list_remarks, strip_control
 from .html import REPORT, _read_report_asset_file, get_jinja_environment
 
 CHARACTER_WIDTH = 8
@@ -62,6 +62,7 @@ def write_compose_page(path: Path, summary: Summary) -> None:
     page = template.render(
         summary=summary,
         matrices=build_matrices(summary.scenarios),
+        legend=explain_cells(summary.scenarios),
         diagram=lay_out_diagram(summary),
         remarks=list_remarks(summary),
         style=Markup(style),

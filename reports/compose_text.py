@@ -11,13 +11,12 @@ import click
 
 from ..harness.api.formatting import format_count, shorten_path
 from ..harness.compose.scenarios import FAULT_TYPES, Target
-from ..harness.compose.summary import FindingGroup, ScenarioRow, Summary
+from ..harness.compose.summary import FindingGroup, ScenarioRow, Summary, list_names
 from ..harness.compose.testing.records import FAULT_MARKER
 from .compose_properties import format_properties
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 OUTPUT_LINES = 15
-MAX_NAMES = 8
 LOG_LINES = 5
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 """Escape sequences and control characters, with which a program's output could rewrite the terminal."""
@@ -39,7 +38,8 @@ def format_summary(summary: Summary) -> str:
         [f"report  {shorten_path(summary.report)} ({summary.seconds:.0f} s)"] if summary.report else [],
     ]
     body = "\n\n".join("\n".join(block) for block in blocks if block)
-    return f"{verdict}: {strip_control(summary.headline)}\n\n{strip_control(body)}"
+    lead = "\n  ".join([summary.headline, *summary.coverage])
+    return f"{verdict}: {strip_control(lead)}\n\n{strip_control(body)}"
 
 
 def format_plan(summary: Summary) -> str:
@@ -72,7 +72,8 @@ def format_cell(row: ScenarioRow) -> str:
     """Return a scenario's result as short text."""
     match row.status:
         case "passed":
-            return f"{row.recovery_seconds or 0:.1f} s" + ("*" if row.tests_failed else "")
+            text = "passed" if row.recovery_seconds is None else f"{row.recovery_seconds:.1f} s"
+            return text + ("*" if row.tests_failed else "")
         case "failed":
             return f"FAILED ({row.finding or 'property'})"
         case "accepted":
@@ -111,10 +112,18 @@ def _format_matrix(rows: Sequence[ScenarioRow]) -> Iterator[str]:
         ]
         yield from _align([[matrix.title, *matrix.columns], *table])
         yield ""
-    if any(row.status == "passed" for row in rows):
-        has_stars = any(row.status == "passed" and row.tests_failed for row in rows)
-        star = " With *, the tests failed during the fault." if has_stars else ""
-        yield f"  Each time is from the end of the fault until the project worked again.{star}"
+    if legend := explain_cells(rows):
+        yield f"  {legend}"
+
+
+def explain_cells(rows: Sequence[ScenarioRow]) -> str:
+    passed = [row for row in rows if row.status == "passed"]
+    sentences = []
+    if any(row.recovery_seconds is not None for row in passed):
+        sentences.append("Each time is from the end of the fault until the project worked again.")
+    if any(row.tests_failed for row in passed):
+        sentences.append("With *, the tests failed during the fault.")
+    return " ".join(sentences)
 
 
 def _format_finding(number: int, group: FindingGroup) -> Iterator[str]:
@@ -131,7 +140,7 @@ def _format_finding(number: int, group: FindingGroup) -> Iterator[str]:
         if not all(FAULT_MARKER in line for line in shown):
             yield from _quote(f"log of {node}", shown)
     yield f"   replay   {shlex.join(['chaos', 'replay', shorten_path(group.run)])}"
-    if finding.signature and not group.is_accepted:
+    if finding.can_be_accepted and not group.is_accepted:
         yield f"   accept   --accept {finding.signature}"
 
 
@@ -152,7 +161,7 @@ def list_remarks(summary: Summary) -> list[str]:
             untested.setdefault(row.reason, []).append(
                 row.fault_type if row.status == "unavailable" else row.name
             )
-    remarks += [f"not tested, because {why}: {_list_names(names)}" for why, names in untested.items()]
+    remarks += [f"not tested, because {why}: {list_names(names)}" for why, names in untested.items()]
     remarks += [
         f"`{each.name}` is one-shot and gets no faults: {each.detail}"
         for each in summary.services
@@ -161,13 +170,6 @@ def list_remarks(summary: Summary) -> list[str]:
     if values := [f"{name}={value}" for name, value in summary.variables.items() if value is not None]:
         remarks.append(f"variables: {', '.join(values)}")
     return [*remarks, *summary.notes]
-
-
-def _list_names(names: Sequence[str]) -> str:
-    """Return the first few names. The matrix shows all of them."""
-    distinct = list(dict.fromkeys(names))
-    others = len(distinct) - MAX_NAMES
-    return ", ".join(distinct[:MAX_NAMES]) + (f" and {others} more" if others > 0 else "")
 
 
 def _format_notes(summary: Summary) -> Iterator[str]:

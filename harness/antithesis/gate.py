@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable
 from typing import Final, Protocol
 
@@ -55,6 +56,10 @@ class FaultGate:
             if max(self._clock_ns(), self._quiet_until_ns) > deadline_ns:
                 raise FaultsSuspended
             await asyncio.sleep(POLL_S)
+
+    def close(self) -> None:
+        """Allow no further fault. A fault that is waiting raises `FaultsSuspended`."""
+        self._quiet_until_ns = math.inf
 
     def is_active(self, position: int) -> bool:
         return any(span.position == position and span.ended_ns is None for span in self.spans)

@@ -66,6 +66,12 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why this is legal behavior. It is then only a remark."""
     ended_run: bool = False
     """True if the run ended early, or could not read its data back, because of this failure."""
+    scenario: str = ""
+    """The scenario of a checklist in which it occurred, if that is known."""
+    checker: str = ""
+    """The checker that reports it, if `kind` is an anomaly of a history and therefore not in `CHECKERS`."""
+    steps: tuple[str, ...] = ()
+    """Further lines for the explanation of its anomaly."""
 
     @property
     def signature(self) -> str:

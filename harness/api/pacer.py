@@ -34,6 +34,8 @@ class PacedRun(msgspec.Struct, frozen=True, kw_only=True):
     """The time limit of the main phase."""
     report: Callable[[str, str], None]
     """Records the description and the code of a problem that prevents the verdict `valid`."""
+    accepted: Sequence[str] = ()
+    """The signatures of the failures that the user accepts."""
 
 
 class RunPacer:

@@ -4,7 +4,6 @@ integration.
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import re
 import time
@@ -38,6 +37,7 @@ from .ci_audits import load_suite_audits, run_suite_audits
 from .ci_compose import load_suite_projects, run_suite_projects
 from .ci_programs import load_suite_programs, run_suite_programs
 from .help_sections import SectionedCommand
+from .output_files import prepare_output_files
 from .progress import Progress
 from .unused_options import print_warning
 
@@ -107,6 +107,7 @@ def command(
     if limit is not None:
         seconds = options.parse_duration_ms(str(limit), "--budget" if budget else "budget") / 1000
     prepare_output_files(junit, summary, html)
+    errors: list[UserError] = []
     left = Budget(seconds)
     progress = Progress(quiet=as_json, budget_s=seconds)
     with progress:
@@ -134,7 +135,7 @@ def command(
         for answer in run_suite_audits(audits, root, asked.cores, engine, quiet=as_json):
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
-        for answer in run_suite_projects(projects, root, engine, quiet=as_json):
+        for answer in run_suite_projects(projects, root, engine, errors, quiet=as_json):
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
         for answer in run_suite_programs(programs, root, asked.cores, engine, quiet=as_json):
@@ -147,6 +148,8 @@ def command(
         click.echo(msgspec.json.encode({"tests": answers}).decode())
     else:
         click.echo(_format_verdict(answers, shard, is_interrupted=engine.interrupted))
+    if errors:
+        raise errors[0]
     return INTERRUPTED if engine.interrupted else _exit_code_of(answers)
 
 
@@ -261,25 +264,6 @@ def _read_spec_of_stored_run(finished: RunLine) -> Spec:
     assert finished.dir is not None
     folder = Path(finished.dir)
     return replace_spec_fields(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
-
-
-def prepare_output_files(junit: Path | None, summary: Path | None = None, html: Path | None = None) -> None:
-    """Create the directories of the output files. Raise `UserError` now for a file that could not be
-    written after the suite has run.
-    """
-    if junit is not None and importlib.util.find_spec("junitparser") is None:
-        raise UserError("--junit needs the package junitparser: pip install junitparser")
-    for option, path in (("--junit", junit), ("--summary", summary), ("--html", html)):
-        if path is None:
-            continue
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-        except OSError as error:
-            raise UserError(f"{option} {path}: cannot create {path.parent}: {error.strerror}") from None
-        if path.is_dir():
-            raise UserError(f"{option} {path}: this is a directory: give the name of a file")
-        if not os.access(path if path.exists() else path.parent, os.W_OK):
-            raise UserError(f"{option} {path}: cannot be written: choose another location")
 
 
 def _write_ci_reports(

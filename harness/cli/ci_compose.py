@@ -46,17 +46,32 @@ def load_suite_projects(suite: Suite, path: Path) -> list[tuple[str, Subject]]:
 
 
 def run_suite_projects(
-    projects: Sequence[tuple[str, Subject]], root: Path, engine: Engine, *, quiet: bool
+    projects: Sequence[tuple[str, Subject]],
+    root: Path,
+    engine: Engine,
+    errors: list[UserError],
+    *,
+    quiet: bool,
 ) -> Iterator[SuiteTestResult]:
-    """Run the checklists, each with what remains of the suite's budget at most."""
+    """Run the checklists, each with what remains of the suite's budget at most.
+
+    The error of a project that does not work is added to `errors`, so that the other results are reported.
+    """
     for name, subject in projects:
         if engine.interrupted or engine.budget.is_exhausted:
-            reason = "interrupted" if engine.interrupted else "not run, because the budget is spent"
-            yield SuiteTestResult(
-                name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
-            )
-        else:
+            yield _skip(name, "interrupted" if engine.interrupted else "not run, because the budget is spent")
+            continue
+        try:
             yield _run_project(name, subject, root, engine, quiet=quiet)
+        except UserError as error:
+            errors.append(UserError(f"{name}: {error}"))
+            yield _skip(name, str(error))
+
+
+def _skip(name: str, reason: str) -> SuiteTestResult:
+    return SuiteTestResult(
+        name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
+    )
 
 
 def _run_project(name: str, subject: Subject, root: Path, engine: Engine, *, quiet: bool) -> SuiteTestResult:
@@ -80,6 +95,7 @@ def _run_project(name: str, subject: Subject, root: Path, engine: Engine, *, qui
         seconds=summary.seconds,
         notes=(
             *(f"reproduce {group.scenario}: chaos replay {shorten_path(group.run)}" for group in findings),
+            *summary.coverage,
             *list_remarks(summary),
             f"report: {shorten_path(summary.report)}",
         ),

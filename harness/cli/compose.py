@@ -22,10 +22,9 @@ from ..api.masking import mask_secrets_in_text
 from ..api.results import Verdict
 from ..api.spec import Spec
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from ..clusters.docker.engine import connect
-from ..compose.checklist import Checklist
-from ..compose.cluster.workspace import explain_missing_power
-from ..compose.outline import guess_links, outline_project, plan_rows
+from ..compose.checklist.execution import execute_checklist, find_obstacles
+from ..compose.checklist.outline import guess_links, outline_project, plan_rows
+from ..compose.checklist.state import Checklist
 from ..compose.project.override import reject_external_volumes
 from ..compose.request import Request, Subject
 from ..compose.summary import Summary
@@ -35,8 +34,8 @@ from ..run.planning.plan import resolve_plan
 from ..run.recording import RunProgress
 from ..run.stored import store
 from . import options
-from .ci import prepare_output_files
 from .help_sections import SectionedCommand
+from .output_files import prepare_output_files
 from .progress import Progress
 
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
@@ -49,7 +48,7 @@ SUMMARY_FILE = "summary.json"
     context_settings={"allow_interspersed_args": False},
     sections={
         "Project": "-f --profile --env-file --project-directory --scale --build --allow-volume",
-        "Tests": "--run --check --setup --model --tolerant",
+        "Tests": "--run --workload --check --setup --model --tolerant",
         "Scenarios": "--exempt --only --skip --budget --isolate --fail-fast --seed --dry-run",
         "Timeouts": "--start-timeout --test-timeout --recovery-timeout --set",
         "Expected results": "--accept --strict",
@@ -84,6 +83,14 @@ SUMMARY_FILE = "summary.json"
     default="",
     metavar="SERVICE",
     help="Run the tests in this service, instead of on the host. TEST-COMMAND then replaces its command.",
+)
+@click.option(
+    "--workload",
+    "workloads",
+    multiple=True,
+    metavar="SERVICE",
+    help="Without tests: the service whose entry point makes the load. It is neither killed nor started "
+    "again.  [default: the only service that connects to others and accepts no connection]",
 )
 @click.option(
     "--check",
@@ -201,7 +208,7 @@ def run_checklist(
 
     No scenario starts after `limit_s`. Unlike a budget, that time need not be used up.
     """
-    connect().close()
+    checklist = Checklist(subject, find_obstacles(), limit_s)
     began_s = time.monotonic()
     with Progress(quiet=quiet, activity="starting the project") as progress:
 
@@ -223,9 +230,10 @@ def run_checklist(
                 clock = f"{time.monotonic() - began_s:5.0f} s  " if progress.on else ""
                 progress.draw_progress_line(clock + ", ".join(filter(None, [step, waiting])))
 
-            return execute_and_check_planned_run(resolve_plan(spec), asked=spec, root=out, observe=show)
+            plan = resolve_plan(spec)
+            return execute_and_check_planned_run(plan, asked=spec, root=out, observe=show, strict=False)
 
-        summary = Checklist(subject, execute, announce, limit_s).run()
+        summary = execute_checklist(checklist, execute, announce)
         summary.command = command
         progress.draw_progress_line("writing the report")
         _store(summary, out)
@@ -250,8 +258,8 @@ def _store(summary: Summary, out: Path) -> None:
 def _print_plan(subject: Subject, *, as_json: bool) -> int:
     summary = outline_project(subject)
     obstacles = {}
-    with contextlib.suppress(UserError), contextlib.closing(connect()) as client:
-        obstacles["power"] = explain_missing_power(client)
+    with contextlib.suppress(UserError):
+        obstacles = find_obstacles()
     summary.links = guess_links(subject)
     summary.scenarios = plan_rows(subject, summary.links, obstacles)
     summary.headline = "nothing was run"

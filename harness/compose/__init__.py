@@ -1,7 +1,11 @@
 """`chaos compose`, which tests a Compose project with the tests that it already has.
 
+Each package imports only those that follow it:
+
+- `checklist/` is the series of runs that observes a project, tries each scenario and confirms findings.
+- `antithesis/` collects assertions, and runs the load of a project that has no test command.
+- `testing/` is the scenario loop and the checker of one run.
+- `cluster/` starts the project, and injects faults through the Docker API.
 - `project/` reads the user's project through Docker Compose, and isolates a copy of it.
-- `cluster/` is the backend, which starts the project and injects faults through the Docker API.
-- `testing/` is the system, the workload and the checker of one run.
-- `checklist.py` is the series of runs that observes a project, tries each scenario and confirms findings.
+- `requests/` decodes the requests on the project's links.
 """

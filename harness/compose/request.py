@@ -35,6 +35,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     allow_volumes: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     run: str = ""
+    workloads: tuple[str, ...] = ()
     setup: tuple[str, ...] = ()
     checks: tuple[str, ...] = ()
     model: str = ""
@@ -52,6 +53,10 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     test_timeout: str | float = ""
     recovery_timeout: str | float = ""
     settings: Mapping[str, Any] = {}
+
+    @property
+    def has_tests(self) -> bool:
+        return bool(self.command or self.run)
 
 
 class Subject:
@@ -113,7 +118,7 @@ class Subject:
             workload=settings.NAME,
             backend=settings.NAME,
             nodes=len(self.nodes),
-            concurrency=0 if self.request.command or self.request.run else MAX_RUNNING + 1,
+            concurrency=0 if self.request.has_tests else MAX_RUNNING + 1,
             seed=self.request.seed,
             settings=given,
             schedule=build_schedule(scenarios) if scenarios else None,
@@ -126,6 +131,11 @@ class Subject:
         for name in self.request.exempt:
             if name not in names:
                 raise make_unknown_name_error("service for --exempt", name, names)
+        for name in self.request.workloads:
+            if name not in services:
+                raise make_unknown_name_error("service for --workload", name, services)
+            if self.request.has_tests:
+                raise UserError(f"--workload {name} takes the place of the tests: pass only one of them")
         known = [*FAULT_TYPES, *names, TESTS]
         for option, patterns in (("--only", self.request.only), ("--skip", self.request.skip)):
             for part in (part for pattern in patterns for part in pattern.split(":")):
@@ -146,6 +156,9 @@ class Subject:
             settings.TEST_SERVICE.name: request.run,
             settings.CHECKS.name: settings.join_scripts(request.checks),
             settings.SETUP.name: settings.join_scripts(request.setup),
+            settings.WORKLOADS.name: shlex.join(
+                node for name in request.workloads for node in self.project.services[name].nodes
+            ),
             settings.MODEL.name: request.model,
             settings.TOLERANT.name: request.tolerant,
         }

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any
@@ -110,6 +111,11 @@ def name_scenario(fault_type: str, target: Target) -> str:
     return ":".join(filter(None, [fault_type, target.client, target.node]))
 
 
+def name_cause(cause: str, scenario: str) -> str:
+    """Return the part of a failure's signature that follows its kind, such as `1@kill.worker`."""
+    return cause + "@" + re.sub(r"[^\w-]", ".", scenario)
+
+
 def describe_faults(faults: Iterable[Fault]) -> str:
     """Describe the faults of a scenario in the past tense, such as "`worker` was killed"."""
     phrases = []
@@ -147,20 +153,23 @@ def plan_scenario(fault_type: str, target: Target, test_seconds: float, seed: in
     return Scenario(name, faults, fault_type, target)
 
 
-def form_rounds(scenarios: Sequence[Scenario]) -> list[Scenario]:
+def form_rounds(scenarios: Sequence[Scenario], alone: Collection[str] = ()) -> list[Scenario]:
     """Combine the scenarios that apply the same fault to links with different clients and servers.
 
     Any other fault might cure the damage of the one beside it, by restarting a service or by making the
-    same client reconnect.
+    same client reconnect. The scenarios named in `alone` join no round.
     """
     rounds: list[list[Scenario]] = []
     for scenario in scenarios:
-        members = next((each for each in rounds if all(_can_share(scenario, other) for other in each)), None)
+        open_rounds = (each for each in rounds if each[0].name not in alone and scenario.name not in alone)
+        members = next(
+            (each for each in open_rounds if all(_can_share(scenario, other) for other in each)), None
+        )
         if members is None:
             rounds.append([scenario])
         else:
             members.append(scenario)
-    return [members[0] if len(members) == 1 else _join(members) for members in rounds]
+    return [join_scenarios(members) for members in rounds]
 
 
 def _can_share(one: Scenario, other: Scenario) -> bool:
@@ -169,7 +178,10 @@ def _can_share(one: Scenario, other: Scenario) -> bool:
     return one.target.client != other.target.client and one.target.node != other.target.node
 
 
-def _join(members: Sequence[Scenario]) -> Scenario:
+def join_scenarios(members: Sequence[Scenario]) -> Scenario:
+    """Return the round of several scenarios, or the only one."""
+    if len(members) == 1:
+        return members[0]
     return Scenario(
         name=join_names(each.name for each in members),
         faults=tuple(fault for each in members for fault in each.faults),

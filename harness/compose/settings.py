@@ -54,6 +54,11 @@ TEST = _tests("compose.test.command", "", "The tests, or the command of the test
 TEST_SERVICE = _tests("compose.test.service", "", "The service that runs the tests, instead of the host")
 CHECKS = _tests("compose.check.command", "", "The checks, each as sh -c COMMAND")
 SETUP = _tests("compose.setup.command", "", "The commands that prepare the project, each as sh -c COMMAND")
+WORKLOADS = _tests(
+    "compose.workloads",
+    "",
+    "The nodes whose entry point is the load, separated by spaces (default: inferred)",
+)
 TEST_TIMEOUT = _tests(
     "compose.test.timeout.ms", 600_000, "Time after which a test, check or setup is stopped", minimum=1
 )
@@ -76,6 +81,7 @@ TEST_SETTINGS = (
     TEST_SERVICE,
     CHECKS,
     SETUP,
+    WORKLOADS,
     TEST_TIMEOUT,
     TOLERANT,
     MODEL,
@@ -95,6 +101,10 @@ def join_scripts(scripts: Iterable[str]) -> str:
 
 def split_scripts(setting: str) -> list[str]:
     return shlex.split(setting)[2::3]
+
+
+def has_tests(config: Mapping[str, Any]) -> bool:
+    return bool(config[TEST.name] or config[TEST_SERVICE.name])
 
 
 def read_words(config: Mapping[str, Any], name: str) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import Literal
 
 import msgspec
@@ -10,11 +11,12 @@ from ..api.formatting import format_count
 from ..api.results import Verdict
 from .antithesis.results import PropertyRow, RunTimeline
 from .project.model import Role
-from .scenarios import Target
+from .scenarios import FAULT_TYPES, Target
 from .testing.records import Finding, ObservedLink
 
 FORMAT_VERSION = 1
 Status = Literal["passed", "failed", "accepted", "not-tested", "unavailable", "planned"]
+MAX_NAMES = 8
 
 
 class ServiceRow(msgspec.Struct, kw_only=True):
@@ -22,6 +24,17 @@ class ServiceRow(msgspec.Struct, kw_only=True):
     role: Role
     nodes: list[str]
     detail: str = ""
+    is_exercised: bool = False
+    """True if the tests use the service, and some of the selected scenarios are faults of it."""
+
+
+class RunRow(msgspec.Struct, kw_only=True):
+    """One run of the checklist. `run` is empty if its directory was removed, because it showed nothing."""
+
+    purpose: str
+    verdict: Verdict
+    seconds: float
+    run: str
 
 
 class ScenarioRow(msgspec.Struct, kw_only=True):
@@ -43,6 +56,16 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
     finding: int | None = None
     """The number of its finding, from 1."""
     run: str = ""
+
+    @property
+    def is_tested(self) -> bool:
+        return self.status in ("passed", "failed", "accepted")
+
+    def involves(self, service: ServiceRow) -> bool:
+        """Return True for a fault of a service, or of one of its links."""
+        return self.target is not None and not {self.target.node, self.target.client}.isdisjoint(
+            service.nodes
+        )
 
 
 class HitRate(msgspec.Struct):
@@ -89,6 +112,8 @@ class FindingGroup(msgspec.Struct, kw_only=True):
 class Summary(msgspec.Struct, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     headline: str = ""
+    coverage: list[str] = []
+    """How much was tested, and which kinds of fault were not."""
     project: str = ""
     command: str = ""
     """The command that repeats the whole checklist."""
@@ -97,9 +122,12 @@ class Summary(msgspec.Struct, kw_only=True):
     services: list[ServiceRow] = []
     links: list[ObservedLink] = []
     scenarios: list[ScenarioRow] = []
+    unplanned: dict[str, str] = {}
+    """Why each of some kinds of fault has no scenario."""
     findings: list[FindingGroup] = []
     properties: list[PropertyRow] = []
     timelines: list[RunTimeline] = []
+    runs: list[RunRow] = []
     flaky: HitRate | None = None
     """How often the tests failed without faults after they had passed, if they did."""
     flaky_output: str = ""
@@ -115,7 +143,12 @@ class Summary(msgspec.Struct, kw_only=True):
         return sum(row.status == status for row in self.scenarios)
 
     def conclude(self, *, strict: bool) -> None:
-        """Set the verdict and the sentence that leads every presentation."""
+        """Set the verdict, and the sentences that lead every presentation.
+
+        The verdict is `valid` only if that of every run is, and if the runs together tested enough. It is
+        `invalid` if that of a run is, and its failure was confirmed or needs no confirmation.
+        """
+        self.coverage = list(self._describe_coverage())
         findings = [group for group in self.findings if not group.is_accepted]
         confirmed = [group for group in findings if group.is_confirmed]
         # A failed property needs no confirmation, because it is an error whether or not a fault caused it.
@@ -130,16 +163,44 @@ class Summary(msgspec.Struct, kw_only=True):
         doubts += self.problems
         if self.interrupted:
             doubts.append("the checklist was interrupted")
+        doubts += [
+            f"the run {each.run} is {each.verdict}" for each in self.runs if each.verdict != Verdict.VALID
+        ]
+        spared = [
+            f"`{each.name}`" for each in self.services if each.is_exercised and not self._got_fault(each)
+        ]
         if not self.count("passed") + self.count("accepted"):
             doubts.append("no scenario was tested")
+        elif spared:
+            doubts.append(f"no fault was tested on {list_names(spared)}, which the tests use")
         elif strict and self.count("not-tested"):
             doubts.append("--strict requires every scenario to be tested")
         if strict and any(row.status == "not reached" for row in self.properties):
             doubts.append("--strict requires every property to be reached")
         self.verdict = Verdict.UNKNOWN if doubts else Verdict.VALID
-        self.headline = "; ".join([*doubts[:1], self._describe_coverage()])
+        self.headline = "; ".join([*doubts[:1], self._describe_recovery()])
 
-    def _describe_coverage(self) -> str:
+    def _got_fault(self, service: ServiceRow) -> bool:
+        return any(row.is_tested and row.involves(service) for row in self.scenarios)
+
+    def _describe_coverage(self) -> Iterator[str]:
+        tested = [row for row in self.scenarios if row.is_tested]
+        services = [each for each in self.services if each.role == "long-running"]
+        yield (
+            f"{len(tested)} of {format_count(len(self.scenarios) - self.count('unavailable'), 'scenario')} "
+            f"tested, with faults on {sum(map(self._got_fault, services))} of "
+            f"{format_count(len(services), 'service')}"
+        )
+        untested: dict[str, list[str]] = {}
+        for name in FAULT_TYPES:
+            rows = [row for row in self.scenarios if row.fault_type == name]
+            if not any(row.is_tested for row in rows):
+                untested.setdefault(rows[0].reason if rows else self.unplanned.get(name, ""), []).append(name)
+        yield from (
+            f"not tested: {', '.join(names)}, because {why}" for why, names in untested.items() if why
+        )
+
+    def _describe_recovery(self) -> str:
         total = len(self.scenarios) - self.count("unavailable")
         parts = [f"the project recovered in {self.count('passed')} of {format_count(total, 'scenario')}"]
         if accepted := self.count("accepted"):
@@ -148,3 +209,10 @@ class Summary(msgspec.Struct, kw_only=True):
             parts.append(f"{untested} {'was' if untested == 1 else 'were'} not tested")
         text = ", and ".join(parts)
         return f"{text}; the tests are flaky" if self.flaky else text
+
+
+def list_names(names: Sequence[str]) -> str:
+    """Return the first few of some names, and the number of the others."""
+    distinct = list(dict.fromkeys(names))
+    others = len(distinct) - MAX_NAMES
+    return ", ".join(distinct[:MAX_NAMES]) + (f" and {others} more" if others > 0 else "")

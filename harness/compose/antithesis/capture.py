@@ -14,9 +14,11 @@ from ...antithesis.channel import COLLECTOR, Channel
 from ...antithesis.programs import Programs, build_programs
 from ...antithesis.properties import Observations
 from ...api.errors import UserError
+from ...api.topology import Topology
 from ...clusters.docker.engine import convert_docker_errors
 from ...clusters.run_id import LABEL
 from .. import settings
+from ..cluster.cluster import ComposeCluster
 from ..cluster.containers import Container
 from ..cluster.workspace import Workspace
 from .discovery import has_file
@@ -38,6 +40,19 @@ _COLLECTOR_OPTIONS = (
 )
 """The privileges to find and signal the processes of other containers."""
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+
+
+class CapturedCluster(ComposeCluster):
+    """A project whose assertions are collected."""
+
+    def __init__(self, workspace: Workspace, topology: Topology) -> None:
+        super().__init__(workspace, topology)
+        self.capture = Capture(workspace, self.now_ns)
+        self.sidecars.append(self.capture)
+
+    async def start(self) -> None:
+        await super().start()
+        self.processes.environment |= self.capture.host_variables
 
 
 class Capture:

@@ -12,10 +12,9 @@ from ...antithesis.records import Assertion, Kind
 from ...antithesis.scheduler import Kill, Phase, Scheduler, Start
 from ...antithesis.templates import Command, Prefix
 from ...api.workload import Completion, fail, info, ok
-from ..cluster.cluster import ComposeCluster
 from ..cluster.processes import CommandResult
 from ..testing.operations import Operations
-from .capture import SEED_VARIABLE
+from .capture import SEED_VARIABLE, CapturedCluster
 from .results import Span
 from .watch import Watch
 
@@ -39,7 +38,7 @@ class TimelineRunner:
     """Runs one timeline to its end. While `is_held` is True, the last command does not start."""
 
     def __init__(
-        self, scheduler: Scheduler, cluster: ComposeCluster, operations: Operations, watch: Watch
+        self, scheduler: Scheduler, cluster: CapturedCluster, operations: Operations, watch: Watch
     ) -> None:
         self.scheduler = scheduler
         self.is_held = False

@@ -12,10 +12,11 @@ from ...antithesis.records import Kind
 from ...api.failures import Failure, is_accepted
 from ...api.formatting import format_seconds
 from ...api.pacer import PacedRun
+from ...api.scenarios import WARM_UP
 from ...run.stored import store
 from .. import settings
-from ..cluster.cluster import ComposeCluster
-from ..scenarios import describe_faults
+from ..scenarios import describe_faults, split_name
+from .capture import CapturedCluster
 from .results import (
     FILE,
     RunProperties,
@@ -34,7 +35,7 @@ GAP = "assertions-unread"
 class Watch:
     """Inject faults through `gate`."""
 
-    def __init__(self, run: PacedRun, cluster: ComposeCluster) -> None:
+    def __init__(self, run: PacedRun, cluster: CapturedCluster) -> None:
         config = run.test.config
         self._run = run
         self._cluster = cluster
@@ -76,7 +77,8 @@ class Watch:
         failed = [key for key, each in properties.items() if each.failures and key not in failed_before]
         self.results.windows.append(Window(scenario=name, reached=reached, failed=failed))
         self.has_new_failure |= any(
-            not is_accepted(get_signature(properties[key]), self._known) for key in failed
+            not is_accepted(get_signature(properties[key]), [*self._known, *self._run.accepted])
+            for key in failed
         )
 
     async def _serve_stop_requests(self) -> None:
@@ -124,4 +126,18 @@ class Watch:
             summary=f"{what} failed in {where} at {format_seconds(first.time_ns)}, {when}",
             error=first.details,
             cause=found.slug,
+            scenario=self._find_scenario(found),
         )
+
+    def _find_scenario(self, found: Property) -> str:
+        """Return the scenario that a failed property counts against, or nothing if several are suspects."""
+        faults = self.results.list_faults_before(found.evidence[0])
+        if not faults or get_signature(found) in self._known:
+            return WARM_UP
+        windows = self.results.windows
+        if len(windows) > 1 and not any(found.name in each.failed for each in windows):
+            return ""
+        # A failure during a scenario that has not struck yet belongs to the one before it.
+        last = faults[-1].scenario
+        is_in_round = any(last != each.scenario and last in split_name(each.scenario) for each in windows)
+        return "" if is_in_round else last

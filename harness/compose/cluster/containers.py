@@ -47,6 +47,8 @@ class Exit(msgspec.Struct, frozen=True):
     code: int
     is_requested: bool
     """True if a fault or a test sent the container a signal."""
+    stays_down: bool
+    """True if no restart policy covers the exit, so that the engine does not start the container again."""
 
     @property
     def crash_signal(self) -> str:
@@ -136,7 +138,7 @@ class Containers:
         emit: Callable[..., None],
         should_restart: Callable[[Exit], bool],
     ) -> None:
-        """`should_restart` decides about a container that has exited by itself and has no restart policy."""
+        """`should_restart` decides about a container that has exited by itself and stays down."""
         self.api = client.api
         self._project = project
         self._network = network
@@ -148,25 +150,34 @@ class Containers:
         self._refreshing = asyncio.Lock()
         self.by_node: dict[str, Container] = {}
         self.exits: list[Exit] = []
+        self.entered_ns: dict[str, int] = {}
+        """When a command other than its health check was last executed in each container."""
         self._should_restart = should_restart
 
     async def follow_events(self) -> None:
         loop = asyncio.get_running_loop()
-        events: asyncio.Queue[Mapping[str, Any]] = asyncio.Queue()
-        filters = self._filters | {"type": ["container"], "event": ["start", "kill", "die"]}
+        events: asyncio.Queue[Mapping[str, Any] | OSError] = asyncio.Queue()
+        filters = self._filters | {"type": ["container"], "event": ["start", "kill", "die", "exec_start"]}
         self._stream = await asyncio.to_thread(self.api.events, filters=filters, decode=True)
 
-        def forward_events() -> None:
-            # Closing the stream or the loop ends the thread with one of several exceptions.
-            with contextlib.suppress(Exception):
-                for event in self._stream:
+        def forward_events(stream: Iterable[Mapping[str, Any]]) -> None:
+            cause = "the stream ended"
+            try:
+                for event in stream:
                     loop.call_soon_threadsafe(events.put_nowait, event)
+            except Exception as error:
+                cause = f"{type(error).__name__}: {error}"
+            # After `close`, nothing reads the queue, and the loop may be closed too.
+            with contextlib.suppress(RuntimeError):
+                lost = OSError(f"the engine's events no longer arrive, so exits would be missed ({cause})")
+                loop.call_soon_threadsafe(events.put_nowait, lost)
 
         async def handle_events() -> None:
-            while True:
-                await self._handle(await events.get())
+            while not isinstance(event := await events.get(), OSError):
+                await self._handle(event)
+            raise event
 
-        threading.Thread(target=forward_events, daemon=True).start()
+        threading.Thread(target=forward_events, args=[self._stream], daemon=True).start()
         self._tasks.append(asyncio.ensure_future(handle_events()))
 
     def close(self) -> None:
@@ -228,6 +239,15 @@ class Containers:
 
     async def _handle(self, event: Mapping[str, Any]) -> None:
         time_ns = self._now_ns()
+        action, _, command = event["Action"].partition(": ")
+        if action == "exec_start":
+            for each in self.by_node.values():
+                if (
+                    each.id == event["Actor"]["ID"]
+                    and command.split() != " ".join(each.health_command).split()
+                ):
+                    self.entered_ns[each.node] = time_ns
+            return
         container = await self.refresh(event["Actor"]["ID"])
         if container is None:
             return
@@ -238,10 +258,12 @@ class Containers:
             self._emit(container.node, "container-started")
         elif event["Action"] == "die":
             code = int(event["Actor"]["Attributes"].get("exitCode", 0))
-            ended = Exit(container.node, time_ns, code, container.was_signalled)
+            # The engine decides about a restart before it reports the exit.
+            stays_down = container.status == "exited" or not container.has_restart_policy
+            ended = Exit(container.node, time_ns, code, container.was_signalled, stays_down)
             self.exits.append(ended)
             self._emit(container.node, "container-exited", code=code)
-            if not ended.is_requested and not container.has_restart_policy:
+            if not ended.is_requested and stays_down:
                 self._tasks.append(asyncio.ensure_future(self._restart_later(container, ended)))
 
     async def _restart_later(self, container: Container, ended: Exit) -> None:

@@ -122,14 +122,18 @@ class Network:
     async def kill_if_new(self, pid: int, container: str, age_s: float) -> None:
         await self._call("kill_if_new", pid=pid, container=container, age_s=age_s)
 
-    async def wait_until(self, condition: Callable[[], bool], timeout_s: float | None) -> bool:
+    async def sync(self) -> None:
+        """Wait until `traffic` includes what the agent has seen so far."""
+        await self.list_ports("")
+
+    async def wait_until(self, condition: Callable[[], object], timeout_s: float | None) -> bool:
         """Wait until a condition about `traffic` holds. Return False if it does not in time."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while not condition():
                     self._seen.clear()
                     await self._seen.wait()
-        return condition()
+        return bool(condition())
 
     async def _call(self, method: str, **arguments: Any) -> Any:
         assert self._process is not None and self._process.stdin is not None and self._reader is not None

@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from typing import TYPE_CHECKING
 
 from ...api.errors import UserError
 from .. import settings
 from ..project.invocation import extract_error
-
-if TYPE_CHECKING:
-    from .cluster import ComposeCluster
+from .instance import Instance
 
 POLL_S = 0.25
 LISTEN_TIMEOUT_S = 30
@@ -20,7 +17,7 @@ LISTEN_TIMEOUT_S = 30
 _PORT_IN_USE = re.compile(r"port is already allocated|address already in use")
 
 
-async def start_project(cluster: ComposeCluster) -> None:
+async def start_project(cluster: Instance) -> None:
     """Build, create and start the containers, and wait until they are healthy. Raises `UserError`."""
     project = cluster.workspace.project
     config = cluster.workspace.config
@@ -28,7 +25,7 @@ async def start_project(cluster: ComposeCluster) -> None:
     selection += [service.name for service in project.started]
     build = ["--build"] if config[settings.BUILD.name] else []
 
-    await asyncio.gather(cluster.network.start(), cluster.capture.start(), cluster.containers.follow_events())
+    await asyncio.gather(*(each.start() for each in cluster.sidecars), cluster.containers.follow_events())
     await _run_compose(cluster, "up", "--no-start", *build, *selection)
     if project.test_service:
         # Otherwise the first run of the tests would include the build.
@@ -57,7 +54,7 @@ async def start_project(cluster: ComposeCluster) -> None:
     await _wait_until_healthy(cluster, deadline_s, timeout_s)
 
 
-def _note_renamed(cluster: ComposeCluster) -> None:
+def _note_renamed(cluster: Instance) -> None:
     for service in cluster.workspace.project.started:
         name = service.definition.get("container_name")
         if name and cluster.containers.by_node[service.nodes[0]].details["Name"].lstrip("/") != name:
@@ -67,13 +64,13 @@ def _note_renamed(cluster: ComposeCluster) -> None:
             )
 
 
-async def _run_compose(cluster: ComposeCluster, *words: str) -> None:
+async def _run_compose(cluster: Instance, *words: str) -> None:
     done = await cluster.processes.run(cluster.workspace.project.invocation.build_command(*words), None)
     if not done.passed:
         raise UserError(f"Docker Compose could not create the project: {extract_error(done.output)}")
 
 
-async def _wait_until_healthy(cluster: ComposeCluster, deadline_s: float, timeout_s: float) -> None:
+async def _wait_until_healthy(cluster: Instance, deadline_s: float, timeout_s: float) -> None:
     """Raise `UserError` for the first container that has failed, or that is not healthy at the deadline."""
     containers = cluster.containers.by_node
     while True:
@@ -103,7 +100,7 @@ async def _wait_until_healthy(cluster: ComposeCluster, deadline_s: float, timeou
     raise UserError(f"{problem}: {advice}" + (f"; the last lines of its log:\n{log}" if log else ""))
 
 
-async def _wait_for_ports(cluster: ComposeCluster) -> None:
+async def _wait_for_ports(cluster: Instance) -> None:
     """Wait until the services listen that have no health check, but that the tests or other services use."""
     project = cluster.workspace.project
     needed = {name for service in project.services.values() for name in service.dependencies}

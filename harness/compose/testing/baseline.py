@@ -17,7 +17,8 @@ from ..cluster.processes import CommandResult
 from ..project.model import TESTS
 from . import records
 from .commands import Commands, format_output
-from .verification import Verifier
+from .reach import find_unexercised
+from .verification import Verifier, describe_exit
 
 MAX_ATTEMPTS = 5
 """A service without a health check may still be starting, and a test may be flaky."""
@@ -56,28 +57,35 @@ async def establish_baseline(
     )
     await _repeat_tests(cluster, commands, baseline, repeats=repeats, deadline_ns=deadline_ns)
     # From here on, what comes from outside the project is the traffic of the checks.
+    await cluster.network.sync()
     used_by_tests = {link for link, seen in cluster.network.traffic.items() if seen.last_ns >= began_ns}
+    entered = [node for node, time_ns in cluster.containers.entered_ns.items() if time_ns >= began_ns]
 
-    if finding := await verifier.run_checks():
+    await require_checks(commands, verifier)
+    await require_health(cluster, baseline)
+    await cluster.flush_disks()
+
+    baseline.links = list_links(cluster, began_ns, used_by_tests)
+    observed = [node for node in cluster.members if node not in baseline.unobserved]
+    baseline.unexercised = find_unexercised(observed, used_by_tests, entered)
+    is_used = any(link.client == TESTS for link in used_by_tests)
+    baseline.has_idle_tests = not (is_used or entered or baseline.unobserved)
+    return baseline
+
+
+async def require_checks(commands: Commands, verifier: Verifier) -> None:
+    """Raise `UserError` unless the checks pass, and the history that has been recorded so far is valid."""
+    for finding in await verifier.run_checks():
         raise UserError(f"{finding.symptom} without any fault: {finding.detail}{_indent(finding.output)}")
     if commands.model and (checked := await commands.check_history()).verdict is Verdict.INVALID:
         raise UserError(f"the tests' history is invalid without any fault: {checked.anomalies[0].summary}")
-    await require_health(cluster, baseline)
-    await cluster.flush_disks()
-    baseline.notes = cluster.take_notes(since_ns=0)
-
-    baseline.links = list_links(cluster, began_ns, used_by_tests)
-    baseline.unobserved = [
-        node for node in cluster.members if not cluster.containers.by_node[node].last_addresses
-    ]
-    return baseline
 
 
 def list_links(
     cluster: ComposeCluster, since_ns: int, used_by_tests: Collection[Link] = ()
 ) -> list[records.ObservedLink]:
     """Return the links between services that have carried traffic since a time, and those of the tests."""
-    clients = (*cluster.members, TESTS)
+    clients = (*cluster.members, *cluster.workloads, TESTS)
     links = []
     for link, seen in sorted(cluster.network.traffic.items()):
         is_used = link in used_by_tests if link.client == TESTS else seen.last_ns >= since_ns
@@ -118,6 +126,7 @@ async def _repeat_tests(
 
 
 async def require_health(cluster: ComposeCluster, baseline: records.Baseline) -> None:
+    """Raise `UserError` unless all services are healthy. Note in `baseline` what the startup has shown."""
     baseline.one_shot = await cluster.settle()
     problems = {
         each.node: f"died of {each.crash_signal}" for each in cluster.containers.exits if each.crash_signal
@@ -129,6 +138,11 @@ async def require_health(cluster: ComposeCluster, baseline: records.Baseline) ->
             f"service '{node}' {problem} without any fault: fix it, or leave it out with --scale SERVICE=0"
             + (f"; the last lines of its log:\n{log}" if log else "")
         )
+    exits = dict.fromkeys(map(describe_exit, cluster.take_exits()))
+    baseline.notes += [*exits, *cluster.take_notes()]
+    baseline.unobserved = [
+        node for node in cluster.members if not cluster.containers.by_node[node].last_addresses
+    ]
 
 
 async def _describe_services(cluster: ComposeCluster) -> str:

@@ -9,6 +9,7 @@ from ...api.history.history import History
 from ...api.results import Anomaly, Result, TimelineEntry, Verdict
 from .. import settings
 from . import records
+from .reach import IDLE_TESTS
 from .records import ScenarioRecord
 
 
@@ -27,12 +28,18 @@ class ComposeChecker(Checker):
             return Result(
                 checker=settings.NAME, verdict=Verdict.INVALID, anomalies=anomalies, measures=measures
             )
-        reason = _find_doubt(history, scenarios)
-        verdict = Verdict.UNKNOWN if reason else Verdict.VALID
-        return Result(checker=settings.NAME, verdict=verdict, reason=reason, measures=measures)
+        if reason := _find_doubt(history, scenarios):
+            return Result(checker=settings.NAME, verdict=Verdict.UNKNOWN, reason=reason, measures=measures)
+        if scenarios and all(each.shortfall and not each.finding for each in scenarios):
+            reason = scenarios[0].shortfall
+            return Result(
+                checker=settings.NAME, verdict=Verdict.UNKNOWN, reason=reason, measures=measures, thin=True
+            )
+        return Result(checker=settings.NAME, verdict=Verdict.VALID, measures=measures)
 
 
 def _list_history_anomalies(history: History, scenarios: list[ScenarioRecord]) -> list[Anomaly]:
+    """Return the anomalies of the tests' own history in a run of 0.6, which stored no failures for them."""
     completions = [op for op in history.ops if op.f == records.SCENARIO and op.type == "ok"]
     return [
         Anomaly(
@@ -47,13 +54,15 @@ def _list_history_anomalies(history: History, scenarios: list[ScenarioRecord]) -
 
 
 def _find_doubt(history: History, scenarios: list[ScenarioRecord]) -> str | None:
-    if not records.read_records(history, records.BASELINE, records.Baseline):
+    baselines = records.read_records(history, records.BASELINE, records.Baseline)
+    if not baselines:
         return "the run ended before the tests had passed without faults"
+    if baselines[0].has_idle_tests:
+        return IDLE_TESTS
+    # Each check covers the whole history so far, so only the last one counts.
     if scenarios and scenarios[-1].unchecked:
         return f"the tests' history was not checked: {scenarios[-1].unchecked}"
     finished = {position for each in scenarios for position in each.faults}
     if any(op.value["fault"] not in finished for op in history.injected_faults):
         return "the run ended before the project's recovery from a fault was verified"
-    if scenarios and all(each.shortfall and not each.finding for each in scenarios):
-        return scenarios[0].shortfall
     return None

@@ -20,13 +20,26 @@ from ...run.checking.verdict import RunResult
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.processes import CommandResult
+from ..cluster.workspace import Workspace
 from . import records
 from .operations import Operations
 
 HISTORY_VARIABLE = "CHAOS_HISTORY"
 HISTORY_IN_CONTAINER = "/chaos-history.jsonl"
-IDLE_S = 5.0
-"""What takes the place of the tests in a project that has none, because its services make their own load."""
+
+
+def share_history(workspace: Workspace) -> None:
+    """Create the file for `--model`. Without a test command, the services and their templates write it."""
+    config = workspace.config
+    if not config[settings.MODEL.name]:
+        return
+    path = workspace.scratch / records.HISTORY_FILE
+    path.touch()
+    path.chmod(0o666)  # A service may run as any user.
+    if not settings.has_tests(config):
+        mount = {"type": "bind", "source": str(path).replace("$", "$$"), "target": HISTORY_IN_CONTAINER}
+        changes = {"environment": {HISTORY_VARIABLE: HISTORY_IN_CONTAINER}, "volumes": [mount]}
+        workspace.add_override({"services": dict.fromkeys(workspace.project.document["services"], changes)})
 
 
 class Commands:
@@ -38,6 +51,7 @@ class Commands:
         self._test = settings.read_words(config, settings.TEST.name)
         self._service = config[settings.TEST_SERVICE.name]
         self._history = cluster.workspace.scratch / records.HISTORY_FILE
+        self.has_tests = settings.has_tests(config)
         self.model: str = config[settings.MODEL.name]
         self.checks = settings.split_scripts(config[settings.CHECKS.name])
         self.setup = settings.split_scripts(config[settings.SETUP.name])
@@ -45,13 +59,7 @@ class Commands:
         self.test_timeout_s = self.timeout_s
         """The timeout of the tests, which is lowered once their usual duration is known."""
         if self.model:
-            self._history.touch()
-            self._history.chmod(0o666)  # A test service may run as any user.
             cluster.processes.environment[HISTORY_VARIABLE] = str(self._history)
-
-    @property
-    def has_tests(self) -> bool:
-        return bool(self._test or self._service)
 
     @property
     def starts_containers(self) -> bool:
@@ -74,10 +82,7 @@ class Commands:
     async def _run_tests(self) -> CommandResult:
         if self._service:
             return await self._run_test_service()
-        if self._test:
-            return await self._run(self._test, self.test_timeout_s)
-        await asyncio.sleep(IDLE_S)
-        return CommandResult(code=0, seconds=IDLE_S)
+        return await self._run(self._test, self.test_timeout_s)
 
     async def _run_test_service(self) -> CommandResult:
         invocation = self._cluster.workspace.project.invocation

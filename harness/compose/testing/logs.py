@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 
 from ...api.masking import mask_secrets_in_text
-from ..cluster.cluster import LogLine
+from ..cluster.instance import LogLine
 from .records import FAULT_MARKER
 
 LINES_BEFORE = 3

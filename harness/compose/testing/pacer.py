@@ -2,34 +2,43 @@
 
 from __future__ import annotations
 
-import asyncio
+import contextlib
 import itertools
-import re
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Protocol
 
 import msgspec
 
-from ...api.errors import UserError
-from ...api.failures import CHECKERS, FAILED_TEST, Failure
+from ...antithesis.gate import FaultGate
+from ...api.failures import FAILED_RECOVERY, is_accepted
 from ...api.pacer import PacedRun, RunPacer
-from ...api.results import Verdict
+from ...api.scenarios import Execution
 from .. import settings
-from ..antithesis.watch import Watch
-from ..cluster.cluster import ComposeCluster, LogLine
-from ..project.model import TESTS
-from ..scenarios import describe_faults
+from ..cluster.cluster import ComposeCluster
+from ..cluster.instance import LogLine
+from ..scenarios import describe_faults, name_cause
 from . import records
-from .baseline import establish_baseline, run_setup
+from .baseline import run_setup
 from .commands import Commands
+from .load import Context, Load
 from .logs import excerpt_log
 from .operations import Operations
-from .records import Finding, ScenarioRecord
-from .strikes import UNOBSERVED, Part, Step, Striker, TestLoop, create_record, get_name
+from .records import Baseline, Finding, ScenarioRecord
+from .rounds import Faults, Round
+from .striker import ScheduledFault
 from .verification import Verifier
 
 NEVER_NS = 1 << 62
-SLOWDOWN = 3
-"""After the baseline, the tests are stopped at this multiple of their duration plus the recovery timeout."""
+
+
+class Observer(Protocol):
+    """Follows what the project reports about itself, and records its own failures."""
+
+    gate: FaultGate
+    has_new_failure: bool
+
+    def follow_run(self) -> contextlib.AbstractAsyncContextManager[None]: ...
+    def follow_scenario(self, name: str) -> contextlib.AbstractAsyncContextManager[None]: ...
 
 
 class ComposePacer(RunPacer):
@@ -37,191 +46,141 @@ class ComposePacer(RunPacer):
 
     end_ns = NEVER_NS
 
-    def __init__(self, run: PacedRun, cluster: ComposeCluster, operations: Operations) -> None:
+    def __init__(
+        self,
+        run: PacedRun,
+        cluster: ComposeCluster,
+        operations: Operations,
+        observer: Observer,
+        choose_load: Callable[[Context], Awaitable[Load]],
+    ) -> None:
         config = run.test.config
+        commands = Commands(cluster, config, operations)
         self._run = run
-        self._config = config
         self._cluster = cluster
-        self._operations = operations
-        self._watch = Watch(run, cluster)
-        self._commands = Commands(cluster, config, operations)
-        self._verifier = Verifier(cluster, self._commands, config["recovery.timeout.ms"] / 1000)
-        self._budget_ns = config[settings.BUDGET.name] * 1_000_000 or NEVER_NS
-        steps = [
-            Step(position, f, f.scenario) for position, f in enumerate(run.schedule.faults) if f.scenario
-        ]
-        self._scenarios = [list(group) for _, group in itertools.groupby(steps, lambda s: s.pacing.number)]
+        self._observer = observer
+        self._choose_load = choose_load
+        self._verifier = Verifier(cluster, commands, config["recovery.timeout.ms"] / 1000)
+        self._faults = Faults(cluster, observer.gate, run.ops, is_control=config[settings.CONTROL.name])
+        self._context = Context(
+            config=config,
+            cluster=cluster,
+            commands=commands,
+            verifier=self._verifier,
+            operations=operations,
+            has_faults=bool(run.schedule.faults),
+            deadline_ns=config[settings.BUDGET.name] * 1_000_000 or NEVER_NS,
+        )
+        self._records: list[ScenarioRecord] = []
+
+    @property
+    def executions(self) -> list[Execution]:
+        return [execution for record in self._records for execution in record.list_executions()]
 
     def describe_wait(self) -> tuple[str, int | None]:
         return self._verifier.activity, None
 
     async def run(self) -> None:
         self.status = "testing a fresh project"
-        async with self._watch.follow_run():
-            await run_setup(self._commands)
-            await self._run_scenarios()
+        async with self._observer.follow_run():
+            await run_setup(self._context.commands)
+            load = await self._choose_load(self._context)
+            try:
+                baseline = await load.start()
+                await self._context.operations.record(records.BASELINE, baseline)
+                await self._run_scenarios(load, baseline)
+            finally:
+                await load.close()
         self.status = ""
 
-    async def _run_scenarios(self) -> None:
-        self._verifier.activity = "the tests"
-        baseline = await establish_baseline(
-            self._cluster,
-            self._commands,
-            self._verifier,
-            repeats=self._config[settings.REPEATS.name],
-            deadline_ns=self._budget_ns,
-        )
-        await self._operations.record(records.BASELINE, baseline)
-        limit_s = SLOWDOWN * baseline.test_seconds + self._verifier.timeout_s
-        self._commands.test_timeout_s = min(self._commands.timeout_s, limit_s)
-        striker = Striker(
-            self._cluster,
-            self._watch.gate,
-            self._run.ops,
-            baseline,
-            is_control=self._config[settings.CONTROL.name],
-            holds_tests=self._commands.starts_containers,
-        )
-        for steps in self._scenarios:
-            if self._cluster.now_ns() + baseline.test_seconds * 1e9 > self._budget_ns:
-                break
-            self.status = get_name(steps)
-            async with self._watch.follow_scenario(self.status):
-                record = await self._run_round(steps, striker)
-            await self._operations.record(records.SCENARIO, record)
-            if record.finding or self._watch.has_new_failure:
+    async def _run_scenarios(self, load: Load, baseline: Baseline) -> None:
+        faults = self._run.schedule.faults
+        steps = [ScheduledFault(position, f, f.scenario) for position, f in enumerate(faults) if f.scenario]
+        waiting = [list(group) for _, group in itertools.groupby(steps, lambda step: step.pacing.number)]
+        if not self._has_time(baseline):
+            return
+        while waiting:
+            current = Round(waiting.pop(0), self._faults, baseline)
+            self.status = current.record.name
+            async with self._observer.follow_scenario(self.status):
+                findings = await self._run_round(current, load, is_last=not waiting)
+            is_last = not (waiting and self._has_time(baseline)) or load.is_over
+            if (is_last or self._observer.has_new_failure) and not findings:
+                findings = await self._finish(load, current.record)
+                waiting.clear()
+            await self._record(current, findings, load, baseline)
+            if findings:
                 break
 
-    async def _run_round(self, steps: Sequence[Step], striker: Striker) -> ScenarioRecord:
-        began_ns = self._cluster.now_ns()
-        parts = [Part(list(group)) for _, group in itertools.groupby(steps, lambda step: step.pacing.name)]
-        record = parts[0].record if len(parts) == 1 else create_record(steps)
-        self._verifier.activity = "the faults to meet traffic"
-        self._verifier.failed_tests = 0
-        tests = TestLoop(self._commands, self._cluster)
-        strikes = [asyncio.ensure_future(part.strike(striker, tests, self._cluster.now_ns)) for part in parts]
-        try:
-            await asyncio.gather(*strikes)
-            tests.stop()
-            finding = await self._verify(parts, striker, tests, record, is_last=steps is self._scenarios[-1])
-        finally:
-            for task in (tests.task, *strikes):
-                task.cancel()
-            for part in parts:
-                part.close()
-        if len(parts) > 1:
-            _add_members(record, [part.record for part in parts])
-        finding = await self._verifier.find_crash(began_ns) or finding
-        record.seconds = round((self._cluster.now_ns() - began_ns) / 1e9, 3)
-        record.failed_after = self._verifier.failed_tests
-        record.notes = self._cluster.take_notes(since_ns=began_ns)
-        if finding:
-            record.finding = self._report(finding, record, steps)
-            record.logs = await self._read_logs(steps, began_ns)
-        return record
+    def _has_time(self, baseline: Baseline) -> bool:
+        return self._cluster.now_ns() + baseline.test_seconds * 1e9 <= self._context.deadline_ns
 
-    def _list_suspects(self, parts: Sequence[Part], striker: Striker) -> list[str]:
-        """Return the nodes whose restart is most likely to cure a failed recovery."""
-        targets = [target for part in parts for target in part.targets]
-        links = [link for target in targets for link in striker.list_links(target)]
-        # Restarting a server also makes its clients reconnect, so the clients are tried first.
-        faulted = [target.node for target in targets]
-        suspects = [link.client for link in links if link.client not in (TESTS, *faulted)] + faulted
-        known = self._config[settings.SUSPECT.name]
-        return [known, *suspects] if known else suspects
-
-    async def _verify(
-        self,
-        parts: Sequence[Part],
-        striker: Striker,
-        tests: TestLoop,
-        record: ScenarioRecord,
-        *,
-        is_last: bool,
-    ) -> Finding | None:
+    async def _run_round(self, current: Round, load: Load, *, is_last: bool) -> list[Finding]:
+        """Return everything that failed, so that accepting one finding cannot hide another."""
         verifier = self._verifier
-        healed_ns = self._cluster.now_ns()
-        suspects = self._list_suspects(parts, striker)
-        finding = await verifier.wait_for_health(suspects, tests.task)
-        verifier.activity = "the tests to end"
-        await tests.task
-        failed = [result for result in tests.results if not result.passed]
-        record.test_runs = len(tests.results)
-        record.failed_during = len(failed)
-        if failed and record.shortfall == UNOBSERVED:
-            record.shortfall = ""
-            record.effective = min(len(failed), len(record.faults))
-        # Tests that went on to use the targets after the last fault, and passed, have shown the recovery.
-        is_shown = tests.results[-1].passed and all(part.resumed_ns < tests.ended_ns for part in parts)
-        if not finding and (not is_shown or is_last):
-            finding = await verifier.repeat_tests(suspects)
-        finding = finding or await verifier.run_checks() or await self._check_history(record)
-        if not finding and not all(map(self._cluster.running, self._cluster.members)):
-            finding = await verifier.wait_for_health(suspects, tests.task)
-        if finding:
-            return finding
-        for part in parts:
-            resumption_ns = part.resumed_ns - part.healed_ns if is_shown else 0
-            recovery_ns = max(0, verifier.recovered_ns - healed_ns, resumption_ns)
-            part.record.recovery_seconds = round(recovery_ns / 1e9, 2)
-        if not failed or not self._config[settings.TOLERANT.name]:
-            return None
-        return Finding(
-            anomaly=FAILED_TEST,
-            cause="tests",
-            symptom="the tests failed",
-            detail=f"--tolerant requires them to pass during faults ({failed[0].describe()})",
-            output=failed[0].output,
-        )
-
-    async def _check_history(self, record: ScenarioRecord) -> Finding | None:
-        if not self._commands.model:
-            return None
-        self._verifier.activity = "the check of the tests' history"
+        record = current.record
         try:
-            result = await self._commands.check_history()
-        except UserError as error:
-            record.unchecked = str(error)
-            return None
-        if result.verdict is Verdict.UNKNOWN:
-            record.unchecked = result.reason or "the check was inconclusive"
-        if not result.anomalies:
-            return None
-        worst = result.anomalies[0]
-        return Finding(
-            anomaly=worst.name,
-            cause=self._commands.model,
-            symptom=f"the tests' history showed `{worst.name}`",
-            detail=worst.summary,
-            output="\n".join(entry.text for entry in worst.story),
-        )
+            findings = await load.exercise(current, is_last=is_last)
+        finally:
+            current.close()
+        if load.checks_each_round and not any(self._blocks_checks(each, record) for each in findings):
+            findings += await verifier.run_checks(findings)
+            findings += await verifier.check_history(record)
+        if not findings and not all(map(self._cluster.running, self._cluster.members)):
+            findings += filter(None, [await verifier.wait_for_health(current.list_suspects(), None)])
+        return [*await verifier.check_exits(record), *findings]
 
-    def _report(self, finding: Finding, record: ScenarioRecord, steps: Sequence[Step]) -> Finding:
-        """Record a finding as a failure of the run, and return it with its signature."""
-        for step in {
-            step.fault.selector: step for step in steps if step.fault.kind in ("kill", "stop")
-        }.values():
-            if paths := self._cluster.containers.by_node[step.fault.selector].tmpfs_paths:
-                hint = f"a restart of `{step.fault.selector}` erases its tmpfs {', '.join(paths)}"
-                finding = msgspec.structs.replace(finding, detail=f"{finding.detail}; {hint}")
-        if finding.anomaly not in CHECKERS:
-            return finding  # The checker reports an anomaly of the tests' own history.
-        when = "without any fault" if self._config[settings.CONTROL.name] else f"after {record.description}"
-        scenario = re.sub(r"[^\w-]", ".", record.name)
-        failure = Failure(
-            kind=finding.anomaly,
-            node="",
-            time=self._cluster.now_ns(),
-            summary=f"{when}, {finding.symptom}",
-            error=finding.detail,
-            cause=f"{finding.cause}@{scenario}",
-            ended_run=True,
-        )
-        self._run.failures.append(failure)
-        return msgspec.structs.replace(finding, signature=failure.signature)
+    def _blocks_checks(self, finding: Finding, record: ScenarioRecord) -> bool:
+        """Return True for a failed recovery, unless it has been cured and would leave the verdict `valid`.
 
-    async def _read_logs(self, steps: Sequence[Step], began_ns: int) -> dict[str, list[str]]:
-        kinds = {step.position: step.fault for step in steps}
+        The search for a cure has killed services, which can cause damage of its own.
+        """
+        if finding.anomaly != FAILED_RECOVERY:
+            return False
+        signature = f"{finding.anomaly}:{name_cause(finding.cause, record.name)}"
+        return not (finding.is_cured and is_accepted(signature, self._run.accepted))
+
+    async def _finish(self, load: Load, record: ScenarioRecord) -> list[Finding]:
+        """End the load. What fails now counts against the last scenario."""
+        verifier = self._verifier
+        await load.finish()
+        findings = []
+        if not load.checks_each_round:
+            findings += [*await verifier.run_checks(), *await verifier.check_history(record)]
+        return [*await verifier.check_exits(record), *findings]
+
+    async def _record(
+        self, current: Round, findings: Sequence[Finding], load: Load, baseline: Baseline
+    ) -> None:
+        record = current.record
+        record.seconds = round((self._cluster.now_ns() - current.began_ns) / 1e9, 3)
+        record.notes += self._cluster.take_notes()
+        for part in current.parts:
+            if reason := part.explain_unexercised(baseline):
+                part.record.shortfall = reason
+        for finding in findings:
+            finding = self._add_hint(finding, current)
+            now_ns = self._cluster.now_ns()
+            self._run.failures.append(record.report(finding, now_ns, is_control=self._faults.is_control))
+        if findings:
+            record.recovery_seconds = None
+            record.logs = await self._read_logs(current)
+        # A scenario that the end of the load has overtaken is left for a fresh project.
+        if self._records and not record.faults and not findings and record.shortfall == load.end_reason:
+            return
+        self._records.append(record)
+        await self._context.operations.record(records.SCENARIO, record)
+
+    def _add_hint(self, finding: Finding, current: Round) -> Finding:
+        hints = [
+            f"a restart of `{node}` erases its tmpfs {', '.join(paths)}"
+            for node in dict.fromkeys(step.target.node for step in current.steps if step.stops_node)
+            if (paths := self._cluster.containers.by_node[node].tmpfs_paths)
+        ]
+        return msgspec.structs.replace(finding, detail="; ".join([finding.detail, *hints]))
+
+    async def _read_logs(self, current: Round) -> dict[str, list[str]]:
+        kinds = {step.position: step.fault for step in current.steps}
         faults = [
             LogLine(op.time, describe_faults([fault]))
             for op in self._run.ops
@@ -232,13 +191,6 @@ class ComposePacer(RunPacer):
         ]
         logs = {}
         for node in list(self._cluster.containers.by_node):
-            if lines := await self._cluster.read_log_since(node, began_ns):
+            if lines := await self._cluster.read_log_since(node, current.began_ns):
                 logs[node] = excerpt_log(lines, faults)
         return logs
-
-
-def _add_members(record: ScenarioRecord, members: list[ScenarioRecord]) -> None:
-    record.members = members
-    record.faults = sorted(position for each in members for position in each.faults)
-    record.effective = sum(each.effective for each in members)
-    record.shortfall = "" if record.effective else members[0].shortfall

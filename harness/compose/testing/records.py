@@ -7,7 +7,11 @@ from typing import TypeVar
 
 import msgspec
 
+from ...api.failures import CHECKERS, FAILED_RECOVERY, Failure
 from ...api.history.history import History
+from ...api.scenarios import Execution
+from .. import settings
+from ..scenarios import name_cause
 
 T = TypeVar("T")
 
@@ -17,6 +21,8 @@ CHECK = "check"
 BASELINE = "baseline"
 SCENARIO = "scenario"
 """The names of the operations."""
+EXITED = "exited"
+"""Follows the node in the cause of a failed recovery, if the node exited and stayed down."""
 FAULT_MARKER = "⚡ "
 """Starts a line of a log excerpt that is a fault, and not part of the log."""
 HISTORY_FILE = "tests-history.jsonl"
@@ -52,6 +58,14 @@ class Baseline(msgspec.Struct, kw_only=True):
     """The nodes that have exited with 0."""
     unobserved: list[str] = []
     """The nodes without a network of their own, whose traffic cannot be told apart."""
+    unexercised: dict[str, str] = {}
+    """Why the tests show nothing about each of some nodes."""
+    has_idle_tests: bool = False
+    """True if the tests caused no traffic, and ran no command in the project."""
+    workloads: list[str] = []
+    """The nodes whose entry point is the load."""
+    is_partial: bool = False
+    """True if the load was observed only briefly, so that it may use further links."""
     can_delay: bool = False
     failed_starts: int = 0
     """How often the tests failed before they passed for the first time."""
@@ -72,8 +86,24 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """A clause such as "the check failed"."""
     detail: str = ""
     output: str = ""
+    service: str = ""
+    """The node that is most likely at fault, if the evidence names one."""
     signature: str = ""
-    """The value for `--accept`. An anomaly in the tests' own history has none."""
+    """The signature of its `Failure`. Release 0.6 stored neither for an anomaly of the tests' history."""
+
+    @property
+    def can_be_accepted(self) -> bool:
+        return self.anomaly in CHECKERS
+
+    @property
+    def is_exit(self) -> bool:
+        """True if a service exited, and no restart policy covers that."""
+        return self.anomaly == FAILED_RECOVERY and self.cause == f"{self.service}.{EXITED}"
+
+    @property
+    def is_cured(self) -> bool:
+        """True if the project did not recover until `service` was restarted."""
+        return self.anomaly == FAILED_RECOVERY and self.cause == self.service
 
 
 class ScenarioRecord(msgspec.Struct, kw_only=True):
@@ -91,13 +121,14 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     """Why the scenario tested nothing, if so."""
     seconds: float = 0.0
     recovery_seconds: float | None = None
-    """The time from the end of the last fault until the project worked again."""
+    """The time from the end of the last fault until the project worked again, if something measured it."""
     test_runs: int = 0
     """How many runs of the tests began before the last fault ended."""
     failed_during: int = 0
     """How many of those failed."""
     failed_after: int = 0
     finding: Finding | None = None
+    other_findings: list[Finding] = []
     logs: dict[str, list[str]] = {}
     """The services' logs around the faults, if the scenario failed."""
     notes: list[str] = []
@@ -105,6 +136,45 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     """Why the tests' own history could not be checked, if so."""
     members: list[ScenarioRecord] = []
     """The strikes and the recovery time of each scenario of a round."""
+
+    @property
+    def findings(self) -> list[Finding]:
+        return [self.finding, *self.other_findings] if self.finding else []
+
+    def report(self, finding: Finding, time_ns: int, *, is_control: bool) -> Failure:
+        """Add a finding with its signature, and return the failure that decides the run's verdict."""
+        when = "without any fault" if is_control else f"after {self.description}"
+        is_of_history = not finding.can_be_accepted
+        failure = Failure(
+            kind=finding.anomaly,
+            node="",
+            time=time_ns,
+            summary=f"{when}, {finding.symptom}",
+            error=finding.detail,
+            cause=name_cause(finding.cause, self.name),
+            ended_run=True,
+            scenario=self.name,
+            checker=settings.NAME if is_of_history else "",
+            steps=tuple(finding.output.splitlines()) if is_of_history else (),
+        )
+        finding = msgspec.structs.replace(finding, signature=failure.signature)
+        if self.finding is None:
+            self.finding = finding
+        else:
+            self.other_findings.append(finding)
+        return failure
+
+    def list_executions(self) -> list[Execution]:
+        """Return the scenarios that the record has a result for. A failed round has only its own."""
+        return [
+            Execution(
+                name=each.name,
+                faults=each.faults,
+                seconds=self.seconds,
+                shortfall=each.shortfall or self.unchecked,
+            )
+            for each in (self.members if self.members and not self.finding else [self])
+        ]
 
 
 def read_records(history: History, f: str, kind: type[T]) -> list[T]:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 
+from ...api.errors import UserError
 from ...api.failures import CRASH, FAILED_CHECK, FAILED_RECOVERY
 from ...api.masking import mask_secrets_in_text
+from ...api.results import Verdict
 from ..cluster.cluster import ComposeCluster
+from ..cluster.containers import Exit
 from ..cluster.processes import CommandResult
 from . import records
 from .commands import Commands
-from .records import Finding
+from .records import Finding, ScenarioRecord
 
 MIN_ATTEMPTS = 3
 """A flaky command rarely fails this often in a row."""
@@ -22,7 +25,7 @@ CURE_TIMEOUT_S = 15.0
 
 
 class Verifier:
-    """Each method waits for up to `timeout_s`, and returns None if its part of the project works."""
+    """Each method waits for up to `timeout_s`, and returns no finding if its part of the project works."""
 
     def __init__(self, cluster: ComposeCluster, commands: Commands, timeout_s: float) -> None:
         self._cluster = cluster
@@ -32,13 +35,20 @@ class Verifier:
         """The latest time at which something that had failed was found to work again."""
         self.failed_tests = 0
         self.activity = ""
+        self.has_waited = False
+        """True if the services have already had their time to become healthy."""
+        self._exits: list[Exit] = []
 
     async def wait_for_health(self, suspects: Sequence[str], tests: Awaitable[None] | None) -> Finding | None:
         """`suspects` are the nodes whose restart is most likely to help. `tests` may still be running."""
         self.activity = "the services to become healthy"
-        illnesses = await self._cluster.wait_until_healthy(self.timeout_s)
+        is_ill = bool(await self._cluster.find_illnesses())
+        timeout_s = 0 if self.has_waited else self.timeout_s
+        self.has_waited = False
+        illnesses = await self._cluster.wait_until_healthy(timeout_s) if is_ill else {}
         if not illnesses:
-            self.recovered_ns = self._cluster.now_ns()
+            if is_ill:
+                self.recovered_ns = self._cluster.now_ns()
             return None
         if tests:
             await tests
@@ -60,15 +70,21 @@ class Verifier:
         )
         return await self._diagnose("the tests kept failing", detail, results[-1].output, suspects)
 
-    async def run_checks(self) -> Finding | None:
+    async def run_checks(self, known: Collection[Finding] = ()) -> list[Finding]:
+        """Run every check that is not `known` to fail. The checks share the timeout."""
         checks = self._commands.checks
+        skipped = {each.cause for each in known if each.anomaly == FAILED_CHECK}
+        deadline_ns = self._cluster.now_ns() + self.timeout_s * 1e9
+        findings = []
         for number, script in enumerate(checks, start=1):
+            if str(number) in skipped:
+                continue
             name = "the check" if len(checks) == 1 else f"check {number}"
             self.activity = f"{name} to pass"
             run = partial(self._commands.run_script, records.CHECK, script)
-            *_, last = await self._retry(run, self.timeout_s, MIN_ATTEMPTS)
+            *_, last = await self._retry(run, (deadline_ns - self._cluster.now_ns()) / 1e9, MIN_ATTEMPTS)
             if not last.passed:
-                return Finding(
+                finding = Finding(
                     anomaly=FAILED_CHECK,
                     cause=str(number),
                     symptom=f"{name} failed",
@@ -76,19 +92,46 @@ class Verifier:
                     f"({last.describe()})",
                     output=last.output,
                 )
-        return None
+                findings.append(finding)
+        return findings
 
-    async def find_crash(self, since_ns: int) -> Finding | None:
-        for ended in self._cluster.containers.exits:
-            if ended.time >= since_ns and ended.crash_signal:
-                return Finding(
-                    anomaly=CRASH,
-                    cause=f"{ended.node}.{ended.crash_signal}",
-                    symptom=f"`{ended.node}` crashed with {ended.crash_signal}",
-                    detail=f"it exited with code {ended.code}",
-                    output=await self._cluster.last_lines(ended.node),
+    async def check_history(self, record: ScenarioRecord) -> list[Finding]:
+        """Check the operations in `$CHAOS_HISTORY`, and note in `record` if that is not possible."""
+        if not self._commands.model:
+            return []
+        self.activity = "the check of the tests' history"
+        try:
+            result = await self._commands.check_history()
+        except UserError as error:
+            record.unchecked = str(error)
+            return []
+        if result.verdict is Verdict.UNKNOWN:
+            record.unchecked = result.reason or "the check was inconclusive"
+        return [
+            Finding(
+                anomaly=worst.name,
+                cause=self._commands.model,
+                symptom=f"the tests' history showed `{worst.name}`",
+                detail=worst.summary,
+                output="\n".join(entry.text for entry in worst.story),
+            )
+            for worst in result.anomalies[:1]
+        ]
+
+    async def check_exits(self, record: ScenarioRecord) -> list[Finding]:
+        """Report the exits since the last call. One that a restart policy covers is a note in `record`."""
+        exits = [*self._exits, *self._cluster.take_exits()]
+        self._exits.clear()
+        findings: dict[str, Finding] = {}
+        for ended in exits:
+            if ended.crash_signal or ended.stays_down:
+                finding = _report_exit(
+                    ended, await self._cluster.last_lines(ended.node, before_ns=ended.time)
                 )
-        return None
+                findings.setdefault(finding.cause, finding)
+            elif (note := describe_exit(ended)) not in record.notes:
+                record.notes.append(note)
+        return list(findings.values())
 
     async def _retry(
         self, run: Callable[[], Awaitable[CommandResult]], timeout_s: float, attempts: int
@@ -113,7 +156,10 @@ class Verifier:
         return results
 
     async def _diagnose(self, symptom: str, detail: str, output: str, suspects: Sequence[str]) -> Finding:
+        self._exits += self._cluster.take_exits()
         cure = await self._find_cure(suspects)
+        # The search for a cure kills services, so the exits meanwhile are not those of the scenario.
+        self._cluster.take_exits()
         advice = f"a restart of `{cure}` cured it" if cure else "restarting each service did not cure it"
         return Finding(
             anomaly=FAILED_RECOVERY,
@@ -121,20 +167,49 @@ class Verifier:
             symptom=f"{symptom} until `{cure}` was restarted" if cure else symptom,
             detail=f"{detail}; {advice}",
             output=output,
+            service=cure,
         )
 
     async def _find_cure(self, suspects: Sequence[str]) -> str:
         """Restart one node after another, and return the one after which the project works."""
         timeout_s = min(CURE_TIMEOUT_S, self.timeout_s)
-        members = self._cluster.members
+        members = [node for node in self._cluster.members if node not in self._cluster.workloads]
         for node in dict.fromkeys(each for each in (*suspects, *members) if each in members):
             self.activity = f"a restart of {node} to cure the project"
             await self._cluster.reboot(node)
             if await self._cluster.wait_until_healthy(timeout_s):
                 continue
+            if not self._commands.has_tests:
+                return node
             if (await self._retry(self._commands.run_tests, timeout_s, attempts=2))[-1].passed:
                 return node
         return ""
+
+
+def describe_exit(ended: Exit) -> str:
+    return f"`{ended.node}` exited with code {ended.code}"
+
+
+def _report_exit(ended: Exit, log: str) -> Finding:
+    if ended.crash_signal:
+        return Finding(
+            anomaly=CRASH,
+            cause=f"{ended.node}.{ended.crash_signal}",
+            symptom=f"`{ended.node}` crashed with {ended.crash_signal}",
+            detail=f"it exited with code {ended.code}",
+            output=log,
+            service=ended.node,
+        )
+    advice = "handle the error, or add `restart: unless-stopped`"
+    return Finding(
+        anomaly=FAILED_RECOVERY,
+        cause=f"{ended.node}.{records.EXITED}",
+        symptom=f"{describe_exit(ended)} and stayed down",
+        detail=f"no restart policy covers this exit, so Docker Compose would not start it again: {advice}"
+        + ("" if ended.code else "; if it has only finished its work, pass --workload or --exempt"),
+        output=log,
+        service=ended.node,
+    )
 
 
 def _describe(illnesses: Mapping[str, str]) -> str:

@@ -9,6 +9,7 @@ import msgspec
 from ...api.failures import CHECKERS, SIGNATURE, Failure, is_accepted
 from ...api.history.history import History
 from ...api.results import Anomaly, Result, TimelineEntry, Verdict
+from ...api.scenarios import SCENARIOS_KEY
 from ...histories.fault_intervals import find_fault_intervals
 from ...histories.timeline import fault_entries
 
@@ -27,6 +28,7 @@ def to_anomaly(failure: Failure, history: History, accepted: Collection[str] = (
     last = next(
         (op.index for op in reversed(history.ops) if op.time <= failure.time and not op.is_fault), None
     )
+    places = {SCENARIOS_KEY: {failure.scenario: 1}} if failure.scenario else {}
     return Anomaly(
         name=failure.kind,
         summary=failure.describe(),
@@ -34,9 +36,13 @@ def to_anomaly(failure: Failure, history: History, accepted: Collection[str] = (
         blame=failure.blame,
         where=failure.node or None,
         faults=tuple(fault.index for fault in faults),
-        story=(*steps, TimelineEntry(failure.time, failure.summary, node=failure.node or None)),
+        story=(
+            *steps,
+            *(TimelineEntry(failure.time, line) for line in failure.steps),
+            TimelineEntry(failure.time, failure.summary, node=failure.node or None),
+        ),
         allowed=is_accepted(failure.signature, accepted),
-        data={SIGNATURE: failure.signature},
+        data={SIGNATURE: failure.signature, **places},
     )
 
 
@@ -51,7 +57,7 @@ def add_failures(
     merged = list(results)
     for first, *others in alike.values():
         anomaly = msgspec.structs.replace(to_anomaly(first, history, accepted), affected=1 + len(others))
-        checker = CHECKERS.get(first.kind, "liveness")
+        checker = first.checker or CHECKERS.get(first.kind, "liveness")
         if all(result.checker != checker for result in merged):
             merged.append(Result(checker=checker, verdict=Verdict.VALID))
         merged = [_add_anomaly(each, anomaly) if each.checker == checker else each for each in merged]

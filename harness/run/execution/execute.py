@@ -114,9 +114,11 @@ def execute_and_check_planned_run(
     begun: Callable[[Path], None] | None = None,
     on_tick: Callable[[TickedInjector], None] | None = None,
     interrupt: Interrupt | None = None,
+    strict: bool = True,
 ) -> Outcome:
     """Run a resolved plan, check its history and store the result. `begun` is called with the run
-    directory before the run starts. `on_tick` lets a search add faults while the run proceeds.
+    directory before the run starts. `on_tick` lets a search add faults while the run proceeds. A series
+    that judges the coverage of all its runs together turns `strict` off: see `compute_verdict`.
     """
     expand_environment_references(plan.spec.config, to_run=True)
     for fault in plan.schedule.faults:
@@ -156,7 +158,7 @@ def execute_and_check_planned_run(
             recording.cleanup.append(str(error))
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
     result = check_and_explain(
-        plan.spec, plan.system, checkers, history, recording, len(plan.schedule.faults)
+        plan.spec, plan.system, checkers, history, recording, len(plan.schedule.faults), strict=strict
     )
     result.tested = _summarize_faults_reads_and_load(plan, history, recording)
     result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects))

@@ -80,6 +80,7 @@ class MainPhase:
             failures=run.recording.failures,
             deadline_ns=self._deadline_ns,
             report=lambda reason, code: run.report(reason, code=code),
+            accepted=run.plan.spec.accept,
         )
         workload: Workload = run.plan.workload
         return workload.create_pacer(paced)

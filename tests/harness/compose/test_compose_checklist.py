@@ -1,127 +1,42 @@
 """The series of runs of `chaos compose`, on a model of a project."""
 
-import io
 import itertools
-from pathlib import Path
 from xml.etree import ElementTree
 
-import msgspec
 import pytest
-from compose_fakes import make_project
+from compose_model import LINKS, Model, build_history, fail_check, run_checklist
 
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.compose import checklist, request
-from chaos_harness.harness.compose.scenarios import Target, describe_faults, generate_extras, plan_scenario
+from chaos_harness.harness.compose.antithesis.results import RunProperties
+from chaos_harness.harness.compose.scenarios import Target, generate_extras, plan_scenario
 from chaos_harness.harness.compose.testing.checker import ComposeChecker
+from chaos_harness.harness.compose.testing.reach import UNREACHED
 from chaos_harness.harness.compose.testing.records import Baseline, Finding, ObservedLink, ScenarioRecord
-from chaos_harness.harness.run.checking.verdict import RunResult
-from chaos_harness.harness.run.execution.execute import Outcome
 from chaos_harness.reports.compose_html import write_compose_page
 from chaos_harness.reports.compose_junit import render_compose_junit
 from chaos_harness.reports.compose_text import format_summary
-
-LINKS = [ObservedLink("tests", "api", ("80/tcp",)), ObservedLink("api", "db", ("53/udp",))]
-HOSTILE = "<script>alert(1)</script>\x1b[2J\x00"
+from tests.harness.antithesis.lines import assertion, observe
 
 
-def build_history(*records):
-    writer = HistoryWriter(None, lambda: 0)
-    for record in records:
-        f = "baseline" if isinstance(record, Baseline) else "scenario"
-        writer.append(0, "invoke", f)
-        writer.append(0, "ok", f, value=msgspec.to_builtins(record))
-    return writer.to_history()
-
-
-def fail_check(name):
-    signature = f"failed-check:1@{name.replace(':', '.')}"
-    return Finding(
-        anomaly="failed-check", cause="1", symptom="the check failed", output=HOSTILE, signature=signature
-    )
-
-
-class Model:
-    """Executes runs. `fails` receives the names of a run's scenarios so far, and whether it is a control."""
-
-    def __init__(self, root, fails, *, failed_repeats=0, idle=(), test_seconds=1, links=LINKS):
-        self.root = root
-        self.fails = fails
-        self.failed_repeats = failed_repeats
-        self.idle = idle
-        self.test_seconds = test_seconds
-        self.links = links
-        self.runs = []
-
-    def __call__(self, spec, purpose):
-        is_control = spec.settings.get("compose.control", False)
-        repeats = spec.settings.get("compose.repeats", 0)
-        failed_repeats = self.failed_repeats if repeats > 1 else 0
-        records = [
-            Baseline(
-                test_seconds=self.test_seconds,
-                links=self.links,
-                repeats=repeats,
-                failed_repeats=failed_repeats,
-            )
-        ]
-        names = []
-        faults = spec.schedule.faults if spec.schedule else ()
-        for number, group in itertools.groupby(faults, lambda fault: fault.scenario.number):
-            own = list(group)
-            members = list(dict.fromkeys(fault.scenario.name for fault in own))
-            names.append("+".join(members))
-            record = self.make_record(names[-1], number, own)
-            record.members = [self.make_record(name, number, own) for name in members if len(members) > 1]
-            record.finding = self.fails(names, is_control)
-            record.logs = {"api": [HOSTILE]}
-            records.append(record)
-            if record.finding:
-                break
-        self.runs.append((names, is_control))
-        folder = self.root / str(len(self.runs))
-        folder.mkdir()
-        return Outcome(spec, RunResult(verdict=Verdict.VALID), folder, history=build_history(*records))
-
-    def make_record(self, name, number, faults):
-        shortfall = "the fault met no traffic" if name in self.idle else ""
-        return ScenarioRecord(
-            name=name, number=number, description=describe_faults(faults), shortfall=shortfall
-        )
-
-
-@pytest.fixture
-def run(tmp_path, monkeypatch):
-    project = make_project({"api": {}, "db": {}})
-    monkeypatch.setattr(request, "load_project", lambda *arguments: project)
-    monkeypatch.setattr(request, "record_variables", lambda *arguments: {})
-    monkeypatch.setattr(checklist, "connect", io.StringIO)
-    monkeypatch.setattr(checklist, "explain_missing_power", lambda client: "")
-
-    def run(fails=lambda names, is_control: None, *, model=None, **options):
-        execute = Model(tmp_path, fails, **(model or {}))
-        subject = request.Subject(request.Request(command=("test",), **options), Path())
-        return checklist.Checklist(subject, execute, lambda text: None).run(), execute.runs
-
-    return run
+def run(fails=lambda names, is_control: [], *, model=None, **options):
+    project = Model(fails, **(model or {}))
+    return run_checklist(project, **options), project.runs
 
 
 def fail_after(*culprits):
-    return lambda names, is_control: (
-        fail_check(names[-1]) if names[-1] in culprits and not is_control else None
-    )
+    return lambda names, is_control: [fail_check()] if names[-1] in culprits and not is_control else []
 
 
-def test_a_correct_project_needs_two_runs(run):
+def test_a_correct_project_needs_two_runs():
     summary, runs = run()
     assert summary.verdict is Verdict.VALID
     assert [len(names) for names, _ in runs] == [0, 10]
     assert [row.name for row in summary.scenarios if "api:db" in row.name] == ["cut:api:db", "delay:api:db"]
 
 
-def test_a_finding_is_confirmed_once_and_the_other_scenarios_continue(run):
+def test_a_finding_is_confirmed_once_and_the_other_scenarios_continue():
     summary, runs = run(fail_after("kill:db", "pause:api"))
     assert summary.verdict is Verdict.INVALID
     assert summary.headline == (
@@ -132,34 +47,34 @@ def test_a_finding_is_confirmed_once_and_the_other_scenarios_continue(run):
     assert (summary.count("passed"), summary.count("failed")) == (8, 2)
 
 
-def test_fail_fast_reports_the_rest_as_not_tested(run):
+def test_fail_fast_reports_the_rest_as_not_tested():
     summary, _ = run(fail_after("kill:db"), fail_fast=True)
     assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 8)
 
 
-def test_a_failure_that_the_control_shares_is_not_blamed_on_the_fault(run):
-    summary, _ = run(lambda names, is_control: fail_check(names[-1]), only=("kill:db",))
+def test_a_failure_that_the_control_shares_is_not_blamed_on_the_fault():
+    summary, _ = run(lambda names, is_control: [fail_check()], only=("kill:db",))
     assert summary.verdict is Verdict.UNKNOWN
     assert "3 of 3 without the fault" in summary.headline
 
 
-def test_a_failure_that_does_not_recur_is_never_valid(run):
-    findings = iter([fail_check("kill:db")])
-    summary, _ = run(lambda names, is_control: next(findings, None), only=("kill:db",))
+def test_a_failure_that_does_not_recur_is_never_valid():
+    findings = iter([[fail_check()]])
+    summary, _ = run(lambda names, is_control: next(findings, []), only=("kill:db",))
     assert summary.verdict is Verdict.UNKNOWN
     assert "once, but in 0 of 3 repetitions" in summary.headline
 
 
-def test_a_failure_that_needs_an_earlier_scenario_is_confirmed_with_it(run):
+def test_a_failure_that_needs_an_earlier_scenario_is_confirmed_with_it():
     def fails(names, is_control):
-        return fail_check(names[-1]) if names == ["kill:api", "kill:db"] and not is_control else None
+        return [fail_check()] if names == ["kill:api", "kill:db"] and not is_control else []
 
     summary, _ = run(fails, only=("kill",))
     assert summary.verdict is Verdict.INVALID
     assert "`db` was killed (following 1 other scenario)" in summary.headline
 
 
-def test_an_accepted_signature_does_not_hide_another_scenario(run):
+def test_an_accepted_signature_does_not_hide_another_scenario():
     summary, _ = run(fail_after("kill:api", "kill:db"), accept=("failed-check:1@kill.api",))
     assert [(group.scenarios, group.is_accepted) for group in summary.findings] == [
         (["kill:api"], True),
@@ -169,12 +84,10 @@ def test_an_accepted_signature_does_not_hide_another_scenario(run):
 
 
 @pytest.mark.parametrize(("failed_repeats", "verdict"), [(0, Verdict.INVALID), (1, Verdict.UNKNOWN)])
-def test_tolerant_blames_a_fault_only_if_the_tests_are_not_flaky(run, failed_repeats, verdict):
-    finding = Finding(
-        anomaly="failed-test", cause="tests", symptom="the tests failed", signature="failed-test:x"
-    )
+def test_tolerant_blames_a_fault_only_if_the_tests_are_not_flaky(failed_repeats, verdict):
+    finding = Finding(anomaly="failed-test", cause="tests", symptom="the tests failed")
     summary, _ = run(
-        lambda names, is_control: None if is_control else finding,
+        lambda names, is_control: [] if is_control else [finding],
         model={"failed_repeats": failed_repeats},
         only=("kill:db",),
     )
@@ -187,11 +100,12 @@ def test_tolerant_blames_a_fault_only_if_the_tests_are_not_flaky(run, failed_rep
     [
         (["kill:db"], False, Verdict.VALID),
         (["kill:db"], True, Verdict.UNKNOWN),
-        (["kill:db", "kill:api"], False, Verdict.UNKNOWN),
+        (["kill:db", "pause:db"], False, Verdict.UNKNOWN),
+        (["kill:db", "kill:api", "pause:db", "pause:api"], False, Verdict.UNKNOWN),
     ],
 )
-def test_a_scenario_without_traffic_is_not_counted(run, idle, strict, verdict):
-    summary, _ = run(model={"idle": idle}, only=("kill",), strict=strict)
+def test_a_scenario_without_traffic_is_not_counted(idle, strict, verdict):
+    summary, _ = run(model={"idle": idle}, only=("kill", "pause"), strict=strict)
     assert summary.verdict is verdict
     assert "not tested" in summary.headline
 
@@ -200,7 +114,7 @@ SLOW_TESTS = {"test_seconds": 10}
 ROUND = "cut:tests:api+cut:api:db"
 
 
-def test_unrelated_links_share_a_run_of_slow_tests(run):
+def test_unrelated_links_share_a_run_of_slow_tests():
     summary, runs = run(model=SLOW_TESTS | {"idle": ["cut:api:db"]}, only=("cut", "kill"))
     assert runs[1][0] == ["kill:api", "kill:db", ROUND]
     statuses = {row.name: row.status for row in summary.scenarios if row.fault_type == "cut"}
@@ -209,19 +123,19 @@ def test_unrelated_links_share_a_run_of_slow_tests(run):
 
 
 @pytest.mark.parametrize("option", [{"isolate": True}, {"tolerant": True}, {"accept": ("crash",)}])
-def test_an_option_gives_each_link_its_own_run_of_the_tests(run, option):
+def test_an_option_gives_each_link_its_own_run_of_the_tests(option):
     _, runs = run(model=SLOW_TESTS, only=("cut",), **option)
     assert runs[1][0] == ["cut:tests:api", "cut:api:db"]
 
 
 @pytest.mark.parametrize("other", [("tests", "db"), ("db", "api")])
-def test_links_with_the_same_client_or_server_do_not_share(run, other):
+def test_links_with_the_same_client_or_server_do_not_share(other):
     links = [LINKS[0], ObservedLink(*other, ("80/tcp",))]
     _, runs = run(model=SLOW_TESTS | {"links": links}, only=("cut",))
     assert len(runs[1][0]) == 2
 
 
-def test_a_failed_round_is_traced_to_one_scenario(run):
+def test_a_failed_round_is_traced_to_one_scenario():
     summary, runs = run(fail_after(ROUND, "cut:api:db"), model=SLOW_TESTS, only=("cut", "delay"))
     assert summary.headline.startswith(
         "after the link from `api` to `db` was cut, the check failed in 3 of 3"
@@ -231,18 +145,18 @@ def test_a_failed_round_is_traced_to_one_scenario(run):
     assert not any("+" in name for names, _ in runs[2:] for name in names)
 
 
-def test_a_round_is_the_finding_if_its_scenarios_pass_alone(run):
+def test_a_round_is_the_finding_if_its_scenarios_pass_alone():
     summary, _ = run(fail_after(ROUND), model=SLOW_TESTS, only=("cut",))
     assert summary.verdict is Verdict.INVALID
     assert "to `api` was cut and the link from `api` to `db` was cut, the check failed" in summary.headline
 
 
-def test_a_selection_without_scenarios_names_the_links(run):
+def test_a_selection_without_scenarios_names_the_links():
     with pytest.raises(UserError, match="tests:api, api:db"):
         run(only=("cut:db:api",))
 
 
-def test_an_error_keeps_the_findings(run):
+def test_an_error_keeps_the_findings():
     def fails(names, is_control):
         if names[-1] == "pause:db":
             raise UserError("the disk is full")
@@ -252,7 +166,49 @@ def test_an_error_keeps_the_findings(run):
     assert (summary.verdict, summary.problems) == (Verdict.INVALID, ["the disk is full"])
 
 
-def test_output_stays_text(run, tmp_path):
+def test_an_accepted_finding_hides_neither_another_of_its_scenario_nor_a_problem():
+    crash = Finding(anomaly="crash", cause="api.SIGSEGV", symptom="`api` crashed")
+    options = {"only": ("kill:db",), "accept": ("crash:*",)}
+    assert run(lambda names, is_control: [crash], **options)[0].verdict is Verdict.VALID
+
+    summary, _ = run(lambda names, is_control: [] if is_control else [crash, fail_check()], **options)
+    assert (summary.verdict, summary.scenarios[0].status) == (Verdict.INVALID, "failed")
+
+    problems = {"problems": lambda names: ["the collector failed"] * bool(names)}
+    summary, _ = run(lambda names, is_control: [crash], model=problems, **options)
+    assert (summary.verdict, summary.headline[:20]) == (Verdict.UNKNOWN, "the collector failed")
+
+
+def test_a_run_that_a_problem_refers_to_is_kept():
+    problems = iter([[], [], ["the collector failed"]])
+    project = Model(fail_after("kill:db"), problems=lambda names: next(problems, []))
+    summary = run_checklist(project, only=("kill:db",))
+    assert summary.problems == ["the collector failed (in 3)"]
+    assert project.removed == ["6", "7", "8"]
+
+
+def test_a_short_budget_reaches_each_service_before_it_is_valid():
+    model = {"services": ["api", "db", "idle", "queue"], "unexercised": {"idle": UNREACHED}}
+    summary, runs = run(model=model | {"scenario_seconds": 10}, budget="35s")
+    assert (summary.verdict, runs[1][0]) == (Verdict.VALID, ["kill:api", "kill:db", "kill:queue"])
+    assert summary.coverage[0] == "3 of 16 scenarios tested, with faults on 3 of 4 services"
+    assert any("restart" in line and "budget" in line for line in summary.coverage)
+
+    summary, _ = run(model=model | {"scenario_seconds": 10}, budget="25s")
+    assert summary.verdict is Verdict.UNKNOWN
+    assert summary.headline.startswith("no fault was tested on `queue`")
+
+
+@pytest.mark.parametrize(("only", "expected"), [(("kill",), []), (("kill", "kill:api"), ["kill:api"])])
+@pytest.mark.parametrize("kind", ["templates", "workload"])
+def test_the_container_that_makes_the_load_is_spared_unless_named(kind, only, expected):
+    properties = RunProperties(observations=observe(assertion(condition=True)), template_nodes=["api"])
+    model = {"properties": properties} if kind == "templates" else {"workloads": ["api"]}
+    summary, _ = run(model=model, only=only)
+    assert [row.name for row in summary.scenarios] == [*expected, "kill:db"]
+
+
+def test_output_stays_text(tmp_path):
     summary, _ = run(fail_after("kill:db"))
     write_compose_page(tmp_path / "report.html", summary)
     page = (tmp_path / "report.html").read_text()
@@ -289,6 +245,7 @@ def make_record(**fields):
     [
         ([], Verdict.UNKNOWN),
         ([Baseline(), make_record()], Verdict.VALID),
+        ([Baseline(has_idle_tests=True), make_record()], Verdict.UNKNOWN),
         ([Baseline(), make_record(shortfall="no traffic")], Verdict.UNKNOWN),
         ([Baseline(), make_record(unchecked="too large")], Verdict.UNKNOWN),
         (

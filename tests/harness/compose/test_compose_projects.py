@@ -18,7 +18,7 @@ import pytest
 from chaos_harness.harness.adapters.single_file.compose_command import find_compose_command
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from chaos_harness.harness.clusters.run_id import LABEL
-from chaos_harness.harness.compose import checklist
+from chaos_harness.harness.compose.checklist import confirmation, state
 from chaos_harness.harness.compose.cluster.workspace import explain_missing_power
 from tests.command_line import CHAOS, invoke
 
@@ -74,8 +74,8 @@ def ledger(engine, tmp_path, monkeypatch):
     port = find_free_port()
     monkeypatch.chdir(shutil.copytree(LEDGER, tmp_path / "ledger"))
     monkeypatch.setenv("PORT", str(port))
-    monkeypatch.setattr(checklist, "CONFIRMATION_RUNS", 1)
-    monkeypatch.setattr(checklist, "FLAKINESS_RUNS", 1)
+    monkeypatch.setattr(confirmation, "CONFIRMATION_RUNS", 1)
+    monkeypatch.setattr(state, "FLAKINESS_RUNS", 1)
     yield Ledger(port)
     assert list_leftovers(engine, os.getpid()) == []
     assert Path("notes/note.txt").read_text() == "original\n"
@@ -251,11 +251,33 @@ class TestSlowly:
         _, summary = ledger.run("--only", "kill:used", "--only", "kill:unused", test=test)
         assert get_statuses(summary) == {"kill:unused": "not-tested", "kill:used": "passed"}
 
-    def test_an_exit_is_a_remark_and_the_service_is_started_again(self, ledger, monkeypatch):
+    def test_an_exit_that_a_restart_policy_covers_is_a_remark(self, ledger, monkeypatch):
         monkeypatch.setenv("VARIANT", "exit")
+        ledger.extend(api={"restart": "on-failure"})
         code, summary = ledger.run("--only", "reset:api:store")
         assert code == 0
         assert "`api` exited with code 1 (reset:api:store)" in summary["notes"]
+
+    def test_an_exit_that_no_restart_policy_covers_is_a_finding(self, ledger, monkeypatch):
+        monkeypatch.setenv("VARIANT", "exit")
+        code, summary = ledger.run("--only", "reset:api:store")
+        assert code == 1
+        [group] = summary["findings"]
+        assert group["finding"]["signature"] == "failed-recovery:api.exited@reset.api.store"
+        assert "the store failed" in group["finding"]["output"]
+
+    def test_tests_that_reach_nothing_are_unknown(self, ledger):
+        code, summary = ledger.run("--only", "kill:store", test=["--", "sleep", "1"])
+        assert code == 3
+        assert summary["headline"].startswith("the tests caused no traffic")
+
+    def test_the_check_sees_the_data_before_the_tests_reset_it(self, ledger, monkeypatch):
+        monkeypatch.setenv("VARIANT", "no-key")
+        reset = "docker compose exec -T store truncate -s 0 /data/entries"
+        test = ["--", "sh", "-c", f"{reset}; {shlex.join(ledger.test[1:])}"]
+        options = ["--only", "lose-responses:api:store", "--recovery-timeout", "2s", *ledger.check]
+        code, summary = ledger.run(*options, test=test)
+        assert (code, summary["findings"][0]["finding"]["anomaly"]) == (1, "failed-check")
 
     def test_a_crash_signal_is_a_finding(self, ledger, monkeypatch):
         monkeypatch.setenv("VARIANT", "segfault")
@@ -344,6 +366,12 @@ class TestSlowly:
         assert done.exit_code == 0, done.output
         assert "ledger: the project recovered in 1 of 1 scenario" in done.stdout
 
+    def test_a_broken_project_does_not_discard_the_reports_of_a_suite(self, ledger):
+        Path("chaos.toml").write_text('[[compose]]\nname = "ledger"\ncommand = "false"\n')
+        done = invoke("ci", "--junit", "results.xml")
+        assert done.exit_code == 2, done.output
+        assert "the tests fail without any fault" in Path("results.xml").read_text()
+
     def test_a_budget_adds_combined_and_longer_faults(self, ledger):
         code, summary = ledger.run("--only", "kill", "--budget", "150s")
         assert code == 0
@@ -369,7 +397,7 @@ class TestSlowly:
 
 @pytest.mark.campaign
 def test_a_round_that_fails_is_traced_to_one_link(ledger, monkeypatch):
-    monkeypatch.setattr(checklist, "MIN_ROUND_S", 0)
+    monkeypatch.setattr(state, "MIN_ROUND_S", 0)
     monkeypatch.setenv("VARIANT", "no-reconnect")
     code, summary = ledger.run("--only", "reset", "--recovery-timeout", "3s")
 

@@ -1,15 +1,18 @@
 """A checklist evaluates the properties over all its runs."""
 
+import itertools
 from collections import Counter
+from pathlib import Path
+from types import SimpleNamespace
 
-import msgspec
 import pytest
 
 from chaos_harness.harness.antithesis.properties import Observations
-from chaos_harness.harness.compose.antithesis.ledger import Ledger
-from chaos_harness.harness.compose.antithesis.results import FILE, RunProperties, Span, Window
+from chaos_harness.harness.compose.antithesis.results import RunProperties, Span, Window
+from chaos_harness.harness.compose.antithesis.watch import Watch
+from chaos_harness.harness.compose.checklist.ledger import Ledger
 from chaos_harness.harness.compose.request import Request
-from chaos_harness.harness.compose.scenarios import Scenario, Target
+from chaos_harness.harness.compose.scenarios import Scenario
 from chaos_harness.harness.compose.summary import ScenarioRow, Summary
 from chaos_harness.reports.compose_text import format_summary
 from tests.harness.antithesis.lines import SETUP, assertion, observe
@@ -19,17 +22,27 @@ BALANCE = "Always: balance is positive"
 
 
 @pytest.fixture
-def add(tmp_path):
-    """Return a function that stores a run and adds it to a ledger. The nth record arrives at time n."""
+def add():
+    """Return a function that adds a run to a ledger. The nth record arrives at time n."""
+    numbers = itertools.count()
 
     def add(ledger, observations, **fields):
-        folder = tmp_path / str(len(list(tmp_path.iterdir())))
-        folder.mkdir()
-        (folder / FILE).write_bytes(msgspec.json.encode(RunProperties(observations=observations, **fields)))
-        ledger.add_run(folder)
+        folder = Path(str(next(numbers)))
+        ledger.add_run(folder, RunProperties(observations=observations, **fields))
         return folder
 
     return add
+
+
+def find_scenario(windows, known=""):
+    """Return the scenario that a run blames for an assertion that fails after `KILL`."""
+    observations = observe(SETUP, assertion())
+    config = {"compose.known.failures": known, "compose.test.timeout.ms": 1}
+    run = SimpleNamespace(test=SimpleNamespace(config=config), injector=None)
+    watch = Watch(run, SimpleNamespace(capture=SimpleNamespace(observations=observations), now_ns=None))
+    watch.results.faults = [KILL]
+    watch.results.windows = windows
+    return watch._describe(observations.properties[BALANCE]).scenario
 
 
 def conclude(ledger, *, strict=False):
@@ -53,34 +66,36 @@ def test_one_failure_is_invalid_until_it_is_accepted(add):
     assert all(fact in format_summary(summary) for fact in ("bank, bank.go:7", '{"balance": -5}'))
 
     accepting = Ledger(Request(accept=(summary.properties[0].signature,)))
-    accepting.add_run(folder)
+    add(accepting, observe(SETUP, assertion()), faults=[KILL])
     assert conclude(accepting).verdict == "valid"
 
 
 def test_failure_without_faults_is_not_blamed_on_a_scenario(add):
     ledger = Ledger(Request())
     windows = [Window(scenario="kill:db", reached=[], failed=[BALANCE])]
-    folder = add(ledger, observe(SETUP, assertion()), faults=[KILL], windows=windows)
+    add(ledger, observe(SETUP, assertion()), faults=[KILL], windows=windows)
     add(ledger, observe(assertion()))
-    row = ScenarioRow(name="kill:db", status="passed", run=str(folder))
-    ledger.mark_scenarios(folder, [row])
 
     summary = conclude(ledger)
-    assert (row.status, summary.verdict) == ("passed", "invalid")
+    assert summary.verdict == "invalid"
+    assert find_scenario(windows, known=summary.properties[0].signature) == "warm-up"
     assert summary.headline.endswith("fails even without faults")
     assert ledger.build_settings() == {"compose.known.failures": summary.properties[0].signature}
 
 
 @pytest.mark.parametrize(
-    ("failed", "statuses"), [([BALANCE], ["passed", "failed"]), ([], ["not-tested", "not-tested"])]
+    ("failed", "expected"),
+    [
+        ({"a": [], "b": [BALANCE]}, "b"),
+        ({"b": [], "c": [BALANCE]}, "b"),
+        ({"b": []}, "b"),
+        ({"a": [], "b": []}, ""),
+        ({"a+b": [BALANCE]}, ""),
+    ],
 )
-def test_only_a_failure_during_a_scenario_is_attributed_to_it(add, failed, statuses):
-    ledger = Ledger(Request())
-    windows = [Window(scenario="b", reached=[], failed=failed)]
-    folder = add(ledger, observe(SETUP, assertion()), faults=[KILL], windows=windows)
-    rows = [ScenarioRow(name=name, status="passed", run=str(folder)) for name in "ab"]
-    ledger.mark_scenarios(folder, rows)
-    assert [row.status for row in rows] == statuses
+def test_a_failure_counts_against_a_scenario_only_if_it_is_the_one_suspect(failed, expected):
+    windows = [Window(scenario=name, reached=[], failed=names) for name, names in failed.items()]
+    assert find_scenario(windows) == expected
 
 
 def test_strict_requires_that_some_run_reaches_each_property(add):
@@ -114,17 +129,3 @@ def test_budget_prefers_the_scenario_that_reached_a_rare_situation(add):
     add(ledger, observe(), faults=[KILL], windows=windows)
     weights = Counter(each.name for each in ledger.weigh([Scenario(name, ()) for name in reached]))
     assert weights["b"] > weights["a"] == weights["c"] == 1
-
-
-@pytest.mark.parametrize(
-    ("only", "expected"), [((), []), (("kill",), []), (("kill:client",), ["kill:client"])]
-)
-def test_containers_with_templates_are_spared_unless_named(add, only, expected):
-    ledger = Ledger(Request(only=only))
-    add(ledger, observe(), template_nodes=["client"])
-    rows = [
-        ScenarioRow(name="cut:client:db", target=Target("db", "client")),
-        ScenarioRow(name="kill:client", target=Target("client")),
-        ScenarioRow(name="pause:client", target=Target("client")),
-    ]
-    assert [row.name for row in ledger.spare_templates(rows)] == ["cut:client:db", *expected]

@@ -10,7 +10,7 @@ import pytest
 
 from chaos_harness.harness.antithesis.templates import ROOT
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
-from chaos_harness.harness.compose.antithesis import pacer
+from chaos_harness.harness.compose.antithesis import loads
 from tests.command_line import invoke
 from tests.harness.antithesis.lines import SETUP, assertion
 
@@ -29,7 +29,7 @@ def report(line):
 def project(engine, tmp_path, monkeypatch):
     """Return a function that writes a project. Its server fails an assertion when it starts again."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(pacer, "OBSERVATION_S", 1)
+    monkeypatch.setattr(loads, "OBSERVATION_S", 1)
 
     def write(commands, *, client=report(SETUP)):  # noqa: B008
         Path("templates/main").mkdir(parents=True)
@@ -172,3 +172,23 @@ def test_bad_input(project, name, mode, client, message):
     Path("templates/main", name).chmod(mode)
     done = invoke("compose", "--start-timeout", "30s")
     assert (done.exit_code, message in done.stderr) == (2, True), done.output
+
+
+@pytest.mark.campaign
+def test_a_workload_that_finishes_is_neither_killed_nor_started_again(project):
+    again = f"[ -e /worked ] && {report(assertion(message='the workload runs once'))}; touch /worked"
+    requests = f"for _ in $(seq 50); do ({REQUEST}); sleep 0.1; done"
+    project({}, client=f"{again}; {report(SETUP)}; {report(assertion(condition=True))}; {requests}; exit")
+    summary, _ = run("--only", "reset", "--only", "pause", "--only", "cut")
+    assert summary["verdict"] == "valid"
+    assert "pause:client" not in [row["name"] for row in summary["scenarios"]]
+
+
+@pytest.mark.campaign
+def test_the_history_of_a_template_is_checked(project):
+    events = [("invoke", "add", 1), ("ok", "add", 1), ("invoke", "read", None), ("ok", "read", [])]
+    lines = [json.dumps({"process": 0, "type": kind, "f": f, "value": value}) for kind, f, value in events]
+    record = f"printf '%s\\n' {shlex.join(lines)} >> $CHAOS_HISTORY"
+    project({"serial_driver_request": f"({REQUEST}); true", "finally_read": record})
+    done = invoke("compose", "--model", "set")
+    assert (done.exit_code, "history is invalid without any fault" in done.stderr) == (2, True), done.output

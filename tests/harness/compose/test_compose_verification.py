@@ -1,12 +1,16 @@
-"""How long `chaos compose` waits for a project to recover."""
+"""What `chaos compose` verifies after a fault, and how long it waits for that."""
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
+from compose_fakes import make_project
 
+from chaos_harness.harness.compose.cluster.containers import Containers, Exit
 from chaos_harness.harness.compose.cluster.processes import CommandResult
 from chaos_harness.harness.compose.testing import verification
+from chaos_harness.harness.compose.testing.records import ScenarioRecord
 
 PASSES = CommandResult(code=0, seconds=1)
 FAILS = CommandResult(code=1, seconds=30)
@@ -30,7 +34,48 @@ def test_a_hang_after_the_recovery_timeout_is_the_last_attempt(monkeypatch, resu
         finished.append(results[len(finished)])
         return finished[-1]
 
-    cluster = SimpleNamespace(members=(), now_ns=lambda: sum(each.seconds for each in finished) * 10**9)
+    cluster = SimpleNamespace(
+        members=(), take_exits=list, now_ns=lambda: sum(each.seconds for each in finished) * 10**9
+    )
     verifier = verification.Verifier(cluster, SimpleNamespace(run_tests=run_tests), timeout_s=20)
     finding = asyncio.run(verifier.repeat_tests([]))
     assert (finding is None, finished) == (recovers, results)
+
+
+def test_every_failed_check_and_every_exit_is_reported(monkeypatch):
+    monkeypatch.setattr(verification, "MAX_PAUSE_S", 0)
+    exits = [
+        Exit("api", 1, 139, is_requested=False, stays_down=False),
+        Exit("worker", 2, 0, is_requested=False, stays_down=True),
+        Exit("mailer", 3, 1, is_requested=False, stays_down=False),
+    ]
+    cluster = SimpleNamespace(
+        now_ns=lambda: 0, take_exits=lambda: exits, last_lines=AsyncMock(return_value="")
+    )
+    run_script = AsyncMock(side_effect=lambda f, script: PASSES if script == "true" else FAILS)
+    commands = SimpleNamespace(checks=["false", "true", "false"], run_script=run_script)
+    verifier = verification.Verifier(cluster, commands, timeout_s=0)
+    record = ScenarioRecord(name="kill:db", number=0, description="")
+
+    assert [each.cause for each in asyncio.run(verifier.run_checks())] == ["1", "3"]
+    assert [each.cause for each in asyncio.run(verifier.check_exits(record))] == [
+        "api.SIGSEGV",
+        "worker.exited",
+    ]
+    assert record.notes == ["`mailer` exited with code 1"]
+
+
+def test_a_broken_event_stream_is_an_error():
+    def list_events():
+        raise ConnectionResetError
+        yield
+
+    async def follow():
+        client = SimpleNamespace(api=SimpleNamespace(events=lambda **options: list_events()))
+        containers = Containers(client, make_project({}), None, None, None, None)
+        await containers.follow_events()
+        await asyncio.wait(containers._tasks)
+        containers.raise_errors()
+
+    with pytest.raises(OSError, match=r"exits would be missed \(ConnectionResetError"):
+        asyncio.run(follow())

@@ -4,7 +4,7 @@
 - `no-reconnect`: the API never replaces its connection to the store.
 - `no-fsync`: the store acknowledges entries that a power loss removes.
 - `segfault`: the API crashes when its connection to the store breaks.
-- `exit`: the API exits in that case, which is not a bug.
+- `exit`: the API exits in that case.
 - `flaky`: one run of the test in five fails, whatever happens.
 """
 

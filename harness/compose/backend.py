@@ -6,14 +6,13 @@ import contextlib
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from ...api.cluster import Backend, Cluster, Scenario
-from ...api.errors import UserError
-from ...api.topology import Topology
-from .. import settings
+from ..api.cluster import Backend, Cluster, Scenario
+from ..api.errors import UserError
+from ..api.topology import Topology
+from . import settings
+from .cluster.capabilities import CAPABILITIES
 
 T = TypeVar("T")
-
-CAPABILITIES = frozenset({"kill", "stop", "pause", "power", "links"})
 
 
 class ComposeBackend(Backend):
@@ -25,8 +24,8 @@ class ComposeBackend(Backend):
 
     def find_leftovers(self) -> list[Any]:
         """Return the images and directories of runs. The `docker` backend finds their other resources."""
-        from ...clusters.docker.engine import connect
-        from .workspace import find_built_images, find_scratch_directories
+        from ..clusters.docker.engine import connect
+        from .cluster.workspace import find_built_images, find_scratch_directories
 
         found = list(find_scratch_directories())
         with contextlib.suppress(UserError):
@@ -44,10 +43,11 @@ class ComposeBackend(Backend):
         seed: int,
         folder: Path | None,
     ) -> T:
-        from ...clusters.docker.engine import connect
-        from ...clusters.real import run_scenario
-        from .cluster import ComposeCluster
-        from .workspace import Workspace
+        from ..clusters.docker.engine import connect
+        from ..clusters.real import run_scenario
+        from .antithesis.capture import CapturedCluster
+        from .cluster.workspace import Workspace
+        from .testing.commands import share_history
 
         if settings.NODES.name not in config:
             raise UserError("the backend 'compose' runs only Compose projects: run `chaos compose`")
@@ -56,7 +56,8 @@ class ComposeBackend(Backend):
             workspace = Workspace(client, config, folder)
             stack.callback(_ignore_errors, workspace.remove)
             workspace.add_override(workspace.create())
-            cluster = ComposeCluster(workspace, topology)
+            share_history(workspace)
+            cluster = CapturedCluster(workspace, topology)
             stack.callback(_ignore_errors, cluster.close)
 
             async def run_and_disconnect(started: Cluster) -> T:

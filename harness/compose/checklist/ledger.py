@@ -11,10 +11,10 @@ from typing import Any
 from ...antithesis.properties import Property, merge_properties, score_rarity
 from ...api.failures import is_accepted
 from .. import settings
+from ..antithesis.results import PropertyRow, RunProperties, RunTimeline, Span, get_signature
 from ..request import Request
-from ..scenarios import Scenario, Target, split_name
-from ..summary import ScenarioRow, Summary
-from .results import PropertyRow, RunProperties, RunTimeline, Span, get_signature, read_properties
+from ..scenarios import Scenario, split_name
+from ..summary import Summary
 
 MAX_SCENARIOS_PER_TIMELINE = 6
 """A timeline has only one last command, so many faults in it would make a failure hard to attribute."""
@@ -29,12 +29,14 @@ class Ledger:
         self._announced: set[str] = set()
         self._runs: dict[Path, RunProperties] = {}
         self._controlled: set[str] = set()
+        self.removed: set[Path] = set()
+        """The runs whose directories have been removed."""
         self.timeline = 0
         """The number of the timeline that the next run uses."""
 
-    def add_run(self, folder: Path) -> None:
-        if found := read_properties(folder):
-            self._runs[folder] = found
+    def add_run(self, folder: Path, properties: RunProperties | None) -> None:
+        if properties:
+            self._runs[folder] = properties
 
     @property
     def timelines(self) -> int:
@@ -54,9 +56,7 @@ class Ledger:
         known = [get_signature(each) for each in self._list_failing_without_faults()]
         given = {
             settings.TIMELINE.name: self.timeline,
-            settings.KNOWN_FAILURES.name: shlex.join(
-                [*dict.fromkeys(known), *self._accept] if self._runs else []
-            ),
+            settings.KNOWN_FAILURES.name: shlex.join(dict.fromkeys(known)),
         }
         return {name: value for name, value in given.items() if value}
 
@@ -65,16 +65,6 @@ class Ledger:
         if not self.timelines:
             return batch
         return batch[: min(MAX_SCENARIOS_PER_TIMELINE, math.ceil(total / self.timelines))]
-
-    def spare_templates(self, rows: Sequence[ScenarioRow]) -> list[ScenarioRow]:
-        """Leave out the faults of containers with templates, unless `--only` names them in full."""
-        spared = [Target(node) for node in self.template_nodes]
-        return [row for row in rows if row.target not in spared or row.name in self._request.only]
-
-    def has_failure(self, folder: Path) -> bool:
-        return folder in self._runs and any(
-            each.failures for each in self._list_properties(self._runs[folder])
-        )
 
     @property
     def has_finding(self) -> bool:
@@ -94,29 +84,11 @@ class Ledger:
         """Note that a run has been repeated without its faults."""
         self._controlled.update(each.name for each in self._list_suspicious(folder))
 
-    def mark_scenarios(self, folder: Path, rows: Sequence[ScenarioRow]) -> list[str]:
-        """Mark the scenarios of a run in which a property failed. Return a sentence for each new failure."""
-        own = [row for row in rows if row.run == str(folder)]
-        sentences = []
-        for found in self._list_suspicious(folder):
-            run = self._runs[folder]
-            # A failure during a scenario that has not struck yet belongs to the one before it.
-            last = run.list_faults_before(found.evidence[0])[-1].scenario
-            is_during = any(found.name in each.failed for each in run.windows)
-            rounds = (split_name(each.scenario) for each in run.windows)
-            names = next((members for members in rounds if last in members), [last])
-            suspects = [row for row in own if row.name in names or not is_during]
-            for row in suspects:
-                if len(suspects) == 1 and row.status != "failed":
-                    row.status = "accepted" if self._is_accepted(found) else "failed"
-                    row.reason = f"{found.name} failed"
-                elif row.status == "passed" and not self._is_accepted(found):
-                    row.status = "not-tested"
-                    row.reason = "a property failed after several scenarios, which --only can tell apart"
-            if found.name not in self._announced:
-                self._announced.add(found.name)
-                sentences.append(self._build_row(found).sentence)
-        return sentences
+    def announce_failures(self, folder: Path) -> list[str]:
+        """Return a sentence for each property that has failed for the first time, after a fault of a run."""
+        found = [each for each in self._list_suspicious(folder) if each.name not in self._announced]
+        self._announced.update(each.name for each in found)
+        return [self._build_row(each).sentence for each in found]
 
     def summarize(self, summary: Summary) -> None:
         summary.properties = self._list_rows()
@@ -124,8 +96,8 @@ class Ledger:
         summary.notes += self._list_remarks()
         request = self._request
         if silence := self._explain_silence():
-            summary.problems.append(silence)
-        elif not (summary.properties or request.command or request.run or request.checks):
+            summary.problems.insert(0, silence)
+        elif not (summary.properties or request.command or request.run or request.checks or request.model):
             summary.problems.append(
                 "nothing checked the project, because it has no tests, checks, templates or assertions"
             )
@@ -180,19 +152,14 @@ class Ledger:
                 for each in self._list_properties(run)
                 for failure in each.evidence[:1]
             ]
-            if (run.commands or failures) and folder.exists():
+            if (run.commands or failures) and folder not in self.removed:
                 timelines.append(
                     RunTimeline(run=str(folder), commands=run.commands, faults=run.faults, failures=failures)
                 )
         return timelines
 
     def _list_remarks(self) -> list[str]:
-        remarks = [remark for run in self._runs.values() for remark in run.observations.remarks]
-        if nodes := ", ".join(f"`{node}`" for node in sorted(self.template_nodes)):
-            remarks.append(
-                f"containers with templates are killed or paused only if --only names the scenario: {nodes}"
-            )
-        return list(dict.fromkeys(remarks))
+        return list(dict.fromkeys(each for run in self._runs.values() for each in run.observations.remarks))
 
     def _explain_silence(self) -> str:
         """Return why the verdict cannot be `valid` if the project has an SDK but no run got a record."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
-from ..api.formatting import shorten_path
-from .project.model import TESTS, Project, Service
-from .project.mounts import list_copied, list_uncopied
-from .request import Subject
-from .scenarios import FAULT_TYPES, Target, name_scenario
-from .summary import ScenarioRow, ServiceRow, Summary
-from .testing.records import ObservedLink
+from ...api.formatting import shorten_path
+from ..project.model import TESTS, Project, Service
+from ..project.mounts import list_copied, list_uncopied
+from ..request import Subject
+from ..scenarios import FAULT_TYPES, Target, name_scenario
+from ..summary import ScenarioRow, ServiceRow, Summary
+from ..testing.records import ObservedLink
 
+TOLERANT_NOTE = "--tolerant adds nothing without tests: the commands of a template must always succeed"
 _ROLE_DETAILS = {
     "one-shot": "another service waits for it to complete",
     "tests": "--run",
@@ -22,6 +23,7 @@ _ROLE_DETAILS = {
 def outline_project(subject: Subject) -> Summary:
     """Return a summary with everything that is known without a run."""
     project = subject.project
+    request = subject.request
     services = []
     for service in project.services.values():
         role = project.get_role(service, subject.request.exempt)
@@ -33,7 +35,10 @@ def outline_project(subject: Subject) -> Summary:
         seed=subject.request.seed,
         variables=subject.variables,
         services=services,
-        notes=list(_list_notes(project)),
+        notes=[
+            *_list_notes(project),
+            *([TOLERANT_NOTE] if request.tolerant and not request.has_tests else []),
+        ],
     )
 
 
@@ -77,7 +82,7 @@ def guess_links(subject: Subject) -> list[ObservedLink]:
             for node in project.services[name].nodes
         ]
         links += [(client, server) for client in clients for server in servers]
-        if service.definition.get("ports") and not project.test_service:
+        if service.definition.get("ports") and subject.request.command and not project.test_service:
             links += [(TESTS, node) for node in service.nodes]
     return [
         ObservedLink(client, server, ("/tcp",))
@@ -87,7 +92,7 @@ def guess_links(subject: Subject) -> list[ObservedLink]:
 
 
 def plan_rows(
-    subject: Subject, links: Sequence[ObservedLink], obstacles: dict[str, str]
+    subject: Subject, links: Sequence[ObservedLink], obstacles: Mapping[str, str]
 ) -> list[ScenarioRow]:
     """Return the selected scenarios. `obstacles` says why some types of fault are unavailable."""
     rows = []

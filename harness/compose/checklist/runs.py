@@ -1,0 +1,87 @@
+"""The orders that a checklist gives, and what it learns from each run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from ...api.failures import SIGNATURE
+from ...api.results import Verdict
+from ...api.scenarios import SCENARIOS_KEY, ScenarioResult
+from ...run.execution.execute import Outcome
+from .. import settings
+from ..antithesis.results import RunProperties, read_properties
+from ..scenarios import Scenario
+from ..testing import records
+from ..testing.records import Baseline, ScenarioRecord
+
+
+class Purpose(StrEnum):
+    OBSERVE = "observe"
+    TEST = "test"
+    REPEAT = "repeat"
+    CONTROL = "control"
+    PROPERTY_CONTROL = "property-control"
+    FLAKINESS = "flakiness"
+
+
+class Order(msgspec.Struct, frozen=True, eq=False):
+    """An order to try some scenarios on a fresh project. `changes` are settings."""
+
+    purpose: Purpose
+    text: str
+    """What the run is for, in the progress line."""
+    scenarios: Sequence[Scenario] = ()
+    changes: Mapping[str, Any] = {}
+
+
+class Run(msgspec.Struct, kw_only=True):
+    """A finished run. `results` decide the status of each scenario, and `records` add the details."""
+
+    folder: Path
+    verdict: Verdict
+    problems: list[str] = []
+    """What prevents the verdict `valid`, apart from the run's failures."""
+    baseline: Baseline | None = None
+    records: list[ScenarioRecord] = []
+    results: dict[str, ScenarioResult] = {}
+    accepted: dict[str, str] = {}
+    """The signature of an accepted failure in each of some scenarios."""
+    properties: RunProperties | None = None
+    cleanup: Sequence[str] = ()
+    is_interrupted: bool = False
+    seconds: float = 0.0
+
+    @property
+    def failure(self) -> ScenarioRecord | None:
+        """The scenario whose findings ended the run."""
+        return self.records[-1] if self.records and self.records[-1].finding else None
+
+
+def read_run(outcome: Outcome) -> Run:
+    assert outcome.history is not None and outcome.folder is not None
+    result = outcome.result
+    problems = [problem.reason for problem in result.problems]
+    problems += [each.reason for each in result.results if each.verdict is Verdict.UNKNOWN and each.reason]
+    if result.verdict is Verdict.UNKNOWN and not problems:
+        problems.append(result.reason or f"the checker {settings.NAME} was inconclusive")
+    allowed = (anomaly for each in result.results for anomaly in each.anomalies if anomaly.allowed)
+    return Run(
+        folder=outcome.folder,
+        verdict=result.verdict,
+        problems=problems,
+        baseline=next(iter(records.read_records(outcome.history, records.BASELINE, Baseline)), None),
+        records=records.read_records(outcome.history, records.SCENARIO, ScenarioRecord),
+        results={each.name: each for each in (result.tested and result.tested.checklist) or ()},
+        accepted={
+            name: each.data[SIGNATURE] for each in allowed for name in each.data.get(SCENARIOS_KEY, ())
+        },
+        properties=read_properties(outcome.folder),
+        cleanup=outcome.cleanup,
+        is_interrupted=result.interrupted,
+        seconds=result.wall_seconds,
+    )

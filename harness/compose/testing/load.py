@@ -1,0 +1,184 @@
+"""What makes a project work while it gets faults: the interface, and the user's tests."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ...api.failures import FAILED_TEST
+from .. import settings
+from ..cluster.cluster import ComposeCluster
+from ..cluster.processes import CommandResult
+from .baseline import establish_baseline
+from .commands import Commands
+from .operations import Operations
+from .records import Baseline, Finding
+from .rounds import POLL_S, UNOBSERVED, Round
+from .verification import Verifier
+
+SLOWDOWN = 3
+"""After the baseline, the tests are stopped at this multiple of their duration plus the recovery timeout."""
+PAUSE_AFTER_FAILURE_S = 0.25
+
+
+class Context(NamedTuple):
+    """The parts of a run that a load works with."""
+
+    config: Mapping[str, Any]
+    cluster: ComposeCluster
+    commands: Commands
+    verifier: Verifier
+    operations: Operations
+    has_faults: bool
+    deadline_ns: int
+    """The end of the budget."""
+
+
+class Load:
+    """Base class for a load. The pacer calls `start`, `exercise` for each round, and `finish`."""
+
+    checks_each_round = True
+    """False if the user's checks may run only after `finish`."""
+    end_reason = "the load had ended"
+    """Why a scenario was not tested if the load ended first."""
+
+    @property
+    def is_over(self) -> bool:
+        """True if the remaining scenarios need a fresh project."""
+        return False
+
+    async def start(self) -> Baseline:
+        """Verify that the project works without faults, and observe it. Raises `UserError`."""
+        raise NotImplementedError
+
+    async def exercise(self, current: Round, *, is_last: bool) -> list[Finding]:
+        """Let a round strike, wait for the project to recover, and return what has failed meanwhile."""
+        raise NotImplementedError
+
+    async def finish(self) -> None:
+        """End the load after the last round has passed."""
+        return
+
+    async def close(self) -> None:
+        """End whatever is still running."""
+        return
+
+
+class TestLoad(Load):
+    """Runs the tests again and again during each round."""
+
+    __test__ = False
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._cluster = context.cluster
+        self._commands = context.commands
+        self._verifier = context.verifier
+        self._results: list[CommandResult] = []
+        self._ended_ns = 0
+        """When the latest run of the tests ended."""
+
+    async def start(self) -> Baseline:
+        commands = self._commands
+        self._verifier.activity = "the tests"
+        baseline = await establish_baseline(
+            self._cluster,
+            commands,
+            self._verifier,
+            repeats=self._context.config[settings.REPEATS.name],
+            deadline_ns=self._context.deadline_ns,
+        )
+        limit_s = SLOWDOWN * baseline.test_seconds + self._verifier.timeout_s
+        commands.test_timeout_s = min(commands.timeout_s, limit_s)
+        return baseline
+
+    async def exercise(self, current: Round, *, is_last: bool) -> list[Finding]:
+        verifier = self._verifier
+        verifier.failed_tests = 0
+        self._results = []
+        findings: list[Finding] = []
+        known = self._context.config[settings.SUSPECT.name]
+        suspects = [*filter(None, [known]), *current.list_suspects()]
+        striking = asyncio.ensure_future(current.strike())
+        tests = asyncio.ensure_future(self._repeat(current, striking, findings))
+        try:
+            await asyncio.wait([striking, tests], return_when=asyncio.FIRST_COMPLETED)
+            if tests.done():
+                tests.result()
+            await striking
+            illness = await verifier.wait_for_health(suspects, tests)
+            verifier.activity = "the tests to end"
+            await tests
+        finally:
+            striking.cancel()
+            tests.cancel()
+
+        # Tests that went on to use the targets after the last fault, and passed, have shown the recovery.
+        is_shown = self._results[-1].passed and all(
+            part.resumed_ns < self._ended_ns for part in current.parts
+        )
+        if not illness and (findings or not is_shown or is_last):
+            # The tests may reset the data, so the checks must see it first.
+            findings = findings or await verifier.run_checks()
+            illness = await verifier.repeat_tests(suspects)
+        self._complete_record(current, is_shown=is_shown)
+        # A check that failed in a project that had not recovered says nothing about its data.
+        return [illness] if illness else [*findings, *self._check_tolerance()]
+
+    async def _repeat(self, current: Round, striking: asyncio.Future[None], findings: list[Finding]) -> None:
+        """Run the tests until the faults have ended. Add to `findings` what the checks between runs find."""
+        checked = 0
+        while True:
+            self._verifier.activity = "the faults to meet traffic"
+            self._results.append(await self._commands.run_tests())
+            self._ended_ns = self._cluster.now_ns()
+            if not self._results[-1].passed and not striking.done():
+                await asyncio.sleep(PAUSE_AFTER_FAILURE_S)
+            # The next run may reset the data that the faults have touched. A long fault needs load, though.
+            is_touched = current.touches > checked or current.is_striking
+            if self._commands.checks and is_touched and not current.has_long_fault and not striking.done():
+                async with current.pause():
+                    if not current.is_finished:
+                        findings += await self._check_between_runs(current)
+                    checked = current.touches
+            # A new test container could take the address of the container that is down.
+            while self._commands.starts_containers and current.has_stopped_node:  # noqa: ASYNC110
+                await asyncio.sleep(POLL_S)
+            if current.is_finished:
+                return
+
+    async def _check_between_runs(self, current: Round) -> list[Finding]:
+        self._verifier.activity = "the services to become healthy"
+        if await self._cluster.wait_until_healthy(self._verifier.timeout_s):
+            self._verifier.has_waited = True
+            current.stop("a service did not become healthy")
+            return []
+        if findings := await self._verifier.run_checks():
+            current.stop("a check failed")
+        return findings
+
+    def _complete_record(self, current: Round, *, is_shown: bool) -> None:
+        record = current.record
+        record.test_runs = len(self._results)
+        record.failed_during = sum(not result.passed for result in self._results)
+        record.failed_after = self._verifier.failed_tests
+        if record.failed_during and record.shortfall == UNOBSERVED:
+            record.shortfall = ""
+            record.effective = min(record.failed_during, len(record.faults))
+        for part in current.parts:
+            ends_ns = [self._verifier.recovered_ns, part.resumed_ns if is_shown else 0]
+            part.record_recovery(max(ends_ns))
+
+    def _check_tolerance(self) -> list[Finding]:
+        failed = [result for result in self._results if not result.passed]
+        if not failed or not self._context.config[settings.TOLERANT.name]:
+            return []
+        finding = Finding(
+            anomaly=FAILED_TEST,
+            cause="tests",
+            symptom="the tests failed",
+            detail=f"--tolerant requires them to pass during faults ({failed[0].describe()})",
+            output=failed[0].output,
+        )
+        return [finding]
