@@ -49,6 +49,7 @@ SUMMARY_FILE = "summary.json"
     sections={
         "Project": "-f --profile --env-file --project-directory --scale --build --allow-volume",
         "Tests": "--run --workload --check --setup --model --tolerant",
+        "Clusters": "--peers --leader",
         "Scenarios": "--exempt --only --skip --budget --isolate --fail-fast --seed --dry-run",
         "Timeouts": "--start-timeout --test-timeout --recovery-timeout --set",
         "Expected results": "--accept --strict",
@@ -112,6 +113,19 @@ SUMMARY_FILE = "summary.json"
     help="Check the operations that the tests append to $CHAOS_HISTORY, as `chaos check --model` does.",
 )
 @click.option("--tolerant", is_flag=True, help="Require the tests to pass during faults too.")
+@click.option(
+    "--peers",
+    multiple=True,
+    metavar="A,B,C",
+    help="Services that form a cluster, which partitions then divide. Can be repeated, or be `none`.  "
+    "[default: the services that talk to each other on the same port]",
+)
+@click.option(
+    "--leader",
+    default="",
+    metavar="COMMAND",
+    help="Shell command that prints the name of the peer that leads. It runs before each fault.",
+)
 @click.option(
     "--exempt", multiple=True, metavar="SERVICE", help="Inject no fault into this service or into its links."
 )

@@ -37,7 +37,7 @@ class ComposeFrontEnd(FrontEnd):
             found.append(f"the privileged helper image {image}")
         if tests := settings.get(own.TEST.name):
             found.append(f"the tests `{tests}`")
-        for name in (own.SETUP.name, own.CHECKS.name):
+        for name in (own.SETUP.name, own.CHECKS.name, own.LEADER.name):
             found += [
                 f"the command {shlex.quote(each)}" for each in own.split_scripts(settings.get(name, ""))
             ]

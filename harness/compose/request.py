@@ -40,6 +40,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     checks: tuple[str, ...] = ()
     model: str = ""
     tolerant: bool = False
+    peers: tuple[str, ...] = ()
+    leader: str = ""
     exempt: tuple[str, ...] = ()
     only: tuple[str, ...] = ()
     skip: tuple[str, ...] = ()
@@ -142,6 +144,28 @@ class Subject:
                 if not any(is_selected(name, [part]) for name in known):
                     raise make_unknown_name_error(f"fault or service for {option}", part, known)
 
+    def _resolve_peers(self) -> str:
+        """Return the groups of `--peers` as a setting. A service's name stands for all its replicas."""
+        if settings.NO_PEERS in self.request.peers and len(self.request.peers) > 1:
+            raise UserError(f"--peers {settings.NO_PEERS} contradicts the other --peers: pass only one")
+        if self.request.peers == (settings.NO_PEERS,):
+            return settings.NO_PEERS
+        known = {node: [node] for node in self.nodes}
+        for service in self.project.started:
+            if nodes := [node for node in service.nodes if node in self.nodes]:
+                known[service.name] = nodes
+        groups: list[list[str]] = []
+        for text in self.request.peers:
+            names = [name.strip() for name in text.split(",")]
+            for name in names:
+                if name not in known:
+                    raise make_unknown_name_error("long-running service for --peers", name, known)
+            group = list(dict.fromkeys(node for name in names for node in known[name]))
+            if len(group) < 2 or any(node in other for other in groups for node in group):
+                raise UserError(f"--peers {text}: name at least two nodes, and each in only one group")
+            groups.append(group)
+        return " ".join(",".join(group) for group in groups)
+
     def _build_settings(self) -> dict[str, Any]:
         request = self.request
         invocation = self.project.invocation
@@ -159,6 +183,8 @@ class Subject:
             settings.WORKLOADS.name: shlex.join(
                 node for name in request.workloads for node in self.project.services[name].nodes
             ),
+            settings.PEERS.name: self._resolve_peers(),
+            settings.LEADER.name: settings.join_scripts(filter(None, [request.leader])),
             settings.MODEL.name: request.model,
             settings.TOLERANT.name: request.tolerant,
         }

@@ -35,7 +35,14 @@ HELPER_IMAGE = _project(
 SDK_LIBRARY = _project(
     "compose.sdk.library", True, "Mount chaos's own /usr/lib/libvoidstar.so, for the Antithesis SDKs"
 )
+PEERS = _project(
+    "compose.peers", "", "Groups of peers as A,B,C separated by spaces, or none (default: inferred)"
+)
+LEADER = _project("compose.leader.command", "", "The command that prints the leader's name, as sh -c COMMAND")
+NO_PEERS = "none"
 PROJECT_SETTINGS = (
+    PEERS,
+    LEADER,
     DIRECTORY,
     ARGUMENTS,
     SCALE,
@@ -105,6 +112,10 @@ def split_scripts(setting: str) -> list[str]:
 
 def has_tests(config: Mapping[str, Any]) -> bool:
     return bool(config[TEST.name] or config[TEST_SERVICE.name])
+
+
+def read_peers(config: Mapping[str, Any]) -> list[list[str]]:
+    return [group.split(",") for group in config[PEERS.name].split() if group != NO_PEERS]
 
 
 def read_words(config: Mapping[str, Any], name: str) -> list[str]:

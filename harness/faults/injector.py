@@ -349,6 +349,7 @@ class Injector:
         what = active.start_event_value
         self._append_fault_event_to_history("invoke", kind.name, what)
         try:
+            await self._observe_leaders(fault)
             active.targets = kind.select_targets(active)
             active.links = kind.select_links(active)
         except Exception as error:
@@ -369,6 +370,13 @@ class Injector:
             self._changes[position] = asyncio.ensure_future(self._run_change(active, what))
         else:
             await self._apply_fault_and_record_result(active, what)
+
+    async def _observe_leaders(self, fault: Fault) -> None:
+        observe = getattr(self.site.cluster, "observe_leaders", None)  # not every backend has it
+        if observe and any(
+            role in each for each in _list_selectors(fault) for role in ("leader", "followers")
+        ):
+            await observe()
 
     async def _run_change(self, active: ActiveFault, what: dict[str, Any]) -> None:
         """Run a membership or leadership change in the background, because other faults may block it until

@@ -6,6 +6,8 @@ traffic events to standard output, one JSON object on a line. Only the standard 
 
 A link is the set of IPv4 connections that one client has opened to one server. All rules are in the
 server's namespace, where traffic through published ports arrives too.
+
+A cut drops all IPv4 packets from one container to another, whichever of them has opened the connection.
 """
 
 from __future__ import annotations
@@ -77,6 +79,15 @@ class Fault:
     hits: int = 0
 
 
+@dataclass(eq=False)
+class Cut:
+    source: str
+    target: str
+    rejects: bool
+    """True if connections are reset, instead of left to time out."""
+    hits: int = 0
+
+
 @dataclass
 class Node:
     """The network namespace of a running container."""
@@ -91,6 +102,8 @@ class Node:
     """The ports on which the container has listened, in this or an earlier life."""
     ports_read_s: float = 0.0
     has_rules: bool = False
+    cut_rules: list[tuple[Cut | None, str]] | None = None
+    """The rules in the chain of the cuts, once that exists."""
     reported_s: dict[tuple[str, Port, bool], float] = field(default_factory=dict)
 
 
@@ -176,6 +189,32 @@ def build_rules(faults: list[Fault], ports: set[Port], owners: dict[str, str]) -
     return chains + rules
 
 
+def build_cut_rules(
+    node: str, cuts: list[Cut], owners: dict[str, str], running: set[str]
+) -> list[tuple[Cut | None, str]]:
+    """Return the rules in one container, each with the cut that it counts for.
+
+    The target drops the packets, because a sender gets an error from its own firewall. The source does so
+    only while the target is down, since a new container runs for a moment before it has any rules.
+    """
+    own = [address for address, owner in owners.items() if owner == node]
+    inside: list[tuple[Cut | None, str]] = []
+    outside: list[tuple[Cut | None, str]] = []
+    for cut in cuts:
+        is_incoming = cut.target == node
+        if not is_incoming and (cut.source != node or cut.target in running):
+            continue
+        other, mine, theirs = (cut.source, "-d", "-s") if is_incoming else (cut.target, "-s", "-d")
+        matches = [f"{theirs} {address}" for address, owner in owners.items() if owner == other]
+        resets = ["-p tcp --tcp-flags RST RST -j RETURN", "-p tcp -j REJECT --reject-with tcp-reset"]
+        for match in [f"{mine} {address}" for address in own] if other == OUTSIDE else matches:
+            rules = outside if other == OUTSIDE else inside
+            rules += [(cut, f"{match} {action}") for action in [*resets * cut.rejects, "-j DROP"]]
+    others = [f"{end} {address}" for address in owners if address not in own for end in ("-s", "-d")]
+    spared = [(None, f"{match} -j RETURN") for match in ["-i lo", "-o lo", *others] if outside]
+    return [*inside, *spared, *outside]
+
+
 class Agent:
     """The containers and the active faults of one project. Its public methods are the requests."""
 
@@ -184,6 +223,9 @@ class Agent:
         self._owners: dict[str, str] = {}
         self._known_ports: dict[str, set[Port]] = {}
         self._faults: dict[int, Fault] = {}
+        self._cuts: dict[str, Cut] = {}
+        self._last_owners: dict[str, str] = {}
+        """The container that had each address last, even if it is down."""
 
     def ping(self) -> None:
         """Verify that the firewall can be used, in the helper's own namespace."""
@@ -210,16 +252,47 @@ class Agent:
             ports=self._known_ports.setdefault(node, set()),
         )
         self._owners |= dict.fromkeys(addresses, node)
+        others = {address: owner for address, owner in self._last_owners.items() if owner != node}
+        self._last_owners = others | dict.fromkeys(addresses, node)
+        self._apply_cuts(first=node)
         for server in {fault.server for fault in self._faults.values()}:
             self._apply(server)
 
     def unwatch(self, node: str) -> None:
         gone = self._nodes.pop(node, None)
         if gone is not None:
+            self._collect_drops(gone)
             gone.packets.close()
             gone.sender.close()
             os.close(gone.namespace)
             self._owners = {address: owner for address, owner in self._owners.items() if owner != node}
+            self._apply_cuts()
+
+    def list_served_ports(self, node: str) -> list[str]:
+        """Return the ports on which a container has listened, such as `53/udp`."""
+        if node in self._nodes:
+            self._read_ports(self._nodes[node])
+        return [f"{port.number}/{port.protocol}" for port in sorted(self._known_ports.get(node, ()))]
+
+    def cut(self, key: str, source: str, target: str, rejects: bool) -> None:
+        """Drop the packets from one container to another, or change how that is done."""
+        self._cuts.setdefault(key, Cut(source, target, rejects)).rejects = rejects
+        self._apply_cuts()
+
+    def count_dropped(self, key: str) -> int:
+        cut = self._cuts.get(key)
+        if cut is None:
+            return 0
+        for node in self._nodes.values():
+            if node.name in (cut.source, cut.target):
+                self._collect_drops(node)
+        return cut.hits
+
+    def heal(self, key: str) -> int:
+        """End a cut, and return how many packets it has dropped."""
+        cut = self._cuts.pop(key, None)
+        self._apply_cuts()
+        return cut.hits if cut else 0
 
     def list_ports(self, node: str) -> list[int]:
         """Return the TCP ports on which a container listens now, other than on its loopback interface."""
@@ -306,6 +379,8 @@ class Agent:
                 self._handle(json.loads(line))
         for key in list(self._faults):
             self.end(key)
+        self._cuts.clear()
+        self._apply_cuts()
 
     def _handle(self, request: dict[str, Any]) -> None:
         try:
@@ -326,6 +401,30 @@ class Agent:
         with _inside(node.namespace):
             _run(["iptables-restore", "--noflush"], ["*filter", *lines, "COMMIT"])
         node.has_rules = True
+
+    def _apply_cuts(self, first: str = "") -> None:
+        cuts = list(self._cuts.values())
+        for node in sorted(self._nodes.values(), key=lambda node: node.name != first):
+            rules = build_cut_rules(node.name, cuts, self._last_owners, set(self._nodes))
+            if rules == (node.cut_rules or []):
+                continue
+            self._collect_drops(node)
+            lines = [":CHAOS-CUTS - [0:0]", *(f"-A CHAOS-CUTS {rule}" for _, rule in rules)]
+            if node.cut_rules is None:
+                lines += ["-I INPUT -j CHAOS-CUTS", "-I OUTPUT -j CHAOS-CUTS"]
+            with _inside(node.namespace):
+                _run(["iptables-restore", "--noflush"], ["*filter", *lines, "COMMIT"])
+            node.cut_rules = rules
+
+    def _collect_drops(self, node: Node) -> None:
+        """Move the firewall's counters to the cuts, because they are lost with the rules."""
+        if not node.cut_rules:
+            return
+        with _inside(node.namespace):
+            listed = _run(["iptables", "-nvx", "-L", "CHAOS-CUTS", "-Z"], []).splitlines()[2:]
+        for (cut, rule), line in zip(node.cut_rules, listed, strict=False):
+            if cut is not None and not rule.endswith("RETURN"):
+                cut.hits += int(line.split()[0])
 
     def _count_dropped_responses(self, fault: Fault) -> int:
         """Read the firewall's counters, because a packet that is dropped on its way out cannot be seen."""

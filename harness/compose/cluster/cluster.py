@@ -10,9 +10,12 @@ from typing import Any
 from docker.errors import APIError
 
 from ...api.active_fault import combine_fault_effect_evidence
-from ...api.cluster import Evidence, LinkQuality
+from ...api.cluster import CutMode, Evidence, LinkQuality
+from ...api.errors import UserError
 from ...api.topology import Topology
+from .. import settings
 from ..project.model import TESTS
+from . import leader
 from .capabilities import CAPABILITIES
 from .containers import KILLED
 from .instance import POLL_S, Instance
@@ -31,6 +34,8 @@ class ComposeCluster(Instance):
     def __init__(self, workspace: Workspace, topology: Topology) -> None:
         super().__init__(workspace, topology)
         self._delays: dict[int, tuple[Link, LinkQuality]] = {}
+        self.peers: list[list[str]] = []
+        """The groups of peers, once the run without faults has shown them."""
 
     async def start(self) -> None:
         await start_project(self)
@@ -120,6 +125,60 @@ class ComposeCluster(Instance):
             await asyncio.sleep(POLL_S)
             await self.containers.refresh(container.id)
         return Evidence(False, f"{node} is {container.status}")
+
+    async def cut(self, source: str, target: str, *, how: CutMode) -> Evidence:
+        """Drop all IPv4 packets from one node to another. TCP sends them again, so `hold` is the same."""
+        ends = [TESTS if end in self.topology.clients else end for end in (source, target)]
+        for end in ends:
+            if end != TESTS and not self.containers.by_node[end].last_addresses:
+                return Evidence(False, f"{end} has no network of its own")
+        await self.network.cut(f"{source} {target}", ends[0], ends[1], rejects=how == "reject")
+        return Evidence(None, "the partition takes effect when it drops a packet")
+
+    async def count_dropped(self, links: Iterable[tuple[str, str]]) -> int:
+        """Return how many packets the cuts of some pairs of a source and a target have dropped so far."""
+        return sum([await self.network.count_dropped(f"{source} {target}") for source, target in links])
+
+    async def heal(self, source: str, target: str) -> Evidence:
+        dropped = await self.network.heal(f"{source} {target}")
+        detail = f"{dropped} packets from {source} to {target} were dropped" if dropped else ""
+        return Evidence(True, detail, felt=dropped > 0)
+
+    async def observe_leaders(self) -> None:
+        await self._ask_for_leader()
+
+    async def require_leader(self, timeout_s: float) -> None:
+        """Raise `UserError` if there is a command for the leader, and it does not name one in time."""
+        deadline_ns = self.now_ns() + timeout_s * 1e9
+        while problem := await self._ask_for_leader():
+            if self.now_ns() > deadline_ns:
+                raise UserError(
+                    f"--leader {problem}: its last line must name one of {', '.join(self.members)}"
+                )
+            await asyncio.sleep(1)
+
+    async def _ask_for_leader(self) -> str:
+        """Run the user's command, and emit its answer. Return what went wrong, or an empty string."""
+        scripts = settings.split_scripts(self.workspace.config[settings.LEADER.name])
+        if not scripts:
+            return ""
+        result = await self.processes.run(["sh", "-c", scripts[0]], leader.TIMEOUT_S)
+        aliases = {}
+        for node in self.members:
+            container = self.containers.by_node[node]
+            names = [container.details["Name"].lstrip("/"), container.details["Config"]["Hostname"]]
+            aliases |= dict.fromkeys([*names, *container.last_addresses], node)
+        aliases |= {node: node for node in self.members}
+        node = leader.parse_leader(result.output, aliases) if result.passed else ""
+        group = next((each for each in self.peers if node in each), None)
+        self.emit(node, leader.EVENT, peers=group or [each for peers in self.peers for each in peers])
+        printed = " ".join(result.output.split())[-200:]
+        return "" if node else f"names no node without any fault ({result.describe()}, output {printed!r})"
+
+    async def list_image_layers(self, node: str) -> tuple[str, ...]:
+        image = self.containers.by_node[node].details["Image"]
+        details = await asyncio.to_thread(self.containers.api.inspect_image, image)
+        return tuple(details["RootFS"].get("Layers") or [image])
 
     async def break_link(self, key: int, client: str, server: str, effect: str, strength: float) -> None:
         """Implement `BreaksLinks`."""

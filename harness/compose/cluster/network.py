@@ -104,6 +104,21 @@ class Network:
     async def list_ports(self, node: str) -> list[int]:
         return list(await self._call("list_ports", node=node))
 
+    async def list_served_ports(self, node: str) -> list[str]:
+        return list(await self._call("list_served_ports", node=node))
+
+    async def cut(self, key: str, source: str, target: str, *, rejects: bool) -> None:
+        """Drop all packets from one node to another. `TESTS` stands for everything outside the project."""
+        source, target = ("" if end == TESTS else end for end in (source, target))
+        await self._call("cut", key=key, source=source, target=target, rejects=rejects)
+
+    async def count_dropped(self, key: str) -> int:
+        return int(await self._call("count_dropped", key=key))
+
+    async def heal(self, key: str) -> int:
+        """End a cut, and return how many packets it has dropped."""
+        return int(await self._call("heal", key=key))
+
     async def begin_fault(self, key: int, link: Link, effect: str, share: float) -> None:
         client = "" if link.client == TESTS else link.client
         await self._call("begin", key=key, server=link.server, client=client, effect=effect, share=share)

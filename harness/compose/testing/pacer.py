@@ -23,6 +23,7 @@ from .commands import Commands
 from .load import Context, Load
 from .logs import excerpt_log
 from .operations import Operations
+from .peers import observe_peers
 from .records import Baseline, Finding, ScenarioRecord
 from .rounds import Faults, Round
 from .striker import ScheduledFault
@@ -87,6 +88,10 @@ class ComposePacer(RunPacer):
             load = await self._choose_load(self._context)
             try:
                 baseline = await load.start()
+                baseline.peers = self._cluster.peers = await observe_peers(
+                    self._cluster, self._context.config
+                )
+                await self._cluster.require_leader(self._verifier.timeout_s)
                 await self._context.operations.record(records.BASELINE, baseline)
                 await self._run_scenarios(load, baseline)
             finally:

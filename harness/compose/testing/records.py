@@ -54,6 +54,8 @@ class Baseline(msgspec.Struct, kw_only=True):
     test_seconds: float = 0.0
     """The duration of the tests."""
     links: list[ObservedLink] = []
+    peers: list[list[str]] = []
+    """The groups of nodes that talk to each other on the same port, or that the user has named."""
     one_shot: list[str] = []
     """The nodes that have exited with 0."""
     unobserved: list[str] = []

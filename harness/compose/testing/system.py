@@ -10,6 +10,7 @@ from ...api.errors import UserError
 from ...api.system import System
 from ...api.topology import NodeInfo, Topology
 from .. import settings
+from ..cluster.leader import LeaderView
 
 ROLE = "service"
 
@@ -26,6 +27,12 @@ class ComposeSystem(System):
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         names = settings.read_words(config, settings.NODES.name)
         return tuple(NodeInfo(name, ROLE, number, port=0) for number, name in enumerate(names, start=1))
+
+    def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
+        return dict.fromkeys(("leader", "followers"), ("peers",)) if config[settings.LEADER.name] else {}
+
+    def view(self, topology: Topology) -> LeaderView:
+        return LeaderView()
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         if not topology.nodes:
