@@ -240,10 +240,10 @@ class Tap:
             if line.startswith(b"{") and line.endswith(b"\n"):
                 self._receive(json.loads(line))
                 self._reported.set()
-        errors = (await process.stderr.read()).decode(errors="replace").strip().splitlines()
+        errors = " ".join((await process.stderr.read()).decode(errors="replace").split())
         code = await process.wait()
         if not self._is_stopping:
-            cause = errors[-1][-200:] if errors else f"exit code {code}"
+            cause = errors[-300:] or f"exit code {code}"
             self.obstacle = self.obstacle or f"the helper that observes requests has exited ({cause})"
         for response in self._responses.values():
             if not response.done():
