@@ -137,6 +137,8 @@ class FaultKind:
     """True if this kind only sets up a trigger, and the actual effect is recorded as a fault of another
     kind.
     """
+    may_miss: bool = False
+    """True if a fault of this kind has had no effect at all when its end has `felt=False`."""
     claim: str = ""
     """The name shared by fault kinds whose effects on one node or link are combined. Defaults to this
     kind's name.

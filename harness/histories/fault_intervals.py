@@ -68,6 +68,7 @@ def find_fault_intervals(history: History) -> list[Outage]:
     kinds = fault_kinds() if injected else {}
     found: list[Outage] = []
     active: dict[tuple[object, str], int] = {}
+    missed: set[int] = set()
     for op in injected:
         if op.type == "invoke":
             continue
@@ -81,7 +82,9 @@ def find_fault_intervals(history: History) -> list[Outage]:
         for key in [k for k in active if k[0] == fault and kinds[k[1]].undo == op.f]:
             place = active.pop(key)
             found[place] = msgspec.structs.replace(found[place], end=op.time, undone=op.index)
-    return found
+            if kinds[key[1]].may_miss and op.value.get("felt") is False:
+                missed.add(place)
+    return [outage for place, outage in enumerate(found) if place not in missed]
 
 
 def get_last_fault_end_time(history: History) -> int | None:

@@ -66,6 +66,7 @@ class AtRequest(FaultKind):
         Parameter("hold_ms", 1_500.0, "How long the action `hold` holds the response.", minimum=1),
         Parameter("skip", 0, "How many such requests pass first.", minimum=0),
     )
+    may_miss = True
     state = "failing a request"
     befell = "{who} had a request that was made to fail"
     ends = "the fault at a request to {who} ends"

@@ -13,6 +13,8 @@ from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.fault_kind import fault_kinds
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.compose.cluster import tap as tap_module
 from chaos_harness.harness.compose.requests import interceptor as interceptor_module
 from chaos_harness.harness.compose.requests import journal as journal_module
@@ -36,6 +38,8 @@ from chaos_harness.harness.compose.requests.packets import (
 )
 from chaos_harness.harness.compose.requests.points import Point
 from chaos_harness.harness.compose.requests.shapes import Exchange, Shape, Undecodable
+from chaos_harness.harness.histories.fault_intervals import describe_fault_start, find_fault_intervals
+from chaos_harness.harness.run.checking.fault_windows import effective_spans
 
 MS = 1_000_000
 GATEWAY, SERVER, CLIENT, NEWCOMER = (bytes([10, 0, 0, number]) for number in (1, 2, 3, 4))
@@ -226,6 +230,24 @@ def test_the_name_of_a_point_is_stable_and_depends_on_all_that_identifies_it():
 def test_an_impossible_fault_is_rejected(params, message):
     with pytest.raises(UserError, match=message):
         fault_kinds()["at-request"].check(Point("api", "db", shape("get"), "data").to_params() | params)
+
+
+@pytest.mark.parametrize("felt", [True, False])
+def test_a_fault_counts_and_is_described_only_if_it_struck(felt):
+    params = Point("api", "db", shape("GET /{id}"), "data").to_params()
+    value = {"fault": 0, "targets": ["db"], "params": params}
+    events = [
+        ("invoke", "at-request", value),
+        ("ok", "at-request", value | {"verified": None}),
+        ("invoke", "heal-at-request", value),
+        ("ok", "heal-at-request", value | {"verified": True, "felt": felt}),
+    ]
+    history = History(
+        [Op(index=n, time=n, process=NEMESIS, type=t, f=f, value=v) for n, (t, f, v) in enumerate(events)]
+    )
+    assert len(effective_spans(history)) == felt
+    described = ["a fault is armed by which the request `GET /{id}` from api to db is lost"]
+    assert list(map(describe_fault_start, find_fault_intervals(history))) == described[:felt]
 
 
 def test_a_retransmission_is_counted_once_and_a_closed_connection_leaves_its_request_unanswered(bench):
