@@ -17,6 +17,7 @@ from ..api.credentials import require_login
 from ..api.errors import UserError, make_unknown_name_error
 from ..campaign.exit_codes import BAD_INPUT, VALID
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
+from ..compose import settings as compose_settings
 from ..disk.layer import list_requirements as list_layer_requirements
 from ..run.stored.store import DEFAULT_ROOT
 from . import options
@@ -69,8 +70,10 @@ def command(
     """
     if driver and system is None:
         system = "broker"
+    helper_image = options.parse_key_value_settings(settings).get(compose_settings.HELPER_IMAGE.name, "")
     if system is None:
-        warn_about_ineffective_flags("--nodes --set", "without --system")
+        is_used = helper_image and len(settings) == 1
+        warn_about_ineffective_flags("--nodes" if is_used else "--nodes --set", "without --system")
     if system is not None:
         warn_about_ineffective_flags("--clean --build-base", "with --system: run it separately")
     elif clean or build_base:
@@ -88,7 +91,7 @@ def command(
         if backend not in names:
             raise make_unknown_name_error("backend", backend, names)
         names = (backend,)
-    found = {name: _check_backend_requirements(name) for name in names}
+    found = {name: _check_backend_requirements(name, str(helper_image)) for name in names}
     usable = [name for name, rows in found.items() if all(met for _, met, _ in rows)]
     if as_json:
         click.echo(
@@ -177,9 +180,10 @@ def _print_c_library_status() -> None:
             click.echo(textwrap.indent(problem, " " * 11))
 
 
-def _check_backend_requirements(name: str) -> list[tuple[str, bool, str]]:
+def _check_backend_requirements(name: str, helper_image: str) -> list[tuple[str, bool, str]]:
+    arguments = [helper_image] if name == compose_settings.NAME else []
     try:
-        rows: list[tuple[str, bool, str]] = registry.load("backends", name).check()
+        rows: list[tuple[str, bool, str]] = registry.load("backends", name).check(*arguments)
         return rows
     except UserError as error:
         return [("can be loaded", False, str(error))]

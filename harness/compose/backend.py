@@ -22,6 +22,11 @@ class ComposeBackend(Backend):
     capabilities = CAPABILITIES
     one_at_a_time = True  # Two instances of a project would publish the same ports.
 
+    def check(self, helper_image: str = "") -> list[tuple[str, bool, str]]:
+        from .cluster.requirements import check_requirements
+
+        return check_requirements(helper_image)
+
     def find_leftovers(self) -> list[Any]:
         """Return the images and directories of runs. The `docker` backend finds their other resources."""
         from ..clusters.docker.engine import connect

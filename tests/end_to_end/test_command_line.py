@@ -317,6 +317,7 @@ def test_list_names_what_plugins_registered() -> None:
     assert "op.timeout.ms" in settings["settings"]
 
 
+@pytest.mark.long
 def test_doctor_finds_a_backend() -> None:
     run = call("doctor")
     assert run.exit_code == 0

@@ -6,10 +6,12 @@ The `docker` library is slow to import, so it is imported only where it is used.
 from __future__ import annotations
 
 import contextlib
+import ipaddress
 import os
 from collections.abc import Iterator
 from importlib.util import find_spec
 from typing import Any
+from urllib.parse import urlsplit
 
 from ...api.errors import UserError
 
@@ -29,18 +31,37 @@ def connect() -> Any:
     import requests
 
     try:
-        client = docker.from_env(
-            timeout=TIMEOUT_S, max_pool_size=CONNECTIONS, environment=_read_environment()
-        )
+        environment = _read_environment()
+        _reject_remote_engine(environment.get("DOCKER_HOST", ""))
+        client = docker.from_env(timeout=TIMEOUT_S, max_pool_size=CONNECTIONS, environment=environment)
         client.ping()
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
         raise UserError(_describe_connection_error(str(error))) from None
-    if not client.api.base_url.startswith(("http+docker://", "http://localhost")):
-        raise UserError(
-            f"the Docker engine at {client.api.base_url} is on another machine: "
-            "chaos shares directories with its containers and needs a local engine (unset DOCKER_HOST)"
-        )
     return client
+
+
+def _reject_remote_engine(address: str) -> None:
+    """Raise `UserError` unless the address is a socket of this machine."""
+    from docker.utils import parse_host
+
+    try:
+        url = urlsplit(parse_host(address))
+    except ValueError as error:
+        raise UserError(f"the address of the Docker engine is malformed ({error}): fix DOCKER_HOST") from None
+    if url.scheme in ("http+unix", "npipe") or _is_loopback(url.hostname or ""):
+        return
+    raise UserError(
+        f"the Docker engine at {url.hostname} is on another machine: chaos shares directories with its "
+        "containers and needs a local engine (unset DOCKER_HOST, or run `docker context use default`)"
+    )
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return host == "localhost"
+    return address.is_loopback or address.is_unspecified
 
 
 def _read_environment() -> dict[str, str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import platform
+import shutil
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -20,7 +21,9 @@ from ...clusters.run_id import LABEL
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.containers import Container
+from ..cluster.scratch import build_compose_mount
 from ..cluster.workspace import Workspace
+from ..project.variables import read_environment
 from .discovery import has_file
 
 LIBRARY = "/usr/lib/libvoidstar.so"
@@ -85,6 +88,8 @@ class Capture:
         with convert_docker_errors("create a volume"):
             workspace.client.api.create_volume(self._volume, labels={LABEL: workspace.run})
             architecture = workspace.client.version()["Arch"]
+        variables = read_environment(workspace.project.invocation)
+        architecture = _read_architecture(variables.get("DOCKER_DEFAULT_PLATFORM", "")) or architecture
         services = {
             name: self._override_service(name, definition, architecture)
             for name, definition in workspace.project.document["services"].items()
@@ -92,13 +97,13 @@ class Capture:
         volumes = {_VOLUME: {"external": True, "name": self._volume}}
         workspace.add_override({"services": services, "volumes": volumes})
 
-    def _override_service(self, name: str, definition: Mapping[str, Any], engine: str) -> dict[str, Any]:
+    def _override_service(self, name: str, definition: Mapping[str, Any], default: str) -> dict[str, Any]:
         programs = _get_programs()
-        architecture = [*definition.get("platform", "").split("/"), engine, engine][1]
+        architecture = _read_architecture(definition.get("platform", "")) or default
         is_native = architecture == _ARCHITECTURES.get(platform.machine())
         mounts = [
             {"type": "volume", "source": _VOLUME, "target": RECORDS, "volume": {"nocopy": True}},
-            _mount_file(programs.stop_faults if is_native else programs.stop_faults_script, STOP_FAULTS),
+            self._mount(programs.stop_faults if is_native else programs.stop_faults_script, STOP_FAULTS),
         ]
         # The Go and C++ SDKs abort if the library exists but cannot be loaded.
         if not self._workspace.config[settings.SDK_LIBRARY.name]:
@@ -110,11 +115,18 @@ class Capture:
         elif any(Path(mount["target"]) in Path(LIBRARY).parents for mount in definition.get("volumes") or ()):
             self._without_library[name] = f"the service mounts a directory over {LIBRARY}"
         else:
-            mounts.append(_mount_file(programs.library, LIBRARY))
+            mounts.append(self._mount(programs.library, LIBRARY))
         variables = _list_variables(f"{RECORDS}/{name}", STOP_FAULTS) | {
             SEED_VARIABLE: self.derive_seed(name)
         }
         return {"environment": variables, "volumes": mounts}
+
+    def _mount(self, program: Path, target: str) -> dict[str, Any]:
+        """Return the mount of a copy of a program, because the engine may not see the user's cache."""
+        copy = self._workspace.scratch / program.name
+        if not copy.exists():
+            shutil.copy(program, copy)
+        return build_compose_mount(copy, target) | {"read_only": True}
 
     @property
     def host_variables(self) -> dict[str, str]:
@@ -187,9 +199,10 @@ def _get_programs() -> Programs:
         ) from None
 
 
-def _mount_file(source: Path, target: str) -> dict[str, Any]:
-    path = str(source).replace("$", "$$")
-    return {"type": "bind", "source": path, "target": target, "read_only": True, "bind": {"selinux": "z"}}
+def _read_architecture(specifier: str) -> str:
+    """Return the architecture in a platform such as `linux/arm64/v8` or `amd64`, or an empty string."""
+    name = specifier.lower().removeprefix("linux").lstrip("/").partition("/")[0]
+    return _ARCHITECTURES.get(name, name)
 
 
 def _list_variables(directory: str, stop_faults: str) -> dict[str, str]:

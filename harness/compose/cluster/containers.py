@@ -144,7 +144,8 @@ class Containers:
         self._network = network
         self._now_ns = now_ns
         self._emit = emit
-        self._filters = {"label": [f"{PROJECT_LABEL}={project.invocation.name}", f"{ONE_OFF_LABEL}=False"]}
+        # Podman's events match any of several labels, and Docker's match all. `_is_node` checks the rest.
+        self._filters = {"label": [f"{PROJECT_LABEL}={project.invocation.name}"]}
         self._stream: Any = None
         self._tasks: list[asyncio.Task[None]] = []
         self._refreshing = asyncio.Lock()
@@ -199,11 +200,16 @@ class Containers:
             await self.refresh(listed["Id"])
 
     async def refresh(self, container_id: str) -> Container | None:
-        """Inspect a container, and let the helper container observe its current network."""
+        """Inspect a container, and let the helper container observe its current network.
+
+        Return None if the container no longer exists or is not a node.
+        """
         async with self._refreshing:
             try:
                 details = await asyncio.to_thread(self.api.inspect_container, container_id)
             except NotFound:
+                return None
+            if not self._is_node(details["Config"]["Labels"] or {}):
                 return None
             node = self._name_node(details["Config"]["Labels"])
             container = self.by_node.setdefault(node, Container(node, details))
@@ -231,6 +237,10 @@ class Containers:
         else:
             container.watched_pid = pid
             container.last_addresses = container.list_addresses()
+
+    def _is_node(self, labels: Mapping[str, str]) -> bool:
+        is_ours = labels.get(PROJECT_LABEL) == self._project.invocation.name
+        return is_ours and labels.get(ONE_OFF_LABEL) == "False"
 
     def _name_node(self, labels: Mapping[str, str]) -> str:
         service = self._project.services.get(labels[SERVICE_LABEL])
@@ -288,8 +298,7 @@ class Containers:
 
     async def kill_commands(self, *, since_ns: int) -> None:
         """Kill what `docker compose exec` and `run` have started since a time. It outlives their client."""
-        project = {"label": f"{PROJECT_LABEL}={self._project.invocation.name}"}
-        for listed in await asyncio.to_thread(self.api.containers, filters=project):
+        for listed in await asyncio.to_thread(self.api.containers, filters=self._filters):
             for pid in await asyncio.to_thread(self._list_commands, listed["Id"]):
                 await self._network.kill_if_new(pid, listed["Id"], (self._now_ns() - since_ns) / 1e9)
 

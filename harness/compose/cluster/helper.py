@@ -7,6 +7,7 @@ import io
 import os
 import platform
 import shutil
+import subprocess
 import sys
 import tarfile
 from collections.abc import Sequence
@@ -31,6 +32,8 @@ OWN_IMAGE_ADVICE = (
 )
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 HOST_PATHS = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache")
+SCRIPT_TIMEOUT_S = 600
+"""The time for a short script, which includes the download of an image."""
 
 
 class Helper(msgspec.Struct, frozen=True):
@@ -42,11 +45,13 @@ class Helper(msgspec.Struct, frozen=True):
 
     def build_command(self, run: str, options: Sequence[str], script: str) -> list[str]:
         """Return the command that runs a Python script in a new container."""
-        mounts = [f"--mount=type=bind,source={path},target={path},readonly" for path in self.borrowed]
+        mounts = [f"{build_bind_option(path, path)},readonly" for path in self.borrowed]
         return [
             "docker",
             "run",
             "--rm",
+            # The image is for the engine's own platform, whatever DOCKER_DEFAULT_PLATFORM says.
+            "--platform=",
             "--network=none",
             "--user=0",
             "--userns=host",
@@ -63,6 +68,46 @@ class Helper(msgspec.Struct, frozen=True):
             script,
         ]
 
+    def try_script(self, run: str, options: Sequence[str], script: str) -> str:
+        """Run a short script in a new container, and return why it failed, or an empty string."""
+        try:
+            done = subprocess.run(
+                self.build_command(run, options, script),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                encoding="utf-8",
+                errors="replace",
+                timeout=SCRIPT_TIMEOUT_S,
+                check=False,
+            )
+        except (OSError, subprocess.TimeoutExpired) as error:
+            return getattr(error, "strerror", "") or f"no result within {SCRIPT_TIMEOUT_S} s"
+        if not done.returncode:
+            return ""
+        lines = [
+            line for line in (done.stderr or done.stdout).splitlines() if "docker run --help" not in line
+        ]
+        return " ".join(" ".join(lines).split())[-500:] or f"exit code {done.returncode}"
+
+
+def build_bind_option(source: Path | str, target: str) -> str:
+    """Return the option that mounts a path. Unlike `--volume`, it does not create a missing source."""
+    fields = (f"source={source}", f"target={target}")
+    return "--mount=type=bind," + ",".join('"' + field.replace('"', '""') + '"' for field in fields)
+
+
+def check_privileges(helper: Helper, run: str, options: Sequence[str]) -> None:
+    """Raise `UserError` with the cause if the helper cannot run with some options."""
+    refusal = helper.try_script(run, options, "")
+    if not refusal:
+        return
+    if error := helper.try_script(run, [], ""):
+        raise UserError(f"the helper container does not work: {error}: {OWN_IMAGE_ADVICE}")
+    raise UserError(
+        f"the Docker engine refuses the privileges of the helper containers, such as --pid=host ({refusal}): "
+        "use an engine without such a policy, of which Docker Desktop's Enhanced Container Isolation is one"
+    )
+
 
 def is_engine_local(client: Any) -> bool:
     """Return True if the engine runs directly on this machine, and not in a VM or outside our container."""
@@ -70,7 +115,8 @@ def is_engine_local(client: Any) -> bool:
         engine = client.info()
     is_rootless = any("rootless" in option for option in engine.get("SecurityOptions") or ())
     is_same_machine = engine["Name"] == platform.node() and engine["KernelVersion"] == platform.release()
-    return sys.platform == "linux" and is_same_machine and not is_rootless
+    is_snap = engine.get("DockerRootDir", "").startswith("/var/snap/")  # It has its own /usr and /tmp.
+    return sys.platform == "linux" and is_same_machine and not is_rootless and not is_snap
 
 
 def prepare_helper(client: Any, run: str, image: str = "") -> Helper:

@@ -6,7 +6,6 @@ import contextlib
 import os
 import shutil
 import subprocess
-import tempfile
 from collections.abc import Iterator, Mapping
 from functools import cached_property, partial
 from pathlib import Path
@@ -28,8 +27,8 @@ from ..project.model import load_configured_project
 from ..project.mounts import MountCopies
 from ..project.override import Isolation, build_override, reject_external_volumes
 from .helper import Helper, is_engine_local, prepare_helper
+from .scratch import SUFFIX, create_scratch, list_parents, name_scratch
 
-SUFFIX = ".compose"
 _EMPTY_DIRECTORY = "import shutil; shutil.rmtree('/scratch', ignore_errors=True)"
 
 
@@ -54,8 +53,8 @@ class Workspace:
         self.run = new_run_id()
         self.project = load_configured_project(config, f"chaos-{get_short_run_id(self.run)}")
         reject_external_volumes(self.project, settings.read_words(config, settings.ALLOWED_VOLUMES.name))
-        self.scratch = Path(tempfile.gettempdir()).resolve() / f"chaos.{self.run}{SUFFIX}"
-        """A private directory that the engine can mount."""
+        self.scratch = name_scratch(list_parents()[0], self.run)
+        """A private directory that the engine can mount. `create` may choose another place for it."""
         self.disks: dict[str, dict[str, ImageDisk]] = {}
         """The disk images of each service, by volume."""
 
@@ -65,7 +64,7 @@ class Workspace:
 
     def create(self) -> dict[str, Any]:
         """Create the copies and the disks, and return the override that uses them."""
-        self.scratch.mkdir(mode=0o700)
+        self.scratch = create_scratch(self.helper, self.run)
         runs = [self.folder.resolve().parent] if self.folder else []
         copies = MountCopies(self.project, self.scratch / "mounts", [self.scratch, *runs])
         copies.create(self.config[settings.COPY_LIMIT.name])
@@ -133,7 +132,7 @@ def _remove_image(client: Any, image: str) -> None:
 
 
 def find_scratch_directories() -> Iterator[Leftover]:
-    for path in Path(tempfile.gettempdir()).resolve().glob(f"chaos.*{SUFFIX}"):
+    for path in (each for parent in list_parents() for each in parent.glob(f"chaos.*{SUFFIX}")):
         named = NAMESPACE.match(path.name)
         if named and not path.is_symlink() and os.geteuid() in (0, path.stat().st_uid):
             yield Leftover(f"directory {path}", named[1], partial(remove_scratch, path, named[1]))

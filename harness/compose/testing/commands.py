@@ -20,6 +20,7 @@ from ...run.checking.verdict import RunResult
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.processes import CommandResult
+from ..cluster.scratch import build_compose_mount
 from ..cluster.workspace import Workspace
 from . import records
 from .operations import Operations
@@ -37,7 +38,7 @@ def share_history(workspace: Workspace) -> None:
     path.touch()
     path.chmod(0o666)  # A service may run as any user.
     if not settings.has_tests(config):
-        mount = {"type": "bind", "source": str(path).replace("$", "$$"), "target": HISTORY_IN_CONTAINER}
+        mount = build_compose_mount(path, HISTORY_IN_CONTAINER)
         changes = {"environment": {HISTORY_VARIABLE: HISTORY_IN_CONTAINER}, "volumes": [mount]}
         workspace.add_override({"services": dict.fromkeys(workspace.project.document["services"], changes)})
 
@@ -88,7 +89,7 @@ class Commands:
         invocation = self._cluster.workspace.project.invocation
         options = ["--rm", "--no-deps", "-T", "--use-aliases"]
         if self.model:
-            options.append(f"--volume={self._history}:{HISTORY_IN_CONTAINER}")
+            options.append(f"--volume={self._history}:{HISTORY_IN_CONTAINER}:z")
             options.append(f"--env={HISTORY_VARIABLE}={HISTORY_IN_CONTAINER}")
         command = invocation.build_command("run", *options, self._service, *self._test)
         return await self._run(command, self.test_timeout_s)
