@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import inspect
+import os
 import shlex
 import shutil
 import sys
@@ -106,7 +107,8 @@ def build_start_command(adapter: Adapter, node: StartingNode) -> list[str]:
     """
     words = expand_start_command(adapter, node)
     # Resolve files next to the adapter, independently of the working directory.
-    words = [str(adapter.folder / word) if (adapter.folder / word).is_file() else word for word in words]
+    # Unlike `Path.is_file`, `isfile` accepts a word that is too long for a file name, such as a script.
+    words = [str(path) if os.path.isfile(path := adapter.folder / word) else word for word in words]  # noqa: PTH113
     if shutil.which(words[0]) is None and Path(words[0]).is_file():
         name = Path(words[0]).name
         raise UserError(

@@ -156,3 +156,9 @@ def test_faults_last_until_others_have_taken_over(tmp_path: Path, line: str, lea
     first = plan.schedule.faults[0]
     assert first.duration_ms is not None
     assert least_s * 1000 <= first.duration_ms <= (least_s + 4) * 1000
+
+
+def test_argument_may_be_longer_than_a_file_name(tmp_path: Path) -> None:
+    script = "x" * 300
+    file = written(tmp_path, f"start = 'sh -c {script} {{port}}'\n{CALLS}")
+    assert script in build_start_command(load_adapter(file), starting())
