@@ -85,8 +85,16 @@ class NodeHandle(ABC):
         while time.monotonic() < deadline and self.running:
             if await self.ask("listens", host=self.address, port=self.ports[""]):
                 self.has_listened = True
+                await self.remember_server()
                 return True
             await asyncio.sleep(POLL_S)
+        return False
+
+    async def remember_server(self) -> None:  # noqa: B027 (optional)
+        """Note whether the process that has begun to listen is the supervisor of a server."""
+
+    async def has_lost_server(self) -> bool:
+        """Return True if the server has exited. `running` may remain True for a moment afterwards."""
         return False
 
     async def request(self, request: control.Request) -> None:
@@ -170,6 +178,12 @@ class AgentManagedNode(NodeHandle):
 
     async def send_control(self, request: control.Request) -> None:
         await self.ask("tell", request=control.encode(request).decode())
+
+    async def remember_server(self) -> None:
+        await self.ask("remember_server")
+
+    async def has_lost_server(self) -> bool:
+        return bool(await self.ask("has_lost_server"))
 
     async def kill(self) -> int | None:
         code: int | None = await self.ask("kill")

@@ -48,6 +48,7 @@ from .stored_secrets import erase_credentials
 
 T = TypeVar("T")
 Node = TypeVar("Node", bound=NodeHandle)
+SUPERVISOR_EXIT_S = 5.0
 
 READY_MS = 60_000
 LAST_LOG_LINES = 8
@@ -333,6 +334,13 @@ class RealCluster(Generic[Node]):
         self._network.close()
 
     # ── faults of processes ──────────────────────────────────────────────────────────────────────────
+
+    async def notice_exit(self, node: str) -> None:
+        """Report the exit of a server that has just ended by itself. A kill would hide it."""
+        if (there := self._nodes.get(node)) is None:
+            return
+        if not there.running or (self._foreign and not there.paused and await there.has_lost_server()):
+            await self._news.wait_for_resource_exit(there, SUPERVISOR_EXIT_S)
 
     async def kill(self, node: str) -> Evidence:
         self._news.set_expected_running(node, up=False)

@@ -20,6 +20,7 @@ from ...nodes.cpu_time import ThreadTimes, read_thread_times
 from ...nodes.end_with_parent import kill_self_when_parent_exits
 from ...nodes.fork_server import Forked
 from ...nodes.process_tree import (
+    has_living_child,
     iter_process_tree,
     read_process_state,
     signal_process_tree,
@@ -112,6 +113,7 @@ class NodeProcess:
         self._standing = control.PersistentRequests()
         self._missed = False
         self._end_is_news = False
+        self._is_supervisor = False
 
     @property
     def pid(self) -> int:
@@ -134,6 +136,7 @@ class NodeProcess:
         # A paused node does not read its input, so frequent clock updates must not block on a full pipe.
         os.set_blocking(self._process.stdin.fileno(), False)
         self._end_is_news = True
+        self._is_supervisor = False
         self._resend_requests()
 
     def _spawn_process(
@@ -197,6 +200,13 @@ class NodeProcess:
                 break
             await asyncio.sleep(SIGNAL_POLL_S)
         return state
+
+    async def on_remember_server(self) -> None:
+        self._is_supervisor = self.running and has_living_child(self.pid)
+
+    async def on_has_lost_server(self) -> bool:
+        """Return True if the process has exited, or the server that it supervised."""
+        return not self.running or (self._is_supervisor and not has_living_child(self.pid))
 
     async def on_kill(self) -> int | None:
         """Send SIGKILL to the process tree, even if paused. Return the exit code, or None if no process was

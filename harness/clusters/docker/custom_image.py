@@ -35,6 +35,8 @@ class CustomImageNode(DockerNode):
     wipe.
     """
 
+    server_generation = 2
+
     def __init__(
         self,
         client: Any,

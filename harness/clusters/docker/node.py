@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Sequence
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
@@ -59,6 +60,8 @@ class DockerNode(NodeHandle):
     """
 
     killed = 137
+    server_generation = 3
+    """The server is a child of the supervisor, which is a child of Docker's init process."""
 
     def __init__(
         self,
@@ -105,6 +108,8 @@ class DockerNode(NodeHandle):
         self._agent = AgentClient(info.name)
         self._streams: ContainerStreams | None = None
         self._signalling = asyncio.Lock()
+        self._server_depth = 0
+        """The number of generations of processes that the container has while its server runs."""
         self.begun = asyncio.Event()
         """Set when the node's program has been started for the first time."""
 
@@ -209,6 +214,7 @@ class DockerNode(NodeHandle):
             await streams.send(control.encode(request))
 
     async def _start_container(self) -> ContainerStreams:
+        self._server_depth = 0
         self._streams = await attach_to_container_streams(
             self._container, self._append_container_output_to_log
         )
@@ -239,6 +245,27 @@ class DockerNode(NodeHandle):
 
     def read_new_events(self) -> list[NodeEvent]:
         return self._events.read_new_events()
+
+    async def remember_server(self) -> None:
+        self._server_depth = min(await self._count_generations() or 0, self.server_generation)
+
+    async def has_lost_server(self) -> bool:
+        depth = await self._count_generations()
+        return depth is not None and depth < self._server_depth
+
+    async def _count_generations(self) -> int | None:
+        """Return the depth of the container's process tree, or None if the engine cannot list it."""
+        try:
+            listed = await asyncio.to_thread(self._container.top, ps_args="-e -o pid,ppid")
+        except OSError as error:  # The errors of the Docker client are `OSError`s too.
+            return 0 if getattr(error, "status_code", None) == HTTPStatus.CONFLICT else None
+        parents = dict(listed["Processes"] or ())
+        generation = set(parents)
+        depth = 0
+        while generation:
+            generation = {pid for pid, parent in parents.items() if parent in generation}
+            depth += 1
+        return depth
 
     async def kill(self) -> int:
         """Kill the container and return its exit code, which is the original code if it had already

@@ -38,7 +38,6 @@ from .node import LocalNode
 from .ports import PortReservations
 from .settings import NAMESPACES
 
-SUPERVISOR_EXIT_S = 5.0
 CAPABILITIES = frozenset(
     {
         "kill",
@@ -195,12 +194,6 @@ class LocalCluster(RealCluster[NodeHandle]):
         for name in () if self._system.needs_shutdown else self._own:
             await self.kill(name)
         await super().stop()
-
-    async def notice_exit(self, node: str) -> None:
-        """Report the exit of a server that has just ended by itself. A kill would hide it."""
-        there = self._own.get(node)
-        if there is not None and self._foreign and not there.paused and there.has_lost_server:
-            await self._news.wait_for_resource_exit(there, SUPERVISOR_EXIT_S)
 
     async def kill(self, node: str) -> Evidence:
         if node in self._stalls and self._stalls[node].is_active and self.running(node):

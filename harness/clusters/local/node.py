@@ -13,7 +13,6 @@ from ...api.node import Address, NodeEvent
 from ...api.topology import NodeInfo
 from ...nodes.end_with_parent import kill_self_when_parent_exits
 from ...nodes.fork_server import Forked, ForkServer
-from ...nodes.process_tree import has_living_child
 from ..agent.disk import Disk
 from ..agent.faketime_files import FaketimeFiles
 from ..agent.handlers import collect_request_handlers, is_port_open
@@ -45,24 +44,10 @@ class LocalNode(AgentManagedNode):
         }
         # Events written by an earlier cluster in the same directory are skipped.
         self._events = EventFile(place / "events.jsonl")
-        self._supervisor_pid: int | None = None
-        """The node's process, if it had a child when the node began to listen."""
 
     @property
     def running(self) -> bool:
         return self.program.running
-
-    async def wait_until_listening(self, limit_s: float) -> bool:
-        is_listening = await super().wait_until_listening(limit_s)
-        if is_listening and has_living_child(self.program.pid):
-            self._supervisor_pid = self.program.pid
-        return is_listening
-
-    @property
-    def has_lost_server(self) -> bool:
-        """True if the supervised server has exited. Its supervisor may outlive it by a moment."""
-        pid = self._supervisor_pid
-        return pid is not None and pid == self.program.pid and not has_living_child(pid)
 
     def read_new_events(self) -> list[NodeEvent]:
         return self._events.read_new_events()
