@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -130,6 +131,8 @@ def print_state_search(states: StateSearch) -> None:
     for label, is_tried in (("tried", True), ("not tried", False)):
         if names := [name for name, count in states.error_targets.items() if (count > 0) == is_tried]:
             click.echo(f"disk errors {label}: {format_names(names)}")
+    if states.covering_budget_s:
+        click.echo(f"about --budget {math.ceil(states.covering_budget_s / 60)}m would try the rest")
     for remark in states.remarks:
         click.echo(f"note: {remark}")
     if states.inconclusive is not None:
@@ -152,4 +155,7 @@ def describe_state_finding(found: StateFinding) -> list[tuple[str, str]]:
             lines += [("cause", sentence) for sentence in explain_errors(store.read_run_history(folder))]
         lines += [("steps", line) for line in reproduction.describe_steps()]
         lines += [("hits", reproduction.describe_hit_rate())]
+    if found.error_runs:
+        runs = format_count(found.error_runs, "run")
+        lines += [("hits", f"{found.error_hits} of the search's {runs} with this disk error")]
     return lines

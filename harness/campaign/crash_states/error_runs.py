@@ -6,6 +6,8 @@ in handling an error show in such a run itself, so its crash states are not chec
 
 from __future__ import annotations
 
+import copy
+import math
 import random
 import re
 from collections import Counter
@@ -113,23 +115,40 @@ def list_usage(recording: Recording) -> list[Usage]:
 
 
 class Targets:
-    """The operations that the recordings have shown, and how often an error was aimed at each."""
+    """The operations that the recordings have shown, and how often an error was aimed at each.
+
+    Every second error goes to a file in proportion to its share of the writes, because a bug in a log often
+    needs several attempts. The others go to the target that was tried least, so that rare files are covered.
+    """
 
     def __init__(self) -> None:
         self._usage: dict[Target, Usage] = {}
         self._attempts: Counter[Target] = Counter()
         self._running: Counter[Target] = Counter()
         self._hits: Counter[Target] = Counter()
+        self._turn = 0
 
     def add(self, usages: Iterable[Usage]) -> None:
         self._usage |= {each.target: each for each in usages}
 
     def choose(self, rng: random.Random) -> Usage:
-        """Return a target that has been tried least. It counts as running until `release` is called."""
+        """Return the next target. It counts as running until `release` is called."""
+        rates = {
+            target.file: usage.count / usage.seconds
+            for target, usage in self._usage.items()
+            if target == Target("write", target.file)
+        }
+        is_weighted = bool(rates) and self._turn % 2 == 0
+        self._turn += 1
 
-        def compute_cost(target: Target) -> tuple[int, float]:
+        def compute_cost(target: Target) -> tuple[float, float, float]:
             attempts = self._attempts[target] + self._running[target]
-            return (attempts + 1) * (RESTART_WEIGHT if target.in_restart else 1), rng.random()
+            cost = (attempts + 1) * (RESTART_WEIGHT if target.in_restart else 1)
+            rate = rates.get(target.file, 0)
+            if is_weighted:
+                return cost / rate if rate else math.inf, 0, rng.random()
+            # Among the targets that were tried equally often, the busiest files come first.
+            return cost, -rate, rng.random()
 
         usage = self._usage[min(sorted(self._usage), key=compute_cost)] if self._usage else FIRST_USAGE
         self._running[usage.target] += 1
@@ -145,6 +164,17 @@ class Targets:
     def count_hits(self) -> dict[str, int]:
         """Return how many errors each target has met, including the targets that met none."""
         return {target.describe(): self._hits[target] for target in sorted({*self._usage, *+self._hits})}
+
+    def count_missing_runs(self) -> int:
+        """Return how many further runs it would take to aim at each target that has met no error."""
+        future = copy.deepcopy(self)
+        untried = {target for target in self._usage if not self._hits[target]}
+        rng = random.Random(0)
+        runs = 0
+        while untried:
+            untried.discard(future.choose(rng).target)
+            runs += 1
+        return runs
 
 
 def plan_error_run(spec: Spec, usage: Usage) -> Spec:

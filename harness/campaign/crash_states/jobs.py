@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -35,6 +35,8 @@ CHECKING_FACTOR = 5
 MIN_CHECKING_S = 10.0
 MAX_CHECKING_S = 60.0
 """The states of a recording are checked for this many times as long as it took, within these limits."""
+REPEATS = 3
+"""A reduced run is repeated this often to measure its hit rate, if there is time."""
 
 
 def run_job(job: Job) -> JobResult:
@@ -91,7 +93,9 @@ def _summarize(recording: Recording, ledger: Ledger) -> None:
 def _report_run(outcome: Outcome, ledger: Ledger) -> Found | None:
     """Take note of what the run itself has shown. Return its finding, if that is new."""
     result = outcome.result
-    ledger.result.errors = len(list(list_injected_errors(outcome.history))) if outcome.history else 0
+    errors = [each.classify() for each in list_injected_errors(outcome.history)] if outcome.history else []
+    ledger.result.errors = len(errors)
+    ledger.result.error_kinds = sorted({*errors})
     ledger.result.faults = _list_felt_faults(outcome)
     anomaly = next((each for each in result.anomalies if each.blame is not Blame.HARNESS), None)
     if anomaly is None:
@@ -129,16 +133,22 @@ class _Reduction:
         try:
             needed, is_minimal = minimize(self._faults, self._shows_anomaly, self._may_continue)
             is_minimal = is_minimal and not self._is_cut_short
-            is_repeated = False
-            if self._best is self._first and self._may_continue():
-                self._shows_anomaly(needed)
-                is_repeated = not self._is_cut_short
+            repeats = list(self._repeat(needed))
         except UserError as error:
             self._ledger.remark(f"{self._first.finding.name} could not be reduced: {error}")
             return
         if self._best in self._ledger.result.found:
-            hits = int(self._best is not self._first)
-            _write_steps(self._best, needed, runs=hits or int(is_repeated), hits=hits, is_minimal=is_minimal)
+            # Without a repeat, only the run that the reduction has kept is known.
+            repeats = repeats or [True] * (self._best is not self._first)
+            _write_steps(self._best, needed, runs=len(repeats), hits=sum(repeats), is_minimal=is_minimal)
+
+    def _repeat(self, faults: tuple[Fault, ...]) -> Iterator[bool]:
+        """Yield whether each further run that there is time for shows the anomaly."""
+        for _ in range(REPEATS):
+            if self._may_continue():
+                is_hit = self._shows_anomaly(faults)
+                if is_hit or not self._is_cut_short:
+                    yield is_hit
 
     def _may_continue(self) -> bool:
         return self._has_time() and self._best in self._ledger.result.found

@@ -53,6 +53,8 @@ class JobResult(msgspec.Struct, kw_only=True):
     """The kinds of the faults that took effect."""
     errors: int = 0
     """The number of disk errors that the store met."""
+    error_kinds: list[str] = []
+    """Those errors, as they appear in the damage of a cause."""
     has_anomaly: bool = False
     """True if the run itself showed an anomaly, even a known one."""
     usage: list[Usage] = []

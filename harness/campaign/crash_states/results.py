@@ -44,6 +44,9 @@ class StateFinding(msgspec.Struct):
     folder: str
     states: int = 0
     """The number of crash states or runs with this cause."""
+    error_runs: int = 0
+    """The number of error runs that met the disk error of this cause. `error_hits` of them showed it."""
+    error_hits: int = 0
 
 
 class StateSearch(msgspec.Struct, kw_only=True):
@@ -57,6 +60,8 @@ class StateSearch(msgspec.Struct, kw_only=True):
     """The number of disk errors that the store met, in those runs and in the recordings."""
     error_targets: dict[str, int] = {}
     """How many of those runs hit each kind of operation that the store performs. 0 means untried."""
+    covering_budget_s: float = 0.0
+    """An estimate of the budget with which an error would be aimed at each of them, or 0 if none is left."""
     scope: Scope | None = None
     time: dict[str, float] = {}
     """The seconds that the workers spent on `states`, on `errors` and on `reduction`."""

@@ -85,6 +85,7 @@ class CrashStateSearch:
         self._next = 0
         self._slots = 1
         self._targets = Targets()
+        self._error_runs: list[JobResult] = []
         self._running: dict[int, _Running] = {}
         self._progress: dict[int, JobResult] = {}
         """The latest partial result of each running job, by its number."""
@@ -99,7 +100,20 @@ class CrashStateSearch:
         self.result.scope = self._variants.coverage.summarize()
         self.result.interrupted = self._loop.interrupted
         self.result.seconds = round(self._budget.elapsed_seconds, 2)
+        if self.result.error_runs and (missing := self._targets.count_missing_runs()):
+            self.result.covering_budget_s = round(
+                self.result.seconds * (1 + missing / self.result.error_runs)
+            )
+        for finding in self.result.found:
+            self._measure_hit_rate(finding)
         return self.result
+
+    def _measure_hit_rate(self, finding: StateFinding) -> None:
+        runs = [each for each in self._error_runs if not finding.cause.damage.isdisjoint(each.error_kinds)]
+        finding.error_runs = len(runs)
+        finding.error_hits = sum(
+            any(finding.cause.explains(cause) for cause, _ in each.matches) for each in runs
+        )
 
     def interrupt(self) -> None:
         """End the running jobs, which keep what they have found."""
@@ -240,6 +254,7 @@ class CrashStateSearch:
             result.recordings += 1
         else:
             result.error_runs += 1
+            self._error_runs.append(record)
             kinds = [record.target.kind] if record.errors else []
             self._targets.record(record.target, is_hit=record.errors > 0, has_anomaly=record.has_anomaly)
         result.errors += record.errors

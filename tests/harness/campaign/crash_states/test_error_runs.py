@@ -8,15 +8,17 @@ from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.crash_states import error_runs, jobs
 from chaos_harness.harness.campaign.crash_states.error_runs import Target, Targets, Usage
-from chaos_harness.harness.campaign.crash_states.ledger import Job, Ledger
+from chaos_harness.harness.campaign.crash_states.ledger import Found, Job, JobResult, Ledger
 from chaos_harness.harness.campaign.crash_states.results import WRONG_DATA, Cause
 from chaos_harness.harness.campaign.crash_states.search import CrashStateSearch
 from chaos_harness.harness.campaign.engine import Budget
+from chaos_harness.harness.campaign.runs import Finding
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.stored import store
 from chaos_harness.harness.run.stored.reproduction import read_reproduction
@@ -119,3 +121,50 @@ def test_targets_that_repeat_a_finding_are_tried_less_but_still_tried():
         "EIO at read log in a restart": 8,
         "EIO at write log": 4,
     }
+
+
+def choose_targets(targets, count):
+    rng = random.Random(0)
+    chosen = []
+    for _ in range(count):
+        chosen.append(targets.choose(rng).target)
+        targets.release(chosen[-1])
+        targets.record(chosen[-1], is_hit=True, has_anomaly=False)
+    return chosen
+
+
+@pytest.fixture
+def many_files():
+    """A log with nine tenths of the writes, and 24 other files."""
+    targets = Targets()
+    for file, count in {"log": 216, **{f"table{n}": 1 for n in range(24)}}.items():
+        targets.add(Usage(Target(operation, file), count, 1) for operation in ("write", "fsync"))
+    return targets
+
+
+def test_file_with_most_writes_gets_half_of_the_errors(many_files):
+    chosen = choose_targets(many_files, 28)
+    others = [target for target in chosen if target.file != "log"]
+    # The first error that is not weighted goes to the log too, because one of its targets is untried.
+    assert len(others) == len({*others}) == 13
+
+
+def test_estimated_number_of_runs_covers_the_remaining_targets(many_files):
+    choose_targets(many_files, 28)
+    choose_targets(many_files, many_files.count_missing_runs() - 1)
+    assert list(many_files.count_hits().values()).count(0) == 1
+    choose_targets(many_files, 1)
+    assert many_files.count_missing_runs() == 0
+
+
+@pytest.mark.real
+def test_finding_counts_the_runs_that_met_its_error(build_spec, tmp_path):
+    search = CrashStateSearch(build_spec("none"), Budget(0), tmp_path, 1, None)
+    cause = Cause(WRONG_DATA, frozenset({"EIO at fsync log"}))
+    found = [Found(cause, Finding("lost-write", 1, ""), str(tmp_path))]
+    runs = [("EIO at fsync log", [(cause, 1)]), ("EIO at fsync log", []), ("EIO at read log", [])]
+    for number, (error, matches) in enumerate(runs):
+        result = JobResult(search="", recording=number, target=LOG, errors=1, error_kinds=[error])
+        search.apply(msgspec.structs.replace(result, matches=matches, found=found * len(matches)))
+    [finding] = search.run().found
+    assert (finding.error_hits, finding.error_runs) == (1, 2)
