@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..api.settings import Scope
+from .requests.shapes import MAX_NAMES
 
 NAME = "compose"
 """The name of the backend, the system, the workload and the checker."""
@@ -30,7 +31,7 @@ POWER = _project("compose.power", False, "Keep named volumes on disk images, so 
 HELPER_IMAGE = _project(
     "compose.helper.image",
     "",
-    "Image with python3, iptables and tc for the container that observes and breaks links",
+    "Image with python3 and iptables for the containers that observe and break links",
 )
 SDK_LIBRARY = _project(
     "compose.sdk.library", True, "Mount chaos's own /usr/lib/libvoidstar.so, for the Antithesis SDKs"
@@ -40,6 +41,15 @@ PEERS = _project(
 )
 LEADER = _project("compose.leader.command", "", "The command that prints the leader's name, as sh -c COMMAND")
 NO_PEERS = "none"
+REQUESTS = _project(
+    "compose.requests", True, "Decode the requests on the links. Faults at requests and delays need this"
+)
+REQUEST_NAMES = _project(
+    "compose.requests.names",
+    MAX_NAMES,
+    "How many segments of each path, key, queue or topic the shape of a request keeps",
+    minimum=0,
+)
 PROJECT_SETTINGS = (
     PEERS,
     LEADER,
@@ -54,6 +64,8 @@ PROJECT_SETTINGS = (
     POWER,
     HELPER_IMAGE,
     SDK_LIBRARY,
+    REQUESTS,
+    REQUEST_NAMES,
 )
 
 _tests = Scope("workload")

@@ -169,7 +169,6 @@ def build_rules(faults: list[Fault], ports: set[Port], owners: dict[str, str]) -
             "cut": {"IN": "-j DROP", "OUT": "-j DROP"},
             "reset": {"OUT": f"-p tcp --tcp-flags SYN,RST,ACK ACK {reset}"},
             "lose-responses": {"OUT": f"-p tcp --tcp-flags RST,PSH PSH {sample}{reset}"},
-            "delay": {},
         }[fault.effect]
         for direction, action in actions.items():
             chain = f"CHAOS-{direction}-{number}"
@@ -331,25 +330,6 @@ class Agent:
             del self._faults[key]
         return fault.hits
 
-    def shape(self, node: str, commands: list[str]) -> None:
-        """Replace the queueing disciplines of a container's interfaces with those of some `tc` commands."""
-        if node not in self._nodes:
-            return
-        with _inside(self._nodes[node].namespace):
-            for _, interface in socket.if_nameindex():
-                if interface.startswith("eth"):
-                    with contextlib.suppress(OSError):
-                        _run(["tc", "qdisc", "del", "dev", interface, "root"], [])
-                    _run(["tc", "-batch", "-"], [line.format(interface=interface) for line in commands])
-
-    def try_shape(self, commands: list[str]) -> bool:
-        """Return True if the kernel accepts some `tc` commands, in the helper's own namespace."""
-        try:
-            _run(["tc", "-batch", "-"], [line.format(interface="lo") for line in commands])
-        except OSError:
-            return False
-        return True
-
     def kill_if_new(self, pid: int, container: str, age_s: float) -> None:
         """Kill a process of a container and its process group, unless it is older than `age_s`."""
         with contextlib.suppress(OSError):  # It may have exited.
@@ -504,7 +484,6 @@ class Agent:
             node.reported_s[key] = now_s
             event = {
                 "client": self._owners.get(address, OUTSIDE),
-                "address": address,
                 "server": node.name,
                 "port": f"{port.number}/{port.protocol}",
                 "is_response": is_response,

@@ -10,7 +10,7 @@ from typing import Any
 from docker.errors import APIError
 
 from ...api.active_fault import combine_fault_effect_evidence
-from ...api.cluster import CutMode, Evidence, LinkQuality
+from ...api.cluster import CutMode, Evidence
 from ...api.errors import UserError
 from ...api.topology import Topology
 from .. import settings
@@ -33,7 +33,6 @@ class ComposeCluster(Instance):
 
     def __init__(self, workspace: Workspace, topology: Topology) -> None:
         super().__init__(workspace, topology)
-        self._delays: dict[int, tuple[Link, LinkQuality]] = {}
         self.peers: list[list[str]] = []
         """The groups of peers, once the run without faults has shown them."""
 
@@ -182,25 +181,7 @@ class ComposeCluster(Instance):
 
     async def break_link(self, key: int, client: str, server: str, effect: str, strength: float) -> None:
         """Implement `BreaksLinks`."""
-        link = Link(client, server)
-        if effect == "delay":
-            self._delays[key] = (link, LinkQuality(latency_ms=strength))
-            await self._shape(server)
-        await self.network.begin_fault(key, link, effect, strength if effect == "lose-responses" else 1)
+        await self.network.begin_fault(key, Link(client, server), effect, strength)
 
     async def repair_link(self, key: int) -> int:
-        hits = await self.network.end_fault(key)
-        if key in self._delays:
-            link, _ = self._delays.pop(key)
-            await self._shape(link.server)
-        return hits
-
-    async def _shape(self, server: str) -> None:
-        delays = (each for each in self._delays.values() if each[0].server == server)
-        qualities = {address: quality for link, quality in delays for address in self._list_clients(link)}
-        await self.network.shape(server, qualities)
-
-    def _list_clients(self, link: Link) -> Iterable[str]:
-        if link.client != TESTS:
-            return self.containers.by_node[link.client].list_addresses()
-        return self.network.traffic[link].addresses if link in self.network.traffic else ()
+        return await self.network.end_fault(key)

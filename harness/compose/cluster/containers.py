@@ -199,6 +199,13 @@ class Containers:
         for listed in await asyncio.to_thread(self.api.containers, all=True, filters=self._filters):
             await self.refresh(listed["Id"])
 
+    async def refresh_unwatched(self) -> None:
+        """Find the containers that have started, without waiting for the engine's events."""
+        watched = {container.id for container in self.by_node.values() if container.watched_pid}
+        for listed in await asyncio.to_thread(self.api.containers, all=True, filters=self._filters):
+            if listed["Id"] not in watched and self._is_node(listed["Labels"]):
+                await self.refresh(listed["Id"])
+
     async def refresh(self, container_id: str) -> Container | None:
         """Inspect a container, and let the helper container observe its current network.
 
@@ -222,9 +229,13 @@ class Containers:
 
     async def _watch(self, container: Container, pid: int) -> None:
         container.watched_pid = 0
+        tap = self._network.tap
         if not pid:
-            await self._network.unwatch(container.node)
+            await asyncio.gather(self._network.unwatch(container.node), tap.unwatch(container.node))
             return
+        await tap.watch(
+            container.node, container.details["Config"]["Labels"][SERVICE_LABEL], container.details
+        )
         try:
             await self._network.watch(container.node, pid, container.list_addresses())
         except OSError:

@@ -1,4 +1,4 @@
-"""Starts helper containers, which need Python, iptables and tc whatever the project's images contain."""
+"""Starts helper containers, which need Python and iptables whatever the project's images contain."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from .. import settings
 IMAGE_LABEL = "chaos.image=compose-helper"
 DOCKERFILE = """\
 FROM python:3.12-slim
-RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends iptables iproute2 \\
+RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends iptables \\
     && rm -rf /var/lib/apt/lists/*
 """
 OWN_IMAGE_ADVICE = (

@@ -18,6 +18,7 @@ from ...clusters.run_id import RUN_ID_VARIABLE
 from .containers import Containers, Exit
 from .network import Network
 from .processes import Processes
+from .tap import Tap
 from .workspace import Workspace
 
 POLL_S = 0.25
@@ -55,7 +56,14 @@ class Instance:
         self._completed: set[str] = set()
         self._has_started = False
         self._exits_taken = 0
-        self.network = Network(workspace.helper, workspace.run, self.now_ns)
+        self.tap = Tap(
+            workspace.helper,
+            workspace.run,
+            workspace.config,
+            self.now_ns,
+            lambda: self.containers.refresh_unwatched(),
+        )
+        self.network = Network(workspace.helper, workspace.run, self.now_ns, self.tap)
         self.containers = Containers(
             workspace.client, workspace.project, self.network, self.now_ns, self.emit, self._should_restart
         )
@@ -63,7 +71,7 @@ class Instance:
         self.processes = Processes(
             invocation.directory, invocation.environment | {RUN_ID_VARIABLE: workspace.run}
         )
-        self.sidecars: list[Sidecar] = [self.network]
+        self.sidecars: list[Sidecar] = [self.network, self.tap]
         self.workloads: Collection[str] = ()
         """The nodes whose entry point is the load. Their work is done when they exit with 0."""
         self.notes: list[str] = []

@@ -6,17 +6,18 @@ import asyncio
 import contextlib
 import itertools
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from ...api.cluster import LinkQuality
 from ...api.errors import UserError
-from ...clusters.netem import build_tc_commands
 from ..project.model import TESTS
 from .helper import OWN_IMAGE_ADVICE, Helper
+
+if TYPE_CHECKING:
+    from .tap import Tap
 
 AGENT = Path(__file__).with_name("agent.py")
 OPTIONS = (
@@ -43,8 +44,6 @@ class Traffic(msgspec.Struct):
     """What has been seen on one link. Times are in nanoseconds since the run began."""
 
     ports: set[str] = msgspec.field(default_factory=set)
-    addresses: set[str] = msgspec.field(default_factory=set)
-    """The addresses that the client has used."""
     request_ns: int = -1
     """When the client last sent data."""
     response_ns: int = -1
@@ -57,7 +56,9 @@ class Traffic(msgspec.Struct):
 class Network:
     """The client of the helper container's agent. Its requests raise `OSError` if the agent fails."""
 
-    def __init__(self, helper: Helper, run: str, now_ns: Callable[[], int]) -> None:
+    def __init__(self, helper: Helper, run: str, now_ns: Callable[[], int], tap: Tap) -> None:
+        """`tap` applies the delays, for which packets must be queued."""
+        self.tap = tap
         self._command = helper.build_command(run, OPTIONS, AGENT.read_text(encoding="utf-8"))
         self._now_ns = now_ns
         self._process: asyncio.subprocess.Process | None = None
@@ -66,7 +67,11 @@ class Network:
         self._responses: dict[int, asyncio.Future[Any]] = {}
         self._seen = asyncio.Event()
         self.traffic: dict[Link, Traffic] = {}
-        self.can_delay = False
+        self._delays: set[int] = set()
+
+    @property
+    def can_delay(self) -> bool:
+        return not self.tap.obstacle
 
     async def start(self) -> None:
         pipe = asyncio.subprocess.PIPE
@@ -80,8 +85,6 @@ class Network:
             raise UserError(
                 f"the helper container that breaks links does not work: {error}: {OWN_IMAGE_ADVICE}"
             ) from None
-        probe = build_tc_commands("{interface}", {"127.255.255.254": LinkQuality(latency_ms=1)})
-        self.can_delay = await self._call("try_shape", commands=probe)
 
     async def stop(self) -> None:
         if self._process is None or self._process.stdin is None:
@@ -119,20 +122,26 @@ class Network:
         """End a cut, and return how many packets it has dropped."""
         return int(await self._call("heal", key=key))
 
-    async def begin_fault(self, key: int, link: Link, effect: str, share: float) -> None:
+    async def begin_fault(self, key: int, link: Link, effect: str, strength: float) -> None:
+        """`strength` is the latency of a delay in milliseconds, or the share of the responses to lose."""
+        if effect == "delay":
+            await self.tap.delay(key, *link, latency_ms=strength)
+            self._delays.add(key)
+            return
         client = "" if link.client == TESTS else link.client
-        await self._call("begin", key=key, server=link.server, client=client, effect=effect, share=share)
+        await self._call("begin", key=key, server=link.server, client=client, effect=effect, share=strength)
 
     async def count_hits(self, key: int) -> int:
+        if key in self._delays:
+            return await self.tap.count_delayed(key)
         return int(await self._call("count_hits", key=key))
 
     async def end_fault(self, key: int) -> int:
         """End a fault, and return how many packets or connections it has affected."""
+        if key in self._delays:
+            self._delays.remove(key)
+            return await self.tap.undelay(key)
         return int(await self._call("end", key=key))
-
-    async def shape(self, node: str, links: Mapping[str, LinkQuality]) -> None:
-        """Degrade what a container sends to each of some addresses, and nothing else."""
-        await self._call("shape", node=node, commands=build_tc_commands("{interface}", links))
 
     async def kill_if_new(self, pid: int, container: str, age_s: float) -> None:
         await self._call("kill_if_new", pid=pid, container=container, age_s=age_s)
@@ -178,10 +187,9 @@ class Network:
             if not response.done():
                 response.set_exception(OSError(errors[-500:] or "the helper container has exited"))
 
-    def _record(self, *, client: str, address: str, server: str, port: str, is_response: bool) -> None:
+    def _record(self, *, client: str, server: str, port: str, is_response: bool) -> None:
         traffic = self.traffic.setdefault(Link(client or TESTS, server), Traffic())
         traffic.ports.add(port)
-        traffic.addresses.add(address)
         if is_response:
             traffic.response_ns = self._now_ns()
         else:

@@ -65,7 +65,7 @@ def _describe_engine(client: Any) -> str:
 
 
 async def _start_network(helper: Helper, run: str) -> None:
-    network = Network(helper, run, time.monotonic_ns)
+    network = Network(helper, run, time.monotonic_ns, _create_tap(helper, run))
     try:
         await network.start()
     except UserError:
@@ -76,12 +76,16 @@ async def _start_network(helper: Helper, run: str) -> None:
 
 
 async def _find_tap_obstacle(helper: Helper, run: str) -> str:
-    tap = Tap(time.monotonic_ns, lambda: asyncio.sleep(0))
+    tap = _create_tap(helper, run)
     try:
-        await tap.start(helper, run, {})
+        await tap.start()
         return tap.obstacle
     finally:
         await tap.stop()
+
+
+def _create_tap(helper: Helper, run: str) -> Tap:
+    return Tap(helper, run, {}, time.monotonic_ns, lambda: asyncio.sleep(0))
 
 
 def _remove_images(client: Any, run: str) -> None:

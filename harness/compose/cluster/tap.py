@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from .. import settings
 from ..project.model import TESTS
 from ..requests.bundle import LOADER, build_bundle
 from ..requests.points import Point
@@ -62,7 +63,14 @@ class Coverage(msgspec.Struct):
 class Tap:
     """The client of the tap's program. If the program cannot run, `obstacle` says why and the run goes on."""
 
-    def __init__(self, now_ns: Callable[[], int], find_new_containers: Callable[[], Awaitable[None]]) -> None:
+    def __init__(
+        self,
+        helper: Helper,
+        run: str,
+        config: Mapping[str, Any],
+        now_ns: Callable[[], int],
+        find_new_containers: Callable[[], Awaitable[None]],
+    ) -> None:
         """`find_new_containers` must call `watch` for each container that has started but is not watched."""
         self.obstacle = "the requests of the project are not observed"
         self.log: list[Record] = []
@@ -75,6 +83,9 @@ class Tap:
         """The running nodes whose packets cannot be queued, with the error."""
         self.omitted: Counter[str] = Counter()
         """The `records` that the log has lost, and the `requests` of the points beyond `MAX_POINTS`."""
+        self._command = helper.build_command(run, OPTIONS, LOADER)
+        self._is_enabled = config.get(settings.REQUESTS.name, True)
+        self._options = {"max_names": config.get(settings.REQUEST_NAMES.name, settings.REQUEST_NAMES.default)}
         self._now_ns = now_ns
         self._find_new_containers = find_new_containers
         self._process: asyncio.subprocess.Process | None = None
@@ -89,11 +100,13 @@ class Tap:
         self._reported = asyncio.Event()
         self._is_stopping = False
 
-    async def start(self, helper: Helper, run: str, options: Mapping[str, Any]) -> None:
-        """Start the program, with the keyword arguments of `create_decoder`."""
+    async def start(self) -> None:
+        if not self._is_enabled:
+            self.obstacle = f"the setting {settings.REQUESTS.name} is false"
+            return
         pipe = asyncio.subprocess.PIPE
         self._process = await asyncio.create_subprocess_exec(
-            *helper.build_command(run, OPTIONS, LOADER),
+            *self._command,
             stdin=pipe,
             stdout=pipe,
             stderr=pipe,
@@ -105,7 +118,7 @@ class Tap:
         self._reader = asyncio.ensure_future(self._read(self._process))
         self.obstacle = ""
         try:
-            await self._call("configure", options=options)
+            await self._call("configure", options=self._options)
             self._offset_ns = await self._measure_offset_ns()
         except OSError as error:
             self.obstacle = self.obstacle or f"the kernel of the Docker engine cannot queue packets ({error})"

@@ -16,6 +16,7 @@ from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.compose.cluster import tap as tap_module
+from chaos_harness.harness.compose.cluster.helper import Helper
 from chaos_harness.harness.compose.requests import interceptor as interceptor_module
 from chaos_harness.harness.compose.requests import journal as journal_module
 from chaos_harness.harness.compose.requests.bundle import LOADER, build_bundle
@@ -111,7 +112,7 @@ class Bench:
         self.server, self.client = FakeHost("db", SERVER), FakeHost("api-1", CLIENT)
         self.interceptor.add_host(self.server)
         self.interceptor.add_host(self.client)
-        self._tap = tap_module.Tap(lambda: self.now_ns, None)
+        self._tap = tap_module.Tap(Helper("image"), "run", {}, lambda: self.now_ns, None)
 
     @property
     def tap(self):
