@@ -77,7 +77,6 @@ class _Channel:
     transaction: tuple[str, ...] | None = None
     publishing: str = ""
     body_bytes: int = 0
-    last_queue: str = ""
 
 
 class AmqpDecoder(StreamDecoder):
@@ -119,7 +118,7 @@ class AmqpDecoder(StreamDecoder):
         if method == _PUBLISH:
             channel.publishing = self._label("basic.publish", *_read_strings(body, 2, 2)[0])
         elif method in _SETTLEMENTS:
-            queue = self._deliveries.pop((number, body[:8]), channel.last_queue)
+            queue = self._deliveries.pop((number, body[:8]), "")
             self._requests.append((_write_shape(f"{_SETTLEMENTS[method]} {queue}".rstrip(), channel), False))
         elif call := _CALLS.get(method):
             strings, end = _read_strings(body, 2, call.strings)
@@ -174,9 +173,9 @@ class AmqpDecoder(StreamDecoder):
     def _on_server_method(self, method: tuple[int, int], number: int, channel: _Channel, body: bytes) -> None:
         if method == _DELIVER:
             (consumer,), end = _read_strings(body, 0, 1)
-            channel.last_queue = self._consumers.get((number, consumer), "*")
-            remember(self._deliveries, (number, body[end : end + 8]), channel.last_queue)
-            self._push(f"basic.deliver {channel.last_queue}")
+            queue = self._consumers.get((number, consumer), "*")
+            remember(self._deliveries, (number, body[end : end + 8]), queue)
+            self._push(f"basic.deliver {queue}")
         elif method in (_ACK, _NACK):
             self._confirm(
                 channel, int.from_bytes(body[:8]), body[8] & 1, "data" if method == _ACK else "error"
@@ -192,7 +191,6 @@ class AmqpDecoder(StreamDecoder):
             if method == _CONSUME_OK:
                 remember(self._consumers, (number, _read_strings(body, 0, 1)[0][0]), queue)
             elif method == _GET_OK:
-                channel.last_queue = queue
                 remember(self._deliveries, (number, body[:8]), queue)
 
     def _confirm(self, channel: _Channel, tag: int, is_multiple: int, result: Result) -> None:

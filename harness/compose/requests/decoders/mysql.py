@@ -6,7 +6,7 @@ import re
 from collections import deque
 from typing import NamedTuple
 
-from ..shapes import Exchange, Result, Shape, Undecodable
+from ..shapes import Result, Shape, Undecodable
 from .sql import MYSQL, SET_UP, UNKNOWN_PREPARED, Statement, Transaction, parse_statements
 from .streams import (
     COMPRESSED,
@@ -235,7 +235,7 @@ class MySqlDecoder(StreamDecoder):
         return affected
 
     def _report(self, shapes: list[Shape | None], result: Result) -> None:
-        self._exchanges += [Exchange(shape, result) for shape in shapes if shape]
+        self._exchanges += [self._transaction.finish(shape, result) for shape in shapes if shape]
 
 
 def _read_packet(limit: int) -> Parser[tuple[int, int, bytes]]:

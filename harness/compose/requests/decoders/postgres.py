@@ -161,9 +161,8 @@ class PostgresDecoder(StreamDecoder):
         if self._pending and not isinstance(shape := self._pending[0], str):
             self._pending.popleft()
             if shape:
-                self._exchanges.append(
-                    Exchange(shape, "error" if is_rollback and shape.is_commit else result)
-                )
+                result = "error" if is_rollback and shape.is_commit else result
+                self._exchanges.append(self._transaction.finish(shape, result))
 
 
 def _tag_result(tag: bytes, has_rows: bool) -> Result:

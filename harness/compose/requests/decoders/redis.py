@@ -177,10 +177,12 @@ def _command_shape(command: bytes, arguments: list[bytes], count: int, max_names
         name = f"{name} {arguments[0].decode().upper()}"
     if not keys:
         return Shape(name, name, (), is_write)
-    if is_script:
-        keys = keys[:1]  # the digest already identifies it
-    label = f"{name} {keys[0] if 'MOVE' in name or 'POPL' in name else min(keys)}"
-    return Shape(shorten(f"{name} {join_names(keys)}"), shorten(label, MAX_LABEL_CHARS), (), is_write)
+    if is_script or command in commands.MOVES:
+        # The order of these keys has a meaning, and a digest already identifies a script.
+        first, listed = keys[0], keys[0] if is_script else " ".join(keys)
+    else:
+        first, listed = min(keys, key=lambda key: (key == "*", key)), join_names(keys)
+    return Shape(shorten(f"{name} {listed}"), shorten(f"{name} {first}", MAX_LABEL_CHARS), (), is_write)
 
 
 def _hash_script(size: int) -> Parser[bytes]:

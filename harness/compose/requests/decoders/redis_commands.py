@@ -42,7 +42,7 @@ _READ_ONE = _commands(
     "SSCAN STRLEN TTL TYPE XLEN XPENDING XRANGE XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX "
     "ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE"
 )
-_MOVES = _commands("BLMOVE BRPOPLPUSH COPY LMOVE RENAME RENAMENX RPOPLPUSH SMOVE")
+MOVES = _commands("BLMOVE BRPOPLPUSH COPY LMOVE RENAME RENAMENX RPOPLPUSH SMOVE")
 _BLOCKING_POPS = _commands("BLPOP BRPOP BZPOPMAX BZPOPMIN")
 _DELETES = _commands("DEL UNLINK")
 _READ_ALL = _commands("EXISTS MGET PFCOUNT SDIFF SINTER SUNION TOUCH WATCH SUBSCRIBE PSUBSCRIBE SSUBSCRIBE")
@@ -50,7 +50,7 @@ _COUNTED_POPS = _commands("LMPOP ZMPOP BLMPOP BZMPOP")
 
 WRITES = (
     _WRITE_ONE
-    | _MOVES
+    | MOVES
     | _BLOCKING_POPS
     | _DELETES
     | _COUNTED_POPS
@@ -66,7 +66,7 @@ _KEY_COUNT_AT = {
 
 def find_keys(command: bytes, arguments: list[bytes], count: int) -> list[bytes]:
     """Return the keys or channels among `arguments`, which are the first of the command's `count`."""
-    if command in _MOVES:
+    if command in MOVES:
         return arguments[:2]
     if command in _BLOCKING_POPS:
         return arguments[: count - 1]

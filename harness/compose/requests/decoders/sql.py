@@ -10,7 +10,7 @@ import re
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
-from ..shapes import Shape
+from ..shapes import Exchange, Result, Shape
 from .names import MAX_LABEL_CHARS, add_label, mask_name, shorten
 
 Dialect = re.Pattern[str]
@@ -37,6 +37,7 @@ class Transaction:
     def __init__(self) -> None:
         self.is_open = False
         self._labels: tuple[str, ...] = ()
+        self._has_data = False
 
     def run(self, statement: Statement) -> Shape | None:
         """Return the shape that the statement has at this place, and add it to the transaction."""
@@ -53,15 +54,33 @@ class Transaction:
             self._labels = add_label(labels, shape.label)
         return Shape(shape.statement, shape.label, labels, shape.is_write, shape.is_commit)
 
+    def finish(self, shape: Shape, result: Result) -> Exchange:
+        """Return the exchange of the next statement that the server has answered.
+
+        The end of a transaction is empty if all of its statements were. Otherwise, the commit that takes a
+        job could not be told from the commit of an idle poll.
+        """
+        if not shape.transaction:
+            self._has_data = False
+        if result == "data" and shape.label in ("COMMIT", "ROLLBACK") and not self._has_data:
+            result = "empty"
+        self._has_data = self._has_data or result != "empty"
+        return Exchange(shape, result)
+
     def close(self) -> None:
         self.is_open, self._labels = False, ()
 
 
 def parse_statements(text: bytes, dialect: Dialect, max_names: int) -> tuple[Statement, ...]:
     """Return the statements of the text, which may have been cut off anywhere."""
-    pieces = dialect.findall(text.decode("utf-8", "replace"))
+    pieces = dialect.findall(text.decode("utf-8", "replace") + "\n;")
+    if not pieces[-2][0].endswith(";") or pieces[-2][1] or pieces[-2][2]:
+        # A quote is not closed. If one was not escaped, what follows the first string may be its content.
+        strings = (index for index, piece in enumerate(pieces) if "'" in piece[2] or '"' in piece[2])
+        pieces = pieces[: next(strings, len(pieces)) + 1]
     code = "".join([piece[0] + (" " if piece[1] else "?" if piece[2] else "") for piece in pieces])
-    return (_parse_cached if len(code) <= _MAX_CACHED_CHARS else _parse_code)(code, max_names)
+    is_small = len(code) <= _MAX_CACHED_CHARS and code.count(";") <= _MAX_CACHED_STATEMENTS
+    return (_parse_cached if is_small else _parse_code)(code, max_names)
 
 
 def _compile_dialect(code: str, comment: str, literal: str) -> Dialect:
@@ -87,7 +106,7 @@ def _postgres_dialect(has_escapes: bool) -> Dialect:
         r"""[^\w'"$/.-]+|(?![eEbBxXnN]'|[uU]&')[^\W\d][\w$]*|"[^"]*"|/(?!\*)|-(?!-)|\.(?!\d)""",
         rf"--[^\r\n]*|{comment}",
         # A string continues after a line break, and keeps its kind.
-        rf"""[eE]{escaped}(?:\s*\n\s*{escaped})*|(?:[bBxXnN]|[uU]&)?{_quoted("'", has_escapes)}"""
+        rf"""[eE]{escaped}(?:[ \t\r]*\n\s*{escaped})*|(?:[bBxXnN]|[uU]&)?{_quoted("'", has_escapes)}"""
         r"""|\$\d+|(?P<tag>\$[^\s$'"]*\$)(?:.*?(?P=tag)|.*)|".*""",
     )
 
@@ -105,11 +124,15 @@ POSTGRES = {has_escapes: _postgres_dialect(has_escapes) for has_escapes in (Fals
 MYSQL = {has_escapes: _mysql_dialect(has_escapes) for has_escapes in (False, True)}
 
 _MAX_CACHED_CHARS = 8192
+_MAX_CACHED_STATEMENTS = 16
 _MAX_DEPTH = 32
 _IDENTIFIER = r"""(?:[^\W\d][\w$]*|"[^"]*"|`[^`]*`)"""
 _TOKEN = re.compile(rf"@{{0,2}}{_IDENTIFIER}(?:\.(?:{_IDENTIFIER}|\*))*|::|[<>=!~|&#@:^]+|->>?|[!-~]")
 _IDENTIFIER_PART = re.compile(r""""([^"]*)"|`([^`]*)`|([\w$]+)""")
-_PLAIN_WORD = re.compile(r"(?![a-f]{8})[^\W\d]{0,40}\d{0,3}(?<!^\d)(?<!^\d\d)(?<!^\d\d\d)")
+_PLAIN_WORD = re.compile(r"(?![a-f]{6,}$)(?:[^\W\d]{1,40}\d{0,3})?")
+_CAST = r"""::\s*[\w."]+(?: with(?:out)? time zone| precision| varying)?(?:\(\?\))?(?:\[\])*"""
+_CAST_VALUE = re.compile(rf"(?:\?|\bNULL)(?:\s*{_CAST})+", re.IGNORECASE)
+_ARRAY_VALUE = re.compile(rf"\bARRAY\s*\[[-?,\s]*\](?:\s*{_CAST})*", re.IGNORECASE)
 _SPACE = re.compile(r"(?<=[(\[]) | (?=[,)\]])| ?(::) ?")
 _REPEATED_CASE = re.compile(r"( WHEN [^?]{1,100}\?\)? THEN \?)\1+")
 
@@ -147,6 +170,8 @@ _CONSTANTS = _words("NULL TRUE FALSE DEFAULT")
 def _parse_code(code: str, max_names: int) -> tuple[Statement, ...]:
     statements: list[list[str]] = [[]]
     has_body = False
+    # Clients that interpolate values add a cast to some of them, and none to NULL.
+    code = _ARRAY_VALUE.sub("?", _CAST_VALUE.sub("?", code))
     for token in _TOKEN.findall(code):
         current = statements[-1]
         if token == ";" and not has_body:
@@ -234,19 +259,13 @@ def _query_shape(tokens: list[str]) -> Shape:
 def _normalize(tokens: list[str]) -> list[str]:
     """Return the tokens with keywords in upper case, identifiers masked, and one `?` for each value."""
     result = [""]
-    is_cast = False
     for token in tokens:
         word, previous = token.upper(), result[-1]
-        # Clients that interpolate values add a cast to some of them, and none to NULL.
-        if is_cast or (token == "::" and previous == "?"):
-            is_cast = not is_cast
-        elif token == "?" or (word in _CONSTANTS and previous not in ("IS", "NOT")):
+        if token == "?" or (word in _CONSTANTS and previous not in ("IS", "NOT")):
             if previous == "-" and not (_is_identifier(result[-2]) or result[-2] in ("?", ")")):
                 result.pop()
             if result[-1] != "?":
                 result.append("?")
-        elif token == "]" and result[-2:] == ["?", "["]:
-            result.pop()
         elif word in _KEYWORDS or word in _CONSTANTS:
             result.append(word)
         else:
@@ -277,9 +296,6 @@ def _collapse_lists(tokens: list[str]) -> list[str]:
             continue
         if token in (")", "]") and len(stack) > 1:
             token = " ".join([*stack.pop(), token])
-            if token == "[ ? ]" and stack[-1][-1:] == ["ARRAY"]:
-                stack[-1].pop()
-                token = "?"
         group = stack[-1]
         if token[0] in "?([" and group[-2:] in ([token, ","], [token, "OR"]):
             group.pop()
@@ -309,9 +325,11 @@ def _query_label(tokens: list[str]) -> tuple[str, bool]:
             selects.discard(depth + 1)
     if sources:
         return f"SELECT FROM {min(sources, key=lambda source: source[0])[1]}", False
-    if tokens[2:3] == ["("] and _is_identifier(tokens[1]):
-        return f"SELECT {tokens[1]}()", False
-    return "SELECT", False
+    # In `SELECT unnest(defer_jobs(?))`, the inner function does the work.
+    index = 1
+    while tokens[index + 1 : index + 2] == ["("] and _is_identifier(tokens[index]):
+        index += 2
+    return "SELECT" if index == 1 else f"SELECT {tokens[index - 2]}()", False
 
 
 def _table_after(tokens: list[str], index: int) -> str:

@@ -1,0 +1,119 @@
+"""Each decoder, between its real server and clients in at least two languages.
+
+`--update-golden` also renews the recordings, which test_decoders_on_recordings.py splits and damages.
+"""
+
+import functools
+import os
+import shutil
+import sys
+
+import pytest
+from real_servers import CLIENTS, find_program, run, run_server
+from recorded_traffic import PLANTED, RecordingProxy, decode, describe, find_unanswered, save_recording
+
+pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
+
+PROTOCOLS = {
+    "http": "HTTP",
+    "postgres": "PostgreSQL",
+    "redis": "Redis",
+    "mariadb": "MySQL",
+    "mysql": "MySQL",
+    "rabbitmq": "AMQP",
+    "kafka": "Kafka",
+    "mongodb": "MongoDB",
+    "etcd": "gRPC",
+}
+QUICK = {
+    "http": ["http_client.py", "http_curl.sh"],
+    "postgres": ["postgres_asyncpg.py", "postgres_psql.sh"],
+    "redis": ["redis_py.py", "redis_cli.sh"],
+    "mariadb": ["mysql_pymysql.py", "mysql_cli.sh"],
+}
+SLOW = {
+    "http": ["http_node.js"],
+    "postgres": ["postgres_pg.js"],
+    "redis": ["redis_ioredis.js"],
+    "mariadb": ["mysql_mysql2.js", "mysql_connector.py", "mysql_mariadb.js"],
+    "mysql": ["mysql_mysql2.js", "mysql_connector.py", "mysql_pymysql.py"],
+    "rabbitmq": ["amqp_aio_pika.py", "amqp_amqplib.js"],
+    "kafka": ["kafka_confluent.py", "kafka_kafkajs.js"],
+    "mongodb": ["mongodb_pymongo.py", "mongodb_node.js"],
+    "etcd": ["grpc_grpcio.py", "grpc_node.js"],
+}
+PYPI_PACKAGES = {
+    "mysql_connector.py": "mysql-connector-python",
+    "mongodb_pymongo.py": "pymongo",
+    "grpc_grpcio.py": "grpcio",
+}
+PROGRAMS = {
+    "http_curl.sh": "curl",
+    "postgres_psql.sh": "psql",
+    "redis_cli.sh": "redis-cli",
+    "mysql_cli.sh": "mariadb",
+}
+TOO_LARGE_TO_RECORD = ("mysql_mysql2.js", "redis_cli.sh")
+CASES = [
+    pytest.param(server, client, marks=marks, id=f"{server}-{client}")
+    for server in PROTOCOLS
+    for clients, marks in ((QUICK, ()), (SLOW, pytest.mark.campaign))
+    for client in clients.get(server, ())
+]
+
+
+@pytest.fixture(scope="module")
+def proxy(request):
+    proxy = RecordingProxy()
+    try:
+        with run_server(request.param, proxy.port, request.config.cache) as proxy.server_port:
+            proxy.server = request.param
+            yield proxy
+    finally:
+        proxy.close()
+
+
+@functools.cache
+def install_node_packages(directory):
+    shutil.copy(CLIENTS / "package.json", directory)
+    run(find_program("npm"), "install", "--ignore-scripts", "--no-audit", "--no-fund", cwd=directory)
+    return directory / "node_modules"
+
+
+def run_client(client, proxy, cache):
+    variables = {}
+    if client.endswith(".js"):
+        interpreter = find_program("node")
+        variables["NODE_PATH"] = str(install_node_packages(cache.mkdir("node-clients")))
+    elif client.endswith(".sh"):
+        interpreter = "sh"
+        find_program(PROGRAMS[client])
+    else:
+        interpreter = sys.executable
+    if package := PYPI_PACKAGES.get(client):
+        directory = cache.mkdir(f"pypi-{package}")
+        variables["PYTHONPATH"] = str(directory)
+        if not any(directory.iterdir()):
+            run(sys.executable, "-m", "pip", "install", "--target", directory, package)
+    run(interpreter, CLIENTS / client, proxy.port, proxy.server_port, env=os.environ | variables, timeout=120)
+
+
+@pytest.mark.parametrize(("proxy", "client"), CASES, indirect=["proxy"], scope="module")
+def test_the_requests_of_a_real_client_have_their_shapes(proxy, client, golden, request):
+    run_client(client, proxy, request.config.cache)
+    packets = proxy.take_packets()
+    name = f"{proxy.server}-{client.partition('_')[2].partition('.')[0]}"
+    if request.config.getoption("--update-golden") and client not in TOO_LARGE_TO_RECORD:
+        save_recording(name, packets)
+    decoded = decode(packets)
+    assert decoded.errors == []
+    assert decoded.protocols == {PROTOCOLS[proxy.server]}
+    assert not PLANTED.search(repr(decoded))
+    # A consumer closes its connection without waiting for its last poll.
+    assert find_unanswered(decoded) <= {"Fetch orders"}
+    if proxy.server == "kafka":
+        # Whether a poll is idle, or a new coordinator makes a client retry, depends on timing.
+        decoded = decoded._replace(
+            exchanges=[exchange for exchange in decoded.exchanges if exchange.result == "data"]
+        )
+    golden(name, describe(decoded))
