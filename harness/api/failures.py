@@ -72,6 +72,8 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The checker that reports it, if `kind` is an anomaly of a history and therefore not in `CHECKERS`."""
     steps: tuple[str, ...] = ()
     """Further lines for the explanation of its anomaly."""
+    ops: tuple[int, ...] | None = None
+    """The history indices of the operations that show it. None stands for the last one before `time`."""
 
     @property
     def signature(self) -> str:

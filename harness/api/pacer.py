@@ -46,6 +46,11 @@ class RunPacer:
     end_ns: int
     """When the main phase ends at the latest. The pacer may move it past the time limit."""
 
+    injects_all_faults: bool = False
+    """True if the pacer also injects the faults that belong to no scenario."""
+    notices: Sequence[str] = ()
+    """What the user should see before the run has ended. The pacer only adds to it."""
+
     async def run(self) -> None:
         """Run the scenarios. A `UserError` ends the run without a verdict."""
         raise NotImplementedError

@@ -25,6 +25,8 @@ class Blame(StrEnum):
     CONFIGURATION = "configuration"
     WORKLOAD = "workload"
     HARNESS = "harness"
+    PROJECT = "project"
+    """Some service of the user's Compose project."""
 
 
 class TimelineEntry(msgspec.Struct, frozen=True):

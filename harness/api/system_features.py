@@ -5,6 +5,7 @@ Each has a default, so an adapter overrides only those that it supports.
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, Literal, Protocol
@@ -94,6 +95,19 @@ class Configuration:
     def check_backend(self, backend: str, config: Mapping[str, Any]) -> None:
         """Raise `UserError` if the configuration cannot run on the named backend."""
         return
+
+    def aim_nemesis(
+        self,
+        generate: Callable[[Topology], Schedule],
+        kinds: frozenset[str],
+        topology: Topology,
+        config: Mapping[str, Any],
+        rng: random.Random,
+    ) -> Schedule:
+        """Return the schedule of one nemesis, which needs these `kinds` of fault. `generate` runs it on a
+        topology, which may be a part of the cluster's.
+        """
+        return generate(topology)
 
     def adjust_schedule(self, schedule: Schedule, topology: Topology) -> Schedule:
         """Return the schedule to use in place of the merged schedules of the nemeses, for example to keep

@@ -48,6 +48,7 @@ class Progress:
         self.on = self._stream.isatty() and not quiet
         self._logs_scenarios = log_scenarios and not quiet and not self.on
         self._scenario = self._waiting_for = ""
+        self._notices = 0
         self._needs_heartbeat = not quiet and not self.on
         self._heartbeat: Heartbeat | None = None
         self._activity = activity
@@ -67,6 +68,10 @@ class Progress:
             self._watcher = AnomalyWatcher(folder)
 
     def observe(self, live: RunProgress) -> None:
+        for notice in live.notices[self._notices :] if self.on or self._needs_heartbeat else ():
+            self.clear()
+            print(f"{live.now_ns / 1e9:6.1f} s  {notice}", file=self._stream, flush=True)
+        self._notices = len(live.notices)
         if self._logs_scenarios and live.scenario and live.scenario != self._scenario:
             self._scenario = live.scenario
             print(f"{live.now_ns / 1e9:6.1f} s  {live.scenario}", file=self._stream, flush=True)

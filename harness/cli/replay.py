@@ -12,15 +12,18 @@ import msgspec
 from ...reports.hooks import try_write_report
 from ..api import registry
 from ..api.errors import UserError
-from ..api.formatting import shorten_path
+from ..api.failures import identify_anomaly
+from ..api.formatting import format_count, shorten_path
 from ..api.front_end import find_front_end
+from ..api.spec import Spec
 from ..campaign.crash_states.findings import replay_crash_state
 from ..campaign.crash_states.programs import findings as programs
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
-from ..campaign.runs import summarize_run
+from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
-from ..run.planning.plan import resolve_plan
+from ..run.execution.execute import load_stored_run_outcome
+from ..run.planning.plan import Plan, resolve_plan
 from ..run.reruns.determinism import find_history_difference
 from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
@@ -29,14 +32,22 @@ from . import options
 from .output import format_summary_json, print_run_summary
 from .programs import replay_program
 from .single_run import execute_run_with_progress_line
+from .unused_options import warn_about_ineffective_flags
 
 
 @click.command("replay")
 @click.argument("run", type=click.Path(path_type=Path))
+@click.option(
+    "--repeat",
+    type=click.IntRange(min=1),
+    default=1,
+    metavar="N",
+    help="Replay a run of a real backend this many times, and print how often each finding recurred.",
+)
 @options.with_out_option("Parent directory for the new run directory.")
 @options.add_json_option
 @options.add_debug_option
-def command(run: Path, out: Path, as_json: bool) -> int:
+def command(run: Path, repeat: int, out: Path, as_json: bool) -> int:
     """Repeat a stored run with its recorded seed and fault schedule, and compare the history and event trace.
 
     Only simulated runs are compared with their replays. The exit code is 3 if the replay differs from the
@@ -44,6 +55,7 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     events. For a crash state that `chaos explore` has kept, open a copy of that state and check it again.
     """
     if (run / programs.FILE).exists():
+        warn_about_ineffective_flags("--repeat", "for a crash state, which is the same each time")
         return replay_program(run.resolve(), as_json)
     folder = store.find_run_directory(run).resolve()
     spec = msgspec.structs.replace(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
@@ -66,7 +78,13 @@ def command(run: Path, out: Path, as_json: bool) -> int:
             f"{folder}: recorded by chaos {spec.chaos_version}, with settings that no longer exist "
             f"({', '.join(gone[:5])}): replay it with that version"
         )
-    if state := read_crash_state(folder):
+    state = read_crash_state(folder)
+    if not state and not registry.is_simulated(spec.backend):
+        return _replay_real_run(folder, plan, spec, out, repeat=repeat, as_json=as_json)
+    warn_about_ineffective_flags(
+        "--repeat", "for a simulated run or a crash state, which is the same each time"
+    )
+    if state:
         outcome = replay_crash_state(plan, folder, state, out)
         report = try_write_report(cast(Path, outcome.folder))[0]
     else:
@@ -74,10 +92,9 @@ def command(run: Path, out: Path, as_json: bool) -> int:
     assert outcome.folder is not None
     summary = summarize_runs([summarize_run(outcome)])
     same = True
-    sentence = f"backend {spec.backend} is not deterministic, so the histories are not compared"
     if state:
         sentence = f"opened a copy of {shorten_path(folder / DIRECTORY)}"
-    elif registry.is_simulated(spec.backend):
+    else:
         same, sentence = _compare_replay(folder, outcome.folder)
         if same:
             # The replay's own command spells out the schedule and the settings that the original left
@@ -90,6 +107,43 @@ def command(run: Path, out: Path, as_json: bool) -> int:
         print_run_summary(outcome, report)
     code = compute_exit_code(summary)
     return code if same or code == INTERRUPTED else UNKNOWN
+
+
+def _replay_real_run(folder: Path, plan: Plan, spec: Spec, out: Path, *, repeat: int, as_json: bool) -> int:
+    """Replay a run whose timing differs each time, and print how often its findings have recurred."""
+    stored = load_stored_run_outcome(folder)
+    hits = dict.fromkeys(map(identify_anomaly, stored.result.anomalies if stored else ()), 0)
+    lines: list[RunLine] = []
+    sentence = f"backend {spec.backend} is not deterministic, so the histories are not compared"
+    while len(lines) < repeat:
+        # A plan holds the plugins' state, so each run gets its own.
+        outcome, report = execute_run_with_progress_line(
+            resolve_plan(spec) if lines else plan, spec, out, quiet=as_json
+        )
+        if not lines:
+            click.echo(sentence, err=as_json)
+        lines.append(summarize_run(outcome))
+        for name in hits.keys() & map(identify_anomaly, outcome.result.anomalies):
+            hits[name] += 1
+        if not as_json:
+            print_run_summary(outcome, report)
+        if outcome.result.interrupted:
+            break
+    for name, count in hits.items():
+        click.echo(describe_recurrence(name, count, len(lines)), err=as_json)
+    summary = summarize_runs(lines)
+    if as_json:
+        click.echo(format_summary_json(summary))
+    return compute_exit_code(summary)
+
+
+def describe_recurrence(name: str, hits: int, replays: int) -> str:
+    if hits:
+        return f"the finding {name} recurred in {hits} of {format_count(replays, 'replay')}"
+    return (
+        f"the finding {name} did not recur in {format_count(replays, 'replay')}, which does not show that it "
+        f"is fixed, because it may depend on timing: try --repeat {max(10, 2 * replays)}"
+    )
 
 
 def _compare_replay(old: Path, new: Path) -> tuple[bool, str]:

@@ -134,7 +134,7 @@ def command(
         return VALID
     if resume is not None:
         reject_resume_conflicts("--resume", "resume")
-        return _run_and_print_sweep(resume.resolve(), where, cores, as_json)
+        return run_and_print_sweep(resume.resolve(), where, cores, as_json)
     if named:
         asked = [
             load_matrix_with_options(name, given)
@@ -148,7 +148,7 @@ def command(
     codes: list[int] = []
     for one in asked:
         codes.append(
-            _run_and_print_sweep(sweeps.create_sweep_directory(out.resolve(), one), where, cores, as_json)
+            run_and_print_sweep(sweeps.create_sweep_directory(out.resolve(), one), where, cores, as_json)
         )
         if codes[-1] == INTERRUPTED and (left := asked[len(codes) :]):
             click.echo(f"not started: {' '.join(f'--matrix {later.name}' for later in left)}", err=True)
@@ -212,7 +212,8 @@ def run_sweep_with_progress(folder: Path, where: str, cores: int | None, *, quie
         return sweeps.run_sweep(folder, create_executor(where, cores), show_progress)
 
 
-def _run_and_print_sweep(folder: Path, where: str, cores: int | None, as_json: bool) -> int:
+def run_and_print_sweep(folder: Path, where: str, cores: int | None, as_json: bool) -> int:
+    """Execute the remaining runs of a sweep, print its table and return the exit code."""
     cells = run_sweep_with_progress(folder, where, cores, quiet=as_json)
     _print_sweep_results(folder, cells, as_json)
     ended_early = sweeps.describe_unfinished_sweep(folder, cells)

@@ -151,15 +151,18 @@ class Injector:
         """True if a fault has ended, but a node that it started does not listen yet."""
         return not all(task.done() for task in self._starting.values())
 
-    async def run(self, scenarios: Callable[[], Awaitable[None]] | None = None) -> None:
+    async def run(
+        self, scenarios: Callable[[], Awaitable[None]] | None = None, *, paces_all: bool = False
+    ) -> None:
         """Inject every fault at its scheduled time, measured from this call, and return when all are
         finished. Faults that belong to scenarios are left to `scenarios`, which runs concurrently.
+        With `paces_all`, all faults are.
         """
         self.pacer.start_clock()
         tasks = [
             asyncio.ensure_future(self._run_scheduled_fault(i, f))
             for i, f in enumerate(self._schedule.faults)
-            if scenarios is None or not f.scenario
+            if scenarios is None or not (f.scenario or paces_all)
         ]
         if scenarios is not None:
             tasks.insert(0, asyncio.ensure_future(scenarios()))

@@ -53,7 +53,9 @@ class TickedInjector(Injector):
         self._started: set[int] = set()
         self._tasks: dict[asyncio.Future[None], None] = {}
 
-    async def run(self, scenarios: Callable[[], Awaitable[None]] | None = None) -> None:
+    async def run(
+        self, scenarios: Callable[[], Awaitable[None]] | None = None, *, paces_all: bool = False
+    ) -> None:
         """Tick until `end_ms`."""
         start_s = self._loop.time()
         self.pacer.start_clock()

@@ -6,6 +6,8 @@ import random
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import msgspec
+
 from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
 from ...api.fault_kind import DIRECTION, STEP, TO, WAIT, FaultKind, Parameter
@@ -45,6 +47,13 @@ class Partition(FaultKind):
             "clients", False, "Whether the partition also cuts the network links between nodes and clients."
         ),
         TO,
+        Parameter(
+            "among",
+            "",
+            "Selects the nodes and client hosts that take part, as if they were the whole cluster and had "
+            "one role. Empty means all.",
+            holds="selector",
+        ),
     )
     aimed_at = "links"
     leaves = "unreachable"
@@ -74,7 +83,13 @@ class Partition(FaultKind):
         """
         if fault.params["to"]:
             return super().select_links(fault)
-        return get_links_cut_by_partition(fault.targets, fault.site.topology, fault.params, fault.rng)
+        topology = fault.site.topology
+        if among := fault.params["among"]:
+            parties = fault.nodes(among)
+            nodes = [msgspec.structs.replace(n, role="") for n in topology.nodes if n.name in parties]
+            clients = [name for name in topology.clients if name in parties]
+            topology = Topology(tuple(nodes), tuple(clients))
+        return get_links_cut_by_partition(fault.targets, topology, fault.params, fault.rng)
 
     def get_desired_state(self, params: Mapping[str, Any]) -> Any:
         return params["how"]

@@ -32,7 +32,7 @@ def to_anomaly(failure: Failure, history: History, accepted: Collection[str] = (
     return Anomaly(
         name=failure.kind,
         summary=failure.describe(),
-        ops=() if last is None else (last,),
+        ops=(() if last is None else (last,)) if failure.ops is None else failure.ops,
         blame=failure.blame,
         where=failure.node or None,
         faults=tuple(fault.index for fault in faults),

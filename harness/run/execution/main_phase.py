@@ -48,7 +48,9 @@ class MainPhase:
             # The injector ends the phase, so that the time limit cannot affect the run before it is reached.
             self._deadline_ns += 10**9
         self.pacer = self._create_pacer()
-        injection = self._injector.run(self.pacer.run if self.pacer else None)
+        paces_all = self.pacer is not None and self.pacer.injects_all_faults
+        self._has_only_scenarios |= paces_all
+        injection = self._injector.run(self.pacer.run if self.pacer else None, paces_all=paces_all)
         faults = asyncio.ensure_future(run.attempt("nemesis", injection))
 
         await self._group.run(
@@ -111,5 +113,6 @@ class MainPhase:
         progress = self._run.progress
         progress.faults = self._injector.active
         progress.scenario = self.pacer.status if self.pacer else ""
+        progress.notices = self.pacer.notices if self.pacer else ()
         if self.pacer and self._run.observe:
             progress.waiting_for, progress.deadline_ns = self.pacer.describe_wait()

@@ -140,7 +140,11 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         # nodes.
         spared = nemesis.needs == {"pause"} and "pause" not in self.backend.client_faults
         seen = msgspec.structs.replace(self.topology, clients=()) if spared else self.topology
-        schedule = schedule_at_frequency(nemesis, seen, self.spec.time_limit_ms, rng, self.config, seed)
+
+        def generate(topology: Topology) -> Schedule:
+            return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, self.config, seed)
+
+        schedule = self.system.aim_nemesis(generate, nemesis.needs, seen, self.config, rng)
         omitted = nemesis.optional - self.backend.get_capabilities_for(self.system)
         if not self.config.get(DISK_LAYER.name):
             omitted |= {kind for kind in nemesis.optional if self._needs_disk_layer(frozenset({kind}))}
