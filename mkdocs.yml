@@ -82,6 +82,7 @@ nav:
       - Anomalies and checkers: reference/anomalies.md
       - Crashes and stalls: reference/failure-detection.md
       - How the searches work: reference/searches.md
+      - Request shapes: reference/request-shapes.md
       - Notes on the servers: reference/servers.md
       - Causes and examples of chaos app: reference/applications.md
       - Related client guarantees: reference/client-guarantees.md
