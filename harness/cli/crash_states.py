@@ -155,7 +155,7 @@ def describe_state_finding(found: StateFinding) -> list[tuple[str, str]]:
             lines += [("cause", sentence) for sentence in explain_errors(store.read_run_history(folder))]
         lines += [("steps", line) for line in reproduction.describe_steps()]
         lines += [("hits", reproduction.describe_hit_rate())]
-    if found.error_runs:
-        runs = format_count(found.error_runs, "run")
-        lines += [("hits", f"{found.error_hits} of the search's {runs} with this disk error")]
+        if found.error_runs:
+            runs = format_count(found.error_runs, "run")
+            lines += [("hits", f"{found.error_hits} of the search's {runs} with this disk error")]
     return lines

@@ -31,6 +31,7 @@ from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
 from .exploration import report_exploration, write_report_if_invalid
 from .help_sections import SectionedCommand
+from .output_files import prepare_output_files
 from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
@@ -153,8 +154,6 @@ def command(
     """
     seconds = options.parse_duration_ms(budget, "--budget") / 1000
     if program or checks or setup is not None:
-        from .ci import prepare_output_files
-
         program_test = build_program_test(given, program, setup, checks, test_timeout, Path.cwd())
         unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --journal"
         warn_about_ineffective_flags(unused, "with a program")
