@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable
+import itertools
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import Any
 
 from docker.errors import APIError
 
 from ...api.active_fault import combine_fault_effect_evidence
-from ...api.cluster import CutMode, Evidence
+from ...api.cluster import UNIMPAIRED, CutMode, Evidence, LinkQuality
 from ...api.errors import UserError
 from ...api.topology import Topology
 from .. import settings
@@ -21,6 +23,7 @@ from .containers import KILLED
 from .instance import POLL_S, Instance
 from .network import Link
 from .startup import start_project
+from .throttle import build_cpu_limit, update_container
 from .workspace import Workspace
 
 DEFAULT_GRACE_S = 10
@@ -33,6 +36,11 @@ class ComposeCluster(Instance):
 
     def __init__(self, workspace: Workspace, topology: Topology) -> None:
         super().__init__(workspace, topology)
+        self._degraded: dict[tuple[str, str], int] = {}
+        self._keys = itertools.count(-1, -1)
+        """Identifies degraded links to the tap. The other keys are positions in the schedule."""
+        self._resources: dict[str, Mapping[str, Any]] = {}
+        """The `HostConfig` that each throttled container had at first."""
         self.peers: list[list[str]] = []
         """The groups of peers, once the run without faults has shown them."""
 
@@ -142,6 +150,32 @@ class ComposeCluster(Instance):
         dropped = await self.network.heal(f"{source} {target}")
         detail = f"{dropped} packets from {source} to {target} were dropped" if dropped else ""
         return Evidence(True, detail, felt=dropped > 0)
+
+    async def degrade(self, source: str, target: str, **quality: float) -> Evidence:
+        """Delay or lose what `source` sends on the connections that `target` has opened to it."""
+        wanted = LinkQuality(**quality)
+        link = (source, target)
+        key = self._degraded.pop(link, None)
+        hits = 0 if key is None else await self.tap.undelay(key)
+        if wanted == UNIMPAIRED:
+            return Evidence(True, felt=hits > 0)
+        if not (wanted.latency_ms or wanted.jitter_ms or wanted.loss):
+            return Evidence(False, "packets can only be delayed or lost")
+        if self.tap.obstacle:
+            return Evidence(False, self.tap.obstacle)
+        # The first client host stands for the tests, which accept no connection.
+        if source not in self.topology.clients and target not in self.topology.clients[1:]:
+            key = self._degraded[link] = next(self._keys)
+            client = TESTS if target in self.topology.clients else target
+            await self.tap.delay(key, client, source, wanted.latency_ms, wanted.jitter_ms, wanted.loss)
+        return Evidence(None, "the fault takes effect when it meets traffic")
+
+    async def limit_cpu(self, node: str, *, cores: float | None) -> Evidence:
+        container = self.containers.by_node[node]
+        fields = build_cpu_limit(self._resources.setdefault(node, container.details["HostConfig"]), cores)
+        await self.containers.call(node, partial(update_container, self.containers.api), fields)
+        is_set = fields.items() <= container.details["HostConfig"].items()
+        return Evidence(is_set, "" if is_set else f"the engine did not change the CPU limit of {node}")
 
     async def observe_leaders(self) -> None:
         await self._ask_for_leader()
