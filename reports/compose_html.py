@@ -16,7 +16,17 @@ from ..harness.compose.scenarios import Target
 from ..harness.compose.summary import Summary
 from ..harness.files.atomic_write import write_atomically
 from . import compose_properties
-from .compose_text import build_matrices, explain_cells, format_cell, list_remarks, strip_control
+from .compose_sequence import lay_out_sequences
+from .compose_text import (
+    build_matrices,
+    explain_cells,
+    format_cell,
+    is_suspect,
+    list_facts,
+    list_remarks,
+    sort_logs,
+    strip_control,
+)
 from .html import REPORT, _read_report_asset_file, get_jinja_environment
 
 CHARACTER_WIDTH = 8
@@ -61,7 +71,7 @@ def write_compose_page(path: Path, summary: Summary) -> None:
     template = get_jinja_environment().get_template("compose.html.j2")
     page = template.render(
         summary=summary,
-        matrices=build_matrices(summary.scenarios),
+        matrices=build_matrices(summary),
         legend=explain_cells(summary.scenarios),
         diagram=lay_out_diagram(summary),
         remarks=list_remarks(summary),
@@ -69,6 +79,10 @@ def write_compose_page(path: Path, summary: Summary) -> None:
         link=link,
         properties=compose_properties,
         format_cell=format_cell,
+        list_facts=list_facts,
+        sort_logs=sort_logs,
+        is_suspect=is_suspect,
+        lay_out_sequences=lay_out_sequences,
         shorten_path=shorten_path,
         plain=strip_control,
     )
@@ -93,7 +107,7 @@ def lay_out_diagram(summary: Summary) -> Diagram:
         width = max(map(len, column)) * CHARACTER_WIDTH + 2 * MARGIN
         top = (height - (len(column) - 1) * ROW_HEIGHT) // 2
         for row, node in enumerate(column):
-            state = "tests" if node == TESTS else _get_state(summary, Target(node))
+            state = "tests" if node == TESTS else _get_service_state(summary, node)
             boxes[node] = Box(node, x, top + row * ROW_HEIGHT, width, state)
         x += width + COLUMN_GAP
     arrows = [
@@ -116,6 +130,20 @@ def _draw_arrow(client: Box, server: Box) -> str:
     end_y = server.y + max(-10, min(10, (client.y - server.y) // 6))
     bend = server.x - COLUMN_GAP // 2
     return f"M{start},{client.y} C{bend},{client.y} {bend},{end_y} {server.x - 2},{end_y}"
+
+
+def _get_service_state(summary: Summary, node: str) -> str:
+    """Mark the service to look at, and the target of a fault only if the finding names none."""
+    for number, group in enumerate(summary.findings, start=1):
+        rows = (row for row in summary.scenarios if row.finding == number)
+        if is_suspect(node, group) or (not group.suspect and any(row.target == Target(node) for row in rows)):
+            return "accepted" if group.is_accepted else "failed"
+    service = next(each for each in summary.services if node in each.nodes)
+    return (
+        "passed"
+        if any(row.is_tested and row.involves(service) for row in summary.scenarios)
+        else "not-tested"
+    )
 
 
 def _get_state(summary: Summary, target: Target) -> str:

@@ -10,14 +10,16 @@ from typing import NamedTuple
 import click
 
 from ..harness.api.formatting import format_count, shorten_path
+from ..harness.compose.point_faults import ACTIONS, label_request
 from ..harness.compose.scenarios import FAULT_TYPES, Target
-from ..harness.compose.summary import FindingGroup, ScenarioRow, Summary, list_names
+from ..harness.compose.summary import FindingGroup, PointRow, ScenarioRow, Summary, list_names
 from ..harness.compose.testing.records import FAULT_MARKER
 from .compose_properties import format_properties
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 OUTPUT_LINES = 15
 LOG_LINES = 5
+_RESULTS = {"data": "", "none": "", "empty": "empty", "error": "failed"}
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 """Escape sequences and control characters, with which a program's output could rewrite the terminal."""
 
@@ -31,9 +33,9 @@ class Matrix(NamedTuple):
 def format_summary(summary: Summary) -> str:
     verdict = click.style(summary.verdict, fg=COLOURS[summary.verdict], bold=True)
     blocks = [
-        "\n".join(_format_matrix(summary.scenarios)).rstrip().splitlines(),
         *(list(_format_finding(number, each)) for number, each in enumerate(summary.findings, start=1)),
         *format_properties(summary.properties),
+        "\n".join(_format_matrices(summary)).rstrip().splitlines(),
         list(_format_notes(summary)),
         [f"report  {shorten_path(summary.report)} ({summary.seconds:.0f} s)"] if summary.report else [],
     ]
@@ -57,8 +59,8 @@ def format_plan(summary: Summary) -> str:
         f"{format_count(len(planned), 'scenario')}, if the tests use the links that the files suggest",
         *_align([["target", "faults"], *rows]),
         "",
-        "note  a run observes the real links, treats a service that exits with 0 as one-shot, "
-        "and delays links only if the kernel can",
+        "note  a run observes the real links and peers, treats a service that exits with 0 as one-shot, and "
+        "replaces timed faults with faults at the single requests that it can decode",
         *_format_notes(summary),
     ]
     return strip_control("\n".join(lines))
@@ -72,8 +74,8 @@ def format_cell(row: ScenarioRow) -> str:
     """Return a scenario's result as short text."""
     match row.status:
         case "passed":
-            text = "passed" if row.recovery_seconds is None else f"{row.recovery_seconds:.1f} s"
-            return text + ("*" if row.tests_failed else "")
+            time = "passed" if row.recovery_seconds is None else f"{row.recovery_seconds:.1f} s"
+            return (row.reaction or time) + ("*" if row.tests_failed else "")
         case "failed":
             return f"FAILED ({row.finding or 'property'})"
         case "accepted":
@@ -87,10 +89,10 @@ def _sort_targets(rows: Sequence[ScenarioRow]) -> list[Target]:
     return sorted(targets, key=lambda target: (target.client, target.node))
 
 
-def build_matrices(scenarios: Sequence[ScenarioRow]) -> list[Matrix]:
-    """Return the tables of the services, of the links and of the scenarios that a budget has added."""
-    rows = [row for row in scenarios if row.status != "unavailable"]
-    matrices = []
+def build_matrices(summary: Summary) -> list[Matrix]:
+    """Return the tables of the requests, the services, the links and the further scenarios."""
+    rows = [row for row in summary.scenarios if row.status != "unavailable" and not row.point]
+    matrices = _build_point_matrices(summary)
     for title, on_links in (("service", False), ("link", True)):
         part = [row for row in rows if row.target and bool(row.target.client) == on_links]
         cells = {(row.target, row.fault_type): row for row in part}
@@ -105,8 +107,28 @@ def build_matrices(scenarios: Sequence[ScenarioRow]) -> list[Matrix]:
     return [matrix for matrix in matrices if matrix.rows]
 
 
-def _format_matrix(rows: Sequence[ScenarioRow]) -> Iterator[str]:
-    for matrix in build_matrices(rows):
+def _build_point_matrices(summary: Summary) -> list[Matrix]:
+    """Return a table for each link, with a row for each of its requests."""
+    cells = {(row.point, row.action): row for row in summary.scenarios if row.point}
+    links: dict[str, dict[str, Sequence[ScenarioRow | None]]] = {}
+    for each in summary.points:
+        rows = [cells.get((each.name, action)) for action in ACTIONS]
+        if any(rows):
+            table = links.setdefault(str(Target(each.point.server, each.point.client)), {})
+            label = label_point(each)
+            table[f"{label} [{each.name.rpartition('-')[2]}]" if label in table else label] = rows
+    columns = [action.column for action in ACTIONS.values()]
+    return [Matrix(link, columns, links[link]) for link in sorted(links)]
+
+
+def label_point(row: PointRow) -> str:
+    remarks = [_RESULTS[row.point.result], "after a fault" if row.revealed_by else ""]
+    return label_request(row.point) + (f" ({', '.join(filter(None, remarks))})" if any(remarks) else "")
+
+
+def _format_matrices(summary: Summary) -> Iterator[str]:
+    rows = summary.scenarios
+    for matrix in build_matrices(summary):
         table = [
             [name, *(format_cell(row) if row else "" for row in cells)] for name, cells in matrix.rows.items()
         ]
@@ -119,7 +141,9 @@ def _format_matrix(rows: Sequence[ScenarioRow]) -> Iterator[str]:
 def explain_cells(rows: Sequence[ScenarioRow]) -> str:
     passed = [row for row in rows if row.status == "passed"]
     sentences = []
-    if any(row.recovery_seconds is not None for row in passed):
+    if any(row.reaction for row in passed):
+        sentences.append("Each word says what the client did after a fault that did no harm.")
+    if any(row.recovery_seconds is not None and not row.reaction for row in passed):
         sentences.append("Each time is from the end of the fault until the project worked again.")
     if any(row.tests_failed for row in passed):
         sentences.append("With *, the tests failed during the fault.")
@@ -131,17 +155,41 @@ def _format_finding(number: int, group: FindingGroup) -> Iterator[str]:
     state = "accepted" if group.is_accepted else "" if group.is_confirmed else "not confirmed"
     yield f"{number}. {finding.anomaly}{state and f' ({state})'}: {group.sentence}"
     yield f"   {finding.detail}"
-    if others := [name for name in group.scenarios if name != group.scenario]:
-        yield f"   also in  {', '.join(others)}"
+    yield from (f"   {title:8} {text}" for title, text in list_facts(group))
     yield from _quote("output", finding.output.rstrip().splitlines()[-OUTPUT_LINES:])
-    for node, lines in group.logs.items():
+    for node, lines in sort_logs(group):
         first = next((number for number, line in enumerate(lines) if FAULT_MARKER in line), 0)
-        shown = lines[first : first + LOG_LINES]
-        if not all(FAULT_MARKER in line for line in shown):
-            yield from _quote(f"log of {node}", shown)
+        # The lines after a fault are the expected errors, and the last ones show how the service was left.
+        head = lines[first : first + LOG_LINES]
+        tail = lines[first + LOG_LINES :][-LOG_LINES:] if is_suspect(node, group) else []
+        if not all(FAULT_MARKER in line for line in head):
+            is_cut = tail and len(lines) > first + 2 * LOG_LINES
+            yield from _quote(f"log of {node}", [*head, *(["…"] if is_cut else []), *tail])
     yield f"   replay   {shlex.join(['chaos', 'replay', shorten_path(group.run)])}"
     if finding.can_be_accepted and not group.is_accepted:
         yield f"   accept   --accept {finding.signature}"
+
+
+def list_facts(group: FindingGroup) -> Iterator[tuple[str, str]]:
+    """Yield what is known about a finding beyond its sentence, each with a title."""
+    if group.window and group.is_confirmed:
+        yield "repeated", f"it recurred in {group.with_fault} runs, and in {group.control} without the fault"
+    if group.suspect:
+        yield "look at", f"`{group.suspect}`"
+        if group.reaction:
+            yield "client", f"it then {group.reaction}"
+    yield "scenario", group.scenario
+    if others := [name for name in group.scenarios if name != group.scenario]:
+        yield "also in", list_names(others)
+
+
+def sort_logs(group: FindingGroup) -> list[tuple[str, list[str]]]:
+    """Return the logs, starting with those of the service to look at."""
+    return sorted(group.logs.items(), key=lambda item: not is_suspect(item[0], group))
+
+
+def is_suspect(node: str, group: FindingGroup) -> bool:
+    return bool(group.suspect) and re.fullmatch(rf"{re.escape(group.suspect)}(-\d+)?", node) is not None
 
 
 def _quote(title: str, lines: Sequence[str]) -> Iterator[str]:

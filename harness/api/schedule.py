@@ -46,9 +46,9 @@ class ScenarioStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """
     delay_ms: int = 0
     """A further delay before the fault starts."""
-    until: Literal["", "next-fault", "takeover"] = ""
-    """Extends the fault until the scenario's next fault has started, or until the session of the targeted
-    instance has expired and other instances have taken over.
+    until: Literal["", "next-fault", "takeover", "many-hits"] = ""
+    """Extends the fault until the scenario's next fault has started, until the session of the targeted
+    instance has expired and other instances have taken over, or until it has broken many requests.
     """
     expire_sessions: bool = False
     """If the fault stops all instances, end their group sessions at once instead of waiting for the

@@ -5,7 +5,6 @@ integration.
 from __future__ import annotations
 
 import os
-import re
 import time
 from collections import Counter
 from pathlib import Path
@@ -29,6 +28,7 @@ from ..campaign.runs import RunLine
 from ..campaign.shrink.case import Case, count_operations, replace_spec_fields
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search
 from ..run.execution.execute import Outcome
+from ..run.planning.config_parsing import parse_shard
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from ..run.stored.build_id import hash_build
@@ -86,7 +86,7 @@ def command(
     started = time.monotonic()
     path = suite.find_suite_file(file, Path())
     asked = suite.load_suite(path, options.print_chosen_defaults)
-    index, count = (1, 1) if shard is None else _parse_shard_option(shard)
+    index, count = (1, 1) if shard is None else parse_shard(shard)
     tests = run.select_tests_for_shard(asked.tests, index, count)
     audits = load_suite_audits(asked, path)[index - 1 :: count]
     projects = load_suite_projects(asked, path)[index - 1 :: count]
@@ -176,13 +176,6 @@ def _format_verdict(answers: list[run.SuiteTestResult], shard: str | None, *, is
     if folder := next((a.unrecovered for a in answers if a.unrecovered and a.outcome == run.UNKNOWN), None):
         tally += f"; the system did not recover in run {shorten_path(folder)}"
     return f"{'interrupted' if is_interrupted else outcomes[0]}: {tally}"
-
-
-def _parse_shard_option(text: str) -> tuple[int, int]:
-    match = re.fullmatch(r"(\d+)/(\d+)", text)
-    if match is None or not 1 <= int(match[1]) <= int(match[2]):
-        raise UserError(f"--shard {text}: expected I/N with I from 1 to N, as in --shard 2/4")
-    return int(match[1]), int(match[2])
 
 
 def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json: bool) -> None:

@@ -6,6 +6,7 @@ import contextlib
 import shlex
 import sys
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,20 +21,18 @@ from ...reports.html import REPORT
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..api.results import Verdict
-from ..api.spec import Spec
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from ..compose.checklist.execution import execute_checklist, find_obstacles
+from ..compose.checklist.execution import Driver, execute_run, find_obstacles
+from ..compose.checklist.journal import Journal
 from ..compose.checklist.outline import guess_links, outline_project, plan_rows
 from ..compose.checklist.state import Checklist
 from ..compose.project.override import reject_external_volumes
-from ..compose.request import Request, Subject
+from ..compose.request import MAX_POINTS, Request, Subject
 from ..compose.summary import Summary
-from ..run.execution.execute import Outcome, execute_and_check_planned_run
 from ..run.planning.config_parsing import parse_key_value_settings
-from ..run.planning.plan import resolve_plan
-from ..run.recording import RunProgress
 from ..run.stored import store
 from . import options
+from .compose_progress import ChecklistProgress
 from .help_sections import SectionedCommand
 from .output_files import prepare_output_files
 from .progress import Progress
@@ -48,9 +47,10 @@ SUMMARY_FILE = "summary.json"
     context_settings={"allow_interspersed_args": False},
     sections={
         "Project": "-f --profile --env-file --project-directory --scale --build --allow-volume",
-        "Tests": "--run --workload --check --setup --model --tolerant",
+        "Tests": "--run --workload --check --setup --model --tolerant --parallel",
         "Clusters": "--peers --leader",
-        "Scenarios": "--exempt --only --skip --budget --isolate --fail-fast --seed --dry-run",
+        "Scenarios": "--exempt --only --skip --outage --hold --max-points --isolate --seed --dry-run",
+        "Duration": "--budget --fail-fast --jobs --shard --resume",
         "Timeouts": "--start-timeout --test-timeout --recovery-timeout --set",
         "Expected results": "--accept --strict",
         "Output": "--junit",
@@ -114,6 +114,14 @@ SUMMARY_FILE = "summary.json"
 )
 @click.option("--tolerant", is_flag=True, help="Require the tests to pass during faults too.")
 @click.option(
+    "--parallel",
+    type=int,
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="Run this many copies of the tests at once.",
+)
+@click.option(
     "--peers",
     multiple=True,
     metavar="A,B,C",
@@ -133,7 +141,7 @@ SUMMARY_FILE = "summary.json"
     "--only",
     multiple=True,
     metavar="PATTERN",
-    help="Try only these scenarios: a fault (kill), a service (db), or a name (kill:db, cut:api:*).",
+    help="Try only these scenarios: a fault (kill), a service (db), a point, or a name (kill:db, cut:api:*).",
 )
 @click.option("--skip", multiple=True, metavar="PATTERN", help="Leave these scenarios out.")
 @click.option(
@@ -142,7 +150,41 @@ SUMMARY_FILE = "summary.json"
     metavar="TIME",
     help="Start no scenario after this time, and spend what remains on combined and longer faults.",
 )
-@click.option("--isolate", is_flag=True, help="Never break several links during the same run of the tests.")
+@click.option(
+    "--outage",
+    default="",
+    metavar="TIME",
+    help="How long each server is down, and then silent.  [default: 70s]",
+)
+@click.option(
+    "--hold",
+    default="",
+    metavar="TIME",
+    help="How long a response is held back. Make it outlast your locks and leases.  [default: 2.5s]",
+)
+@click.option(
+    "--max-points",
+    type=int,
+    default=MAX_POINTS,
+    show_default=True,
+    metavar="N",
+    help="Inject faults at no more than this many distinct requests. With 0, all faults are timed.",
+)
+@click.option(
+    "--jobs",
+    type=int,
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="Test this many instances of the project at once, if they can coexist.",
+)
+@click.option("--shard", default="", metavar="I/N", help="Try only the Ith of N parts of the scenarios.")
+@click.option(
+    "--resume",
+    is_flag=True,
+    help="Leave out the scenarios that passed before the same command was interrupted.",
+)
+@click.option("--isolate", is_flag=True, help="Never let several scenarios share a run of the tests.")
 @click.option("--fail-fast", is_flag=True, help="Stop at the first confirmed finding.")
 @click.option(
     "--seed", type=int, default=0, show_default=True, metavar="N", help="Seed of the faults' timing."
@@ -222,35 +264,21 @@ def run_checklist(
 
     No scenario starts after `limit_s`. Unlike a budget, that time need not be used up.
     """
-    checklist = Checklist(subject, find_obstacles(), limit_s)
-    began_s = time.monotonic()
+    journal = Journal(subject, out)
+    checklist = Checklist(
+        subject, find_obstacles(), limit_s, journal.read() if subject.request.resume else ()
+    )
+    if not subject.request.resume:
+        journal.remove()
     with Progress(quiet=quiet, activity="starting the project") as progress:
-
-        def announce(text: str) -> None:
-            if not quiet:
-                progress.clear()
-                click.echo(f"{time.monotonic() - began_s:5.0f} s  {text}", err=True)
-
-        def execute(spec: Spec, purpose: str) -> Outcome:
-            shown = ""
-
-            def show(live: RunProgress) -> None:
-                nonlocal shown
-                step = ": ".join(filter(None, [purpose, live.scenario]))
-                if live.scenario and step != shown and not progress.on:
-                    announce(shown := step)
-                waiting = f"waiting for {live.waiting_for}" if live.waiting_for else ""
-                # In a log, each line of progress starts with the time already.
-                clock = f"{time.monotonic() - began_s:5.0f} s  " if progress.on else ""
-                progress.draw_progress_line(clock + ", ".join(filter(None, [step, waiting])))
-
-            plan = resolve_plan(spec)
-            return execute_and_check_planned_run(plan, asked=spec, root=out, observe=show, strict=False)
-
-        summary = execute_checklist(checklist, execute, announce)
+        display = ChecklistProgress(progress, checklist, quiet=quiet)
+        execute = partial(execute_run, out, display.show)
+        summary = Driver(checklist, execute, display.announce, jobs=subject.jobs, journal=journal).run()
         summary.command = command
         progress.draw_progress_line("writing the report")
         _store(summary, out)
+    if checklist.is_complete:
+        journal.remove()
     return summary
 
 
@@ -275,7 +303,7 @@ def _print_plan(subject: Subject, *, as_json: bool) -> int:
     with contextlib.suppress(UserError):
         obstacles = find_obstacles()
     summary.links = guess_links(subject)
-    summary.scenarios = plan_rows(subject, summary.links, obstacles)
+    summary.scenarios = plan_rows(subject, summary.links, obstacles, subject.peers)
     summary.headline = "nothing was run"
     click.echo(msgspec.json.encode(summary) if as_json else compose_text.format_plan(summary))
     reject_external_volumes(subject.project, subject.request.allow_volumes)

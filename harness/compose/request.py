@@ -13,14 +13,21 @@ import msgspec
 from ..antithesis.scheduler import MAX_RUNNING
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.spec import Spec
-from ..run.planning.config_parsing import parse_duration_ms
+from ..run.planning.config_parsing import parse_duration_ms, parse_shard
 from ..run.planning.plan import resolve_plan
 from . import settings
+from .point_faults import POINT_NAME, split_point
+from .project.coexistence import list_conflicts
 from .project.invocation import Invocation
 from .project.model import TESTS, Project, load_project, parse_scale
 from .project.override import reject_external_volumes
 from .project.variables import record_variables
-from .scenarios import FAULT_TYPES, Scenario, build_schedule, is_selected
+from .scenarios import FAULT_TYPES, LEADER, OUTAGE_MS, Scenario, build_schedule, is_selected
+
+MAX_POINTS = 100
+HOLD_MS = 2_500
+MAX_COPIES = 64
+"""The limit of `--parallel` and `--jobs`."""
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
@@ -40,12 +47,19 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     checks: tuple[str, ...] = ()
     model: str = ""
     tolerant: bool = False
+    parallel: int = 1
     peers: tuple[str, ...] = ()
     leader: str = ""
     exempt: tuple[str, ...] = ()
     only: tuple[str, ...] = ()
     skip: tuple[str, ...] = ()
     budget: str | float = ""
+    outage: str | float = ""
+    hold: str | float = ""
+    max_points: int = MAX_POINTS
+    jobs: int = 1
+    shard: str = ""
+    resume: bool = False
     isolate: bool = False
     fail_fast: bool = False
     strict: bool = False
@@ -77,6 +91,16 @@ class Subject:
         self.budget_s = (
             None if request.budget == "" else parse_duration_ms(str(request.budget), "--budget") / 1000
         )
+        self.outage_ms = _parse_time_ms(request.outage, "--outage", OUTAGE_MS)
+        self.hold_ms = _parse_time_ms(request.hold, "--hold", HOLD_MS)
+        self.shard = parse_shard(request.shard) if request.shard else (1, 1)
+        self.conflicts = list(list_conflicts(self.project)) if request.jobs > 1 else []
+        """Why `--jobs` cannot test several instances at once."""
+        self.jobs = 1 if self.conflicts else request.jobs
+        # The signature of a timed scenario also stands for the points that have replaced it.
+        points = [f"{each}@*" for each in request.accept if each.count("@") == 1 and not each.endswith("*")]
+        self.accepted = (*request.accept, *points)
+        self._validate_numbers()
         self._validate_names()
         services = self.project.started
         self.variables = record_variables(
@@ -100,13 +124,21 @@ class Subject:
         reject_external_volumes(self.project, self.request.allow_volumes)
         resolve_plan(self.build_spec())
 
+    @property
+    def peers(self) -> list[list[str]]:
+        """The groups that `--peers` names."""
+        return settings.read_peers({settings.PEERS.name: self._resolve_peers()})
+
     def selects(self, scenario: str) -> bool:
         """Return True if the options select a scenario. A service's name stands for all its replicas."""
-        fault_type, *nodes = scenario.split(":")
-        services = [node if node == TESTS else self.project.find_service(node).name for node in nodes]
-        names = (scenario, ":".join([fault_type, *services]))
+        timed, point = split_point(scenario)
+        fault_type, *nodes = timed.split(":")
+        services = {node: each.name for each in self.project.services.values() for node in each.nodes}
+        general = ":".join([fault_type, *(services.get(node, node) for node in nodes)])
+        names = [scenario] if point else [timed, general]
         is_wanted = not self.request.only or any(is_selected(name, self.request.only) for name in names)
-        return is_wanted and not any(is_selected(name, self.request.skip) for name in names)
+        # Skipping a timed scenario skips its points too, because they inject the same fault.
+        return is_wanted and not any(is_selected(name, self.request.skip) for name in (*names, timed))
 
     def build_spec(
         self, scenarios: Sequence[Scenario] = (), changes: Mapping[str, Any] | None = None
@@ -120,12 +152,24 @@ class Subject:
             workload=settings.NAME,
             backend=settings.NAME,
             nodes=len(self.nodes),
-            concurrency=0 if self.request.has_tests else MAX_RUNNING + 1,
+            concurrency=self.request.parallel if self.request.has_tests else MAX_RUNNING + 1,
             seed=self.request.seed,
             settings=given,
             schedule=build_schedule(scenarios) if scenarios else None,
-            accept=self.request.accept,
+            accept=self.accepted,
         )
+
+    def _validate_numbers(self) -> None:
+        request = self.request
+        for option, number in (("--parallel", request.parallel), ("--jobs", request.jobs)):
+            if not 1 <= number <= MAX_COPIES:
+                raise UserError(f"{option} {number}: expected a number from 1 to {MAX_COPIES}")
+        if request.max_points < 0:
+            raise UserError(f"--max-points {request.max_points}: expected 0 or more")
+        if request.parallel > 1 and not request.has_tests:
+            raise UserError(
+                "--parallel runs copies of the tests: pass them after --, or name their service with --run"
+            )
 
     def _validate_names(self) -> None:
         services = self.project.services
@@ -138,9 +182,9 @@ class Subject:
                 raise make_unknown_name_error("service for --workload", name, services)
             if self.request.has_tests:
                 raise UserError(f"--workload {name} takes the place of the tests: pass only one of them")
-        known = [*FAULT_TYPES, *names, TESTS]
+        known = [*FAULT_TYPES, *names, TESTS, LEADER]
         for option, patterns in (("--only", self.request.only), ("--skip", self.request.skip)):
-            for part in (part for pattern in patterns for part in pattern.split(":")):
+            for part in (part for pattern in patterns for part in _list_named_parts(pattern)):
                 if not any(is_selected(name, [part]) for name in known):
                     raise make_unknown_name_error(f"fault or service for {option}", part, known)
 
@@ -187,6 +231,7 @@ class Subject:
             settings.LEADER.name: settings.join_scripts(filter(None, [request.leader])),
             settings.MODEL.name: request.model,
             settings.TOLERANT.name: request.tolerant,
+            settings.PARALLEL.name: request.parallel if request.parallel > 1 else 0,
         }
         timeouts = {
             "--start-timeout": ("ready.timeout.ms", request.start_timeout),
@@ -197,3 +242,14 @@ class Subject:
             if text != "":
                 given[name] = parse_duration_ms(str(text), option)
         return {name: value for name, value in given.items() if value} | dict(request.settings)
+
+
+def _parse_time_ms(given: str | float, option: str, default_ms: int) -> int:
+    return default_ms if given == "" else parse_duration_ms(str(given), option)
+
+
+def _list_named_parts(pattern: str) -> list[str]:
+    """Return the parts of a pattern that name a fault or a service. Points are known only after a run."""
+    parts = pattern.split(":")
+    is_glob = "*" in parts[-1] and len(parts) > (2 if parts[0] == "kill" else 3)
+    return parts[:-1] if is_glob or POINT_NAME.fullmatch(parts[-1]) else parts

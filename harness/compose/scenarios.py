@@ -1,7 +1,8 @@
 """The scenarios of the checklist, which follow from a project's services and from its observed links.
 
-A scenario applies one kind of fault to one target several times, because most windows in which a fault does
-harm are short. Its name is `FAULT:SERVICE` or `FAULT:CLIENT:SERVER`.
+A timed scenario applies one kind of fault to one target several times, because most windows in which a fault
+does harm are short. Its name is `FAULT:SERVICE` or `FAULT:CLIENT:SERVER`. `point_faults.py` describes the
+scenarios that strike at one request.
 
 A *round* is several scenarios that strike during the same run of the tests, and are verified together. In a
 schedule, their faults have the same number.
@@ -14,21 +15,38 @@ import random
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
 from ..api.schedule import Fault, ScenarioStep, Schedule
-from .project.model import TESTS
+from .point_faults import KIND, describe_point_fault, get_point, get_victim, quote_node, split_point
+from .requests.points import Point
 
 LONG_FAULT_MS = (10_000, 30_000)
 """The range of durations with which a budget repeats a fault."""
 COMBINED_FAULT_MS = 2_000
+OUTAGE_MS = 70_000
+"""Outlasts timers of one minute, and the heartbeats that are based on them."""
+CATCH_UP_GAP_MS = 500
+"""The longest delay between the return of a peer and its kill."""
+BACKLOG_MS = 10_000
+MANY_HITS = 32
+"""How many requests `break-requests` breaks. Common connection pools hold 10 to 20 connections."""
+MANY_HITS_S = 30
+"""How long it waits for that many."""
+MAX_CHAIN = 8
+PARTITION = "partition"
+LEADER = "leader"
+"""The selector, and the target of a scenario, for whichever peer `--leader` names at that moment."""
 
 
 class Strike(msgspec.Struct, frozen=True):
     duration_ms: int
     params: Mapping[str, Any] = {}
+    until: Literal["", "many-hits"] = ""
+    kind: str = ""
+    """The fault kind, if it is not that of its type."""
 
 
 class FaultType(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,6 +58,12 @@ class FaultType(msgspec.Struct, frozen=True, kw_only=True):
     """Describes it in the past tense. `target` is the service or the server of the link."""
     strikes: tuple[Strike, ...]
     on_links: bool = False
+    targets: Literal["all", "servers", "consumers", "pools", "peers"] = "all"
+    """`servers` and `consumers` are services that others connect to, or that only connect to others. `pools`
+    are the links whose client is a service.
+    """
+    is_severe: bool = False
+    """True if no test can be expected to pass during it, even with `--tolerant`."""
 
 
 _BRIEF_AND_LONG = (Strike(300), Strike(300), Strike(2_500))
@@ -72,10 +96,65 @@ FAULT_TYPES: Mapping[str, FaultType] = {
         strikes=(Strike(1_000, {"latency_ms": 200}), Strike(3_000, {"latency_ms": 2_500})),
         on_links=True,
     ),
+    "isolate": FaultType(
+        kind=PARTITION,
+        phrase="{target} was cut off from its peers",
+        # Common election timeouts are between 0.15 and 5 seconds.
+        strikes=(Strike(3_000), Strike(6_000)),
+        targets="peers",
+    ),
+    "split": FaultType(
+        kind=PARTITION,
+        phrase="{target} and a minority were cut off from the other peers",
+        strikes=(Strike(3_000), Strike(6_000)),
+        targets="peers",
+    ),
+    "one-way": FaultType(
+        kind=PARTITION,
+        phrase="{target} and its peers were cut off in one direction",
+        strikes=(Strike(4_000, {"direction": "out"}), Strike(4_000, {"direction": "in"})),
+        targets="peers",
+    ),
+    "catch-up": FaultType(
+        kind=PARTITION,
+        phrase="{target} was kept away from its peers",
+        strikes=(Strike(OUTAGE_MS), Strike(0, kind="kill"), Strike(0, kind="kill")),
+        targets="peers",
+        is_severe=True,
+    ),
+    "break-requests": FaultType(
+        kind="lose-responses",
+        phrase="many requests from {client} to {target} were broken in flight",
+        strikes=(Strike(0, {"share": 0.25}, until="many-hits"),),
+        on_links=True,
+        targets="pools",
+        is_severe=True,
+    ),
+    "backlog": FaultType(
+        kind="pause",
+        phrase="{target} was held back",
+        strikes=(Strike(BACKLOG_MS),),
+        targets="consumers",
+        is_severe=True,
+    ),
+    "outage": FaultType(
+        kind="kill",
+        phrase="{target} was down",
+        strikes=(Strike(OUTAGE_MS),),
+        targets="servers",
+        is_severe=True,
+    ),
+    "silence": FaultType(
+        kind="pause",
+        phrase="{target} was silent",
+        strikes=(Strike(OUTAGE_MS),),
+        targets="servers",
+        is_severe=True,
+    ),
     "power": FaultType(kind="power", phrase="{target} lost power", strikes=(Strike(0),) * 3),
 }
 """In the order in which they are tried, so that a short budget covers the most damaging ones."""
-_BY_KIND = {each.kind: each for each in FAULT_TYPES.values()}
+_BY_KIND = {each.kind: each for each in reversed(list(FAULT_TYPES.values()))}
 
 
 class Target(msgspec.Struct, frozen=True, order=True):
@@ -97,6 +176,30 @@ class Scenario(msgspec.Struct, frozen=True):
     target: Target | None = None
     members: tuple[Scenario, ...] = ()
     """The scenarios of a round."""
+    can_chain: bool = False
+    """True if its point occurs often enough to share a run of the tests with other points."""
+    affected: frozenset[str] = frozenset()
+    """For an outage, the server and its clients."""
+
+    @property
+    def point(self) -> Point | None:
+        return get_point(self.faults[-1]) if self.faults and not self.members else None
+
+    @property
+    def action(self) -> str:
+        return str(self.faults[-1].params.get("action", ""))
+
+    @property
+    def seconds(self) -> float:
+        """How long its faults last at most, if they meet traffic."""
+        waits = sum(
+            MANY_HITS_S for each in self.faults if each.scenario and each.scenario.until == "many-hits"
+        )
+        return waits + sum(each.duration_ms or 0 for each in self.faults) / 1000
+
+    @property
+    def is_long(self) -> bool:
+        return self.seconds * 1000 >= LONG_FAULT_MS[0]
 
     @property
     def needs_power(self) -> bool:
@@ -104,7 +207,8 @@ class Scenario(msgspec.Struct, frozen=True):
 
 
 def get_target(fault: Fault) -> Target:
-    return Target(fault.selector, fault.params.get("client", ""))
+    """Return the link or the node of a fault, or the first node on one side of a partition."""
+    return Target(fault.selector.partition("+")[0], fault.params.get("client", ""))
 
 
 def name_scenario(fault_type: str, target: Target) -> str:
@@ -112,20 +216,39 @@ def name_scenario(fault_type: str, target: Target) -> str:
 
 
 def name_cause(cause: str, scenario: str) -> str:
-    """Return the part of a failure's signature that follows its kind, such as `1@kill.worker`."""
-    return cause + "@" + re.sub(r"[^\w-]", ".", scenario)
+    """Return the part of a failure's signature that follows its kind, such as `1@kill.worker`.
+
+    A point follows another `@`, so that the signature of the timed scenario can stand for all its points.
+    """
+    return "@".join([cause, *(re.sub(r"[^\w-]", ".", each) for each in split_point(scenario) if each)])
+
+
+def get_fault_type(fault: Fault) -> FaultType:
+    """Return the type of a timed fault. Several types inject the same kind, so its scenario decides."""
+    named = FAULT_TYPES.get(fault.scenario.name.partition(":")[0]) if fault.scenario else None
+    return named if named and named.kind == fault.kind else _BY_KIND[fault.kind]
 
 
 def describe_faults(faults: Iterable[Fault]) -> str:
     """Describe the faults of a scenario in the past tense, such as "`worker` was killed"."""
-    phrases = []
-    for fault in faults:
-        target = get_target(fault)
-        client = "the tests" if target.client == TESTS else f"`{target.client}`"
-        phrase = _BY_KIND[fault.kind].phrase.format(target=f"`{target.node}`", client=client)
-        seconds = (fault.duration_ms or 0) // 1000
-        phrases.append(f"{phrase} for {seconds} s" if seconds * 1000 >= LONG_FAULT_MS[0] else phrase)
-    return " and ".join(dict.fromkeys(phrases))
+    faults = list(faults)
+    conjunction = ", and then " if any(each.kind == KIND for each in faults) else " and "
+    return conjunction.join(dict.fromkeys(map(_describe_fault, faults)))
+
+
+def describe_failure(faults: str, symptom: str, *, is_exact: bool) -> str:
+    """Join the clauses for the faults and for what followed. An exact fault has an "after" of its own."""
+    return f"{symptom} when {faults}" if is_exact else f"after {faults}, {symptom}"
+
+
+def _describe_fault(fault: Fault) -> str:
+    if point := get_point(fault):
+        return describe_point_fault(fault.params["action"], point)
+    target = get_target(fault)
+    node = "the leader" if target.node == LEADER else f"`{target.node}`"
+    phrase = get_fault_type(fault).phrase.format(target=node, client=quote_node(target.client))
+    seconds = (fault.duration_ms or 0) // 1000
+    return f"{phrase} for {seconds} s" if seconds * 1000 >= LONG_FAULT_MS[0] else phrase
 
 
 def is_selected(name: str, patterns: Iterable[str]) -> bool:
@@ -133,47 +256,68 @@ def is_selected(name: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(part, pattern) for pattern in patterns for part in (name, *name.split(":")))
 
 
-def plan_scenario(fault_type: str, target: Target, test_seconds: float, seed: int) -> Scenario:
-    """Return a scenario whose strikes are spread at random over one run of the tests."""
+def plan_scenario(
+    fault_type: str,
+    target: Target,
+    test_seconds: float,
+    seed: int,
+    outage_ms: int = OUTAGE_MS,
+    peers: Sequence[str] = (),
+) -> Scenario:
+    """Return a scenario whose strikes are spread at random over one run of the tests.
+
+    `peers` is the group of the target, for a type that partitions it.
+    """
     name = name_scenario(fault_type, target)
     strikes = FAULT_TYPES[fault_type].strikes
     rng = random.Random(f"{seed}:{name}")
     longest_gap_ms = max(test_seconds, 1) * 1000 / len(strikes)
-    faults = tuple(
-        Fault(
-            at_ms=0,
-            kind=FAULT_TYPES[fault_type].kind,
-            selector=target.node,
-            duration_ms=strike.duration_ms,
-            params=({"client": target.client} if target.client else {}) | dict(strike.params),
-            scenario=ScenarioStep(name=name, number=0, delay_ms=int(rng.uniform(0, longest_gap_ms))),
+    faults: list[Fault] = []
+    for strike in strikes:
+        kind = strike.kind or FAULT_TYPES[fault_type].kind
+        side = _choose_side(fault_type, target.node, peers) if kind == PARTITION else [target.node]
+        params = {"client": target.client} if target.client else {}
+        if kind == PARTITION:
+            params["to"] = "+".join(node for node in peers if node not in side)
+        delay_ms = int(rng.uniform(0, CATCH_UP_GAP_MS if strike.kind else longest_gap_ms))
+        faults.append(
+            Fault(
+                at_ms=0,
+                kind=kind,
+                selector="+".join(side),
+                duration_ms=outage_ms if strike.duration_ms == OUTAGE_MS else strike.duration_ms,
+                params=params | dict(strike.params),
+                scenario=ScenarioStep(name=name, number=0, delay_ms=delay_ms, until=strike.until),
+            )
         )
-        for strike in strikes
-    )
-    return Scenario(name, faults, fault_type, target)
+    return Scenario(name, tuple(faults), fault_type, target)
 
 
-def form_rounds(scenarios: Sequence[Scenario], alone: Collection[str] = ()) -> list[Scenario]:
-    """Combine the scenarios that apply the same fault to links with different clients and servers.
+def _choose_side(fault_type: str, node: str, peers: Sequence[str]) -> list[str]:
+    if fault_type != "split":
+        return [node]
+    start = peers.index(node)
+    return [*peers, *peers][start : start + len(peers) // 2]
 
-    Any other fault might cure the damage of the one beside it, by restarting a service or by making the
-    same client reconnect. The scenarios named in `alone` join no round.
+
+def can_share(one: Scenario, other: Scenario, *, are_tests_slow: bool) -> bool:
+    """Return True if two scenarios may form a round, because neither can hide the damage of the other.
+
+    A restart can cure damage, and so can a fault that makes the same client reconnect. Short tests cost
+    little to repeat, so only outages share them.
     """
-    rounds: list[list[Scenario]] = []
-    for scenario in scenarios:
-        open_rounds = (each for each in rounds if each[0].name not in alone and scenario.name not in alone)
-        members = next(
-            (each for each in open_rounds if all(_can_share(scenario, other) for other in each)), None
-        )
-        if members is None:
-            rounds.append([scenario])
-        else:
-            members.append(scenario)
-    return [join_scenarios(members) for members in rounds]
-
-
-def _can_share(one: Scenario, other: Scenario) -> bool:
-    if not (one.target and other.target and one.target.client and one.fault_type == other.fault_type):
+    if not (one.target and other.target) or one.fault_type != other.fault_type:
+        return False
+    if one.affected:
+        return one.affected.isdisjoint(other.affected)
+    if not are_tests_slow:
+        return False
+    if one.point and other.point:
+        # The points of a round strike one after another, each when the client has got past the one before.
+        victims = {get_victim(each.action, each.point) for each in (one, other) if each.point}
+        is_alike = one.action == other.action and one.point.client == other.point.client and len(victims) == 1
+        return is_alike and one.can_chain and other.can_chain
+    if one.point or other.point or not one.target.client:
         return False
     return one.target.client != other.target.client and one.target.node != other.target.node
 
@@ -196,10 +340,6 @@ def join_names(names: Iterable[str]) -> str:
 
 def split_name(name: str) -> list[str]:
     return name.split("+")
-
-
-def split_rounds(scenarios: Iterable[Scenario]) -> list[Scenario]:
-    return [member for each in scenarios for member in each.members or (each,)]
 
 
 def generate_extras(passed: Sequence[Scenario], seed: int) -> Iterator[Scenario]:
@@ -243,4 +383,4 @@ def build_schedule(scenarios: Iterable[Scenario]) -> Schedule:
 
 
 def list_supported_kinds() -> Collection[str]:
-    return _BY_KIND.keys()
+    return {*_BY_KIND, KIND}

@@ -81,6 +81,7 @@ WORKLOADS = _tests(
 TEST_TIMEOUT = _tests(
     "compose.test.timeout.ms", 600_000, "Time after which a test, check or setup is stopped", minimum=1
 )
+PARALLEL = _tests("compose.parallel", 1, "How many copies of the tests run at once", minimum=1)
 TOLERANT = _tests("compose.tolerant", False, "Require the tests to pass during faults too")
 MODEL = _tests("compose.model", "", "The model with which to check the operations in $CHAOS_HISTORY")
 REPEATS = _tests(
@@ -102,6 +103,7 @@ TEST_SETTINGS = (
     SETUP,
     WORKLOADS,
     TEST_TIMEOUT,
+    PARALLEL,
     TOLERANT,
     MODEL,
     REPEATS,

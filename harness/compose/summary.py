@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Literal
 
 import msgspec
@@ -10,9 +11,11 @@ import msgspec
 from ..api.formatting import format_count
 from ..api.results import Verdict
 from .antithesis.results import PropertyRow, RunTimeline
+from .point_faults import ACTIONS
 from .project.model import Role
-from .scenarios import FAULT_TYPES, Target
-from .testing.records import Finding, ObservedLink
+from .requests.points import Point
+from .scenarios import FAULT_TYPES, Target, describe_failure
+from .testing.records import Finding, Message, ObservedLink, Reaction, ScenarioRecord
 
 FORMAT_VERSION = 1
 Status = Literal["passed", "failed", "accepted", "not-tested", "unavailable", "planned"]
@@ -53,6 +56,10 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
     recovery_seconds: float | None = None
     tests_failed: bool = False
     """True if the tests failed during the fault, which only `--tolerant` forbids."""
+    point: str = ""
+    """The name of the request at which it strikes, unless it is timed."""
+    action: str = ""
+    reaction: Reaction = ""
     finding: int | None = None
     """The number of its finding, from 1."""
     run: str = ""
@@ -61,11 +68,39 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
     def is_tested(self) -> bool:
         return self.status in ("passed", "failed", "accepted")
 
+    @property
+    def covered_types(self) -> tuple[str, ...]:
+        """Its type of fault, and those that it replaces."""
+        return (self.fault_type, *(ACTIONS[self.action].replaces if self.action else ()))
+
     def involves(self, service: ServiceRow) -> bool:
         """Return True for a fault of a service, or of one of its links."""
         return self.target is not None and not {self.target.node, self.target.client}.isdisjoint(
             service.nodes
         )
+
+
+class PointRow(msgspec.Struct, kw_only=True):
+    """A request that has scenarios."""
+
+    name: str
+    point: Point
+    count: int
+    """How often it occurred in one run of the tests."""
+    successor: str = ""
+    """The point that its client sent next."""
+    revealed_by: str = ""
+    """The scenario after which it was first seen, if it does not occur without faults."""
+
+
+class Window(msgspec.Struct, kw_only=True):
+    """The consecutive requests of one client at which the same fault has the same symptom."""
+
+    points: list[str]
+    end: str
+    """The next request, if the fault was tested there and did no harm."""
+    description: str
+    """The fault and its window, as a clause in the present tense."""
 
 
 class HitRate(msgspec.Struct):
@@ -88,9 +123,48 @@ class FindingGroup(msgspec.Struct, kw_only=True):
     with_fault: HitRate = msgspec.field(default_factory=HitRate)
     """The repetitions on a fresh project, without the run in which the scenario first failed."""
     control: HitRate = msgspec.field(default_factory=HitRate)
+    suspect: str = ""
+    """The service to look at first, if the evidence names one."""
+    action: str = ""
+    """What its scenario does at a request, unless that is timed."""
+    window: Window | None = None
+    reaction: Reaction = ""
+    trace: list[Message] = []
+    """The requests around the fault, if it struck at one."""
+    normal_trace: list[Message] = []
+    """The same requests without the fault."""
     is_accepted: bool = False
     doubt: str = ""
     """Why the fault may not be the cause, apart from the hit rates."""
+
+    @classmethod
+    def create(
+        cls, finding: Finding, record: ScenarioRecord, run: Path, *, is_accepted: bool
+    ) -> FindingGroup:
+        group = cls(
+            finding=finding,
+            scenario="",
+            description="",
+            scenarios=[],
+            logs={},
+            run="",
+            is_accepted=is_accepted,
+        )
+        group.cite(finding, record, run)
+        return group
+
+    def cite(self, finding: Finding, record: ScenarioRecord, run: Path) -> None:
+        """Use one scenario of a run as the evidence."""
+        self.finding = finding
+        self.scenario = record.name
+        self.description = record.description
+        self.logs = record.logs
+        self.run = str(run)
+        self.suspect = finding.service or record.suspect
+        self.action = record.action
+        self.reaction = record.reaction
+        self.trace = record.trace
+        self.normal_trace = record.normal_trace
 
     @property
     def is_confirmed(self) -> bool:
@@ -99,7 +173,10 @@ class FindingGroup(msgspec.Struct, kw_only=True):
 
     @property
     def sentence(self) -> str:
-        text = f"after {self.description}, {self.finding.symptom}"
+        if self.window and self.is_confirmed:
+            return f"{self.finding.consequence} if {self.window.description}"
+        text = describe_failure(self.description, self.finding.symptom, is_exact=bool(self.action))
+        text += "," if self.action and self.with_fault.runs else ""
         if self.with_fault.runs and not self.with_fault.failed:
             text += f" once, but in {self.with_fault} repetitions"
         elif self.with_fault.runs:
@@ -121,6 +198,8 @@ class Summary(msgspec.Struct, kw_only=True):
     variables: dict[str, str | None] = {}
     services: list[ServiceRow] = []
     links: list[ObservedLink] = []
+    peers: list[list[str]] = []
+    points: list[PointRow] = []
     scenarios: list[ScenarioRow] = []
     unplanned: dict[str, str] = {}
     """Why each of some kinds of fault has no scenario."""
@@ -191,9 +270,13 @@ class Summary(msgspec.Struct, kw_only=True):
             f"tested, with faults on {sum(map(self._got_fault, services))} of "
             f"{format_count(len(services), 'service')}"
         )
+        if self.points:
+            reached = {row.point for row in tested if row.point}
+            points = {row.point for row in self.scenarios if row.point}
+            yield f"faults were injected at {len(reached)} of {format_count(len(points), 'distinct request')}"
         untested: dict[str, list[str]] = {}
         for name in FAULT_TYPES:
-            rows = [row for row in self.scenarios if row.fault_type == name]
+            rows = [row for row in self.scenarios if name in row.covered_types]
             if not any(row.is_tested for row in rows):
                 untested.setdefault(rows[0].reason if rows else self.unplanned.get(name, ""), []).append(name)
         yield from (

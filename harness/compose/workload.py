@@ -17,6 +17,7 @@ from .testing.operations import Operations
 
 if TYPE_CHECKING:
     from .antithesis.capture import CapturedCluster
+    from .testing.guide import Guide
 
 
 class ComposeWorkload(Workload):
@@ -31,6 +32,9 @@ class ComposeWorkload(Workload):
 
     def __init__(self) -> None:
         self._operations = Operations()
+        self.guide: Guide | None = None
+        """Chooses the scenarios in place of the schedule. A checklist sets this and `retry_s` for one run."""
+        self.retry_s: float | None = None
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         if config[settings.MODEL.name]:
@@ -61,7 +65,8 @@ class ComposeWorkload(Workload):
                 )
         cluster = cast("CapturedCluster", run.test.cluster)
         watch = Watch(run, cluster)
-        return ComposePacer(run, cluster, self._operations, watch, partial(choose_load, cluster, watch))
+        choose = partial(choose_load, cluster, watch)
+        return ComposePacer(run, cluster, self._operations, watch, choose, self.guide, self.retry_s)
 
     def summarize_scenarios(
         self,

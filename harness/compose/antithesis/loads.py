@@ -55,7 +55,7 @@ class _ContinuousLoad(Load):
             can_delay=context.cluster.network.can_delay,
         )
 
-    async def exercise(self, current: Round, *, is_last: bool) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[Finding]:
         self._verifier.activity = "the faults to meet traffic"
         striking = asyncio.ensure_future(current.strike())
         try:
@@ -166,14 +166,18 @@ class TemplateLoad(_ContinuousLoad):
         self._verifier.activity = "the drivers"
         await self._wait_while(lambda: not self.is_over, WARM_UP_S if has_faults else OBSERVATION_S)
         if not has_faults:
-            await self.finish()
+            await self._end_timeline()
             await require_health(cluster, baseline)
         baseline.links = list_links(cluster, began_ns)
         if not has_faults:
             await require_checks(self._context.commands, self._verifier)
         return baseline
 
-    async def finish(self) -> None:
+    async def finish(self, last: Round) -> list[Finding]:
+        await self._end_timeline()
+        return []
+
+    async def _end_timeline(self) -> None:
         """Let the drivers work on the recovered project, end them, and run the last command."""
         assert self._running
         self._verifier.activity = "the drivers"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 from ...antithesis.gate import FaultGate
 from ...antithesis.properties import Property
@@ -16,6 +16,7 @@ from ...api.scenarios import WARM_UP
 from ...run.stored import store
 from .. import settings
 from ..scenarios import describe_faults, split_name
+from ..testing.records import Baseline
 from .capture import CapturedCluster
 from .results import (
     FILE,
@@ -63,8 +64,16 @@ class Watch:
             server.cancel()
             self._store()
 
+    async def observe(self, baseline: Baseline) -> None:
+        """Add to `baseline` whether the project has assertions, and whether one has failed without faults."""
+        await self._capture.sync()
+        properties = self.observations.properties.values()
+        baseline.has_assertions = bool(properties)
+        baseline.has_failed_assertions = any(each.failures for each in properties)
+
     @contextlib.asynccontextmanager
-    async def follow_scenario(self, name: str) -> AsyncIterator[None]:
+    async def follow_scenario(self, get_name: Callable[[], str]) -> AsyncIterator[None]:
+        """Note what happens to the properties during a round, whose name is known when it has ended."""
         properties = self.observations.properties
         await self._capture.sync()
         passes = {key: each.passes for key, each in properties.items()}
@@ -75,7 +84,7 @@ class Watch:
             key for key, each in properties.items() if each.is_situation and each.passes > passes.get(key, 0)
         ]
         failed = [key for key, each in properties.items() if each.failures and key not in failed_before]
-        self.results.windows.append(Window(scenario=name, reached=reached, failed=failed))
+        self.results.windows.append(Window(scenario=get_name(), reached=reached, failed=failed))
         self.has_new_failure |= any(
             not is_accepted(get_signature(properties[key]), [*self._known, *self._run.accepted])
             for key in failed

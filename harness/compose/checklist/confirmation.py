@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 
+import msgspec
+
 from ...api.failures import FAILED_RECOVERY, is_accepted
 from ...api.formatting import format_count
 from .. import settings
-from ..scenarios import Scenario
+from ..scenarios import LONG_FAULT_MS, Scenario
 from ..summary import FindingGroup, HitRate
 from ..testing.records import Finding
 from .runs import Order, Purpose, Run
 
 CONFIRMATION_RUNS = 3
+"""How often a scenario is repeated at most, and how often it is controlled."""
 
 
 class Phase(StrEnum):
@@ -39,32 +42,56 @@ class Confirmation:
         self._runs = 0
         self._rates = [HitRate() for _ in groups]
 
-    def create_order(self) -> Order:
-        """Return the next run. Report its result with `finish` before the next call."""
-        progress = f"{self._runs + 1} of {CONFIRMATION_RUNS}"
+    @property
+    def _is_enough(self) -> bool:
+        """True if every repetition has failed, and there were enough to rule out chance.
+
+        An exact fault needs one, and so does a long one, which the tests meet many times.
+        """
+        needed = 1 if self._scenarios[-1].point or self._scenarios[-1].is_long else 2
+        return all(rate.failed == rate.runs >= needed for rate in self._rates)
+
+    def create_order(self, retry_s: float) -> Order:
+        """Return the next run. Report its result with `finish` before the next call.
+
+        The scenario has failed for the whole recovery timeout, so its repetitions wait only for `retry_s`.
+        """
         if self.phase is Phase.CONTROL:
-            text = f"control without the fault, {progress}"
-            return Order(Purpose.CONTROL, text, self._scenarios, {settings.CONTROL.name: True})
+            return Order(
+                Purpose.CONTROL,
+                "control without the fault",
+                self._list_controls(),
+                {settings.CONTROL.name: True},
+            )
         # The search for the cure can take longer than the rest of a run.
         cures = [each.finding.cause for each in self.groups if each.finding.is_cured]
         changes = {settings.SUSPECT.name: cures[0]} if cures else {}
-        return Order(Purpose.REPEAT, f"confirming, {progress}", self._scenarios, changes)
+        # A scenario that preceded the failure has never failed, so it gets its full time.
+        shortened_s = retry_s if self.phase is Phase.ALONE else None
+        return Order(
+            Purpose.REPEAT, f"confirming, attempt {self._runs + 1}", self._scenarios, changes, shortened_s
+        )
 
     def finish(self, run: Run) -> list[Finding]:
         """Record the result of a run, and return its findings that are not among those to be confirmed."""
-        others = []
         if self.phase is Phase.CONTROL:
             self._count_control(run)
-        else:
-            others = self._count_repetition(run)
+            self.phase = Phase.DONE
+            return []
+        others = self._count_repetition(run)
         self._runs += 1
-        if self._runs == CONFIRMATION_RUNS:
+        if self._runs == CONFIRMATION_RUNS or self._is_enough:
             self._runs = 0
             self._enter_next_phase()
         return others
 
+    def _list_controls(self) -> list[Scenario]:
+        """Return the scenarios several times. They inject nothing, so they can share a project."""
+        is_long = sum(each.seconds for each in self._scenarios) * 1000 >= LONG_FAULT_MS[0]
+        return [*self._scenarios] * (1 if is_long else CONFIRMATION_RUNS)
+
     def _enter_next_phase(self) -> None:
-        if self.phase is not Phase.CONTROL and any(rate.failed for rate in self._rates):
+        if any(rate.failed for rate in self._rates):
             self.phase = Phase.CONTROL
         elif self.phase is Phase.ALONE and len(self._tried) > 1:
             self.phase = Phase.IN_SEQUENCE
@@ -75,36 +102,36 @@ class Confirmation:
 
     def _count_repetition(self, run: Run) -> list[Finding]:
         record = run.failure
+        # An earlier scenario that fails is another finding.
+        is_last = len(run.records) == len(self._scenarios)
         others = record.findings if record else []
         for group, rate in zip(self.groups, self._rates, strict=True):
             rate.runs += 1
             if not group.with_fault.failed:
                 group.with_fault = rate
             finding = next((each for each in others if self._is_same(each, group.finding)), None)
-            if record is None or finding is None:
+            if record is None or finding is None or not is_last:
                 continue
             others.remove(finding)
             rate.failed += 1
             group.with_fault = rate
             group.control = HitRate()
-            group.finding = finding
-            group.scenario = record.name
-            earlier = len(run.records) - 1
-            group.description = record.description + (
-                f" (following {format_count(earlier, 'other scenario')})" if earlier else ""
-            )
-            group.logs = record.logs
-            group.run = str(run.folder)
+            # The first failure waited for the whole timeout, which its detail states.
+            has_waited = self.phase is Phase.ALONE and finding.cause == group.finding.cause
+            detail = group.finding.detail if has_waited else finding.detail
+            group.cite(msgspec.structs.replace(finding, detail=detail), record, run.folder)
+            if earlier := len(run.records) - 1:
+                group.description += f" (following {format_count(earlier, 'other scenario')})"
+                group.trace = []
         return others
 
     def _count_control(self, run: Run) -> None:
-        # A control that did not reach its end shows nothing.
-        if not run.failure and len(run.records) < len(self._scenarios):
-            return
+        # A repetition that did not reach its end shows nothing, unless it failed.
+        has_failed = run.failure is not None
+        runs = (len(run.records) - has_failed) // len(self._scenarios) + has_failed
         for group, rate in zip(self.groups, self._rates, strict=True):
             if rate.failed:
-                group.control.runs += 1
-                group.control.failed += run.failure is not None
+                group.control = HitRate(int(has_failed), runs)
 
     def _is_same(self, one: Finding, other: Finding) -> bool:
         if one.anomaly != other.anomaly or is_accepted(one.signature, self._accept):

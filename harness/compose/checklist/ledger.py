@@ -23,9 +23,9 @@ MAX_WEIGHT = 8
 
 
 class Ledger:
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, accepted: Sequence[str] = ()) -> None:
         self._request = request
-        self._accept = request.accept
+        self._accept = accepted
         self._announced: set[str] = set()
         self._runs: dict[Path, RunProperties] = {}
         self._controlled: set[str] = set()
@@ -44,10 +44,6 @@ class Ledger:
         return max((run.timelines for run in self._runs.values()), default=0)
 
     @property
-    def has_properties(self) -> bool:
-        return any(run.timelines or run.observations.properties for run in self._runs.values())
-
-    @property
     def template_nodes(self) -> set[str]:
         return {node for run in self._runs.values() for node in run.template_nodes}
 
@@ -60,11 +56,11 @@ class Ledger:
         }
         return {name: value for name, value in given.items() if value}
 
-    def limit_batch(self, batch: list[Scenario], total: int) -> list[Scenario]:
-        """Return the scenarios for the next run, so that each timeline gets some of the `total`."""
-        if not self.timelines:
-            return batch
-        return batch[: min(MAX_SCENARIOS_PER_TIMELINE, math.ceil(total / self.timelines))]
+    def get_batch_limit(self, total: int) -> float:
+        """Return how many scenarios a run may take, so that each timeline gets some of the `total`."""
+        return (
+            min(MAX_SCENARIOS_PER_TIMELINE, math.ceil(total / self.timelines)) if self.timelines else math.inf
+        )
 
     @property
     def has_finding(self) -> bool:

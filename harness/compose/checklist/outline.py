@@ -8,8 +8,8 @@ from ...api.formatting import shorten_path
 from ..project.model import TESTS, Project, Service
 from ..project.mounts import list_copied, list_uncopied
 from ..request import Subject
-from ..scenarios import FAULT_TYPES, Target, name_scenario
-from ..summary import ScenarioRow, ServiceRow, Summary
+from ..scenarios import FAULT_TYPES, LEADER, Target, name_scenario
+from ..summary import ScenarioRow, ServiceRow, Summary, list_names
 from ..testing.records import ObservedLink
 
 TOLERANT_NOTE = "--tolerant adds nothing without tests: the commands of a template must always succeed"
@@ -30,15 +30,17 @@ def outline_project(subject: Subject) -> Summary:
         if service.replicas or role == "tests":
             detail = _ROLE_DETAILS.get(role) or _describe_service(service)
             services.append(ServiceRow(name=service.name, role=role, nodes=service.nodes, detail=detail))
+    notes = list(_list_notes(project))
+    if request.tolerant and not request.has_tests:
+        notes.append(TOLERANT_NOTE)
+    if subject.conflicts:
+        notes.append(f"--jobs tests only one instance at a time, because {list_names(subject.conflicts)}")
     return Summary(
         project=str(project.document.get("name", "")),
         seed=subject.request.seed,
         variables=subject.variables,
         services=services,
-        notes=[
-            *_list_notes(project),
-            *([TOLERANT_NOTE] if request.tolerant and not request.has_tests else []),
-        ],
+        notes=notes,
     )
 
 
@@ -92,26 +94,51 @@ def guess_links(subject: Subject) -> list[ObservedLink]:
 
 
 def plan_rows(
-    subject: Subject, links: Sequence[ObservedLink], obstacles: Mapping[str, str]
+    subject: Subject,
+    links: Sequence[ObservedLink],
+    obstacles: Mapping[str, str],
+    peers: Sequence[Sequence[str]] = (),
+    *,
+    is_selective: bool = True,
 ) -> list[ScenarioRow]:
     """Return the selected scenarios. `obstacles` says why some types of fault are unavailable."""
     rows = []
+    servers = [
+        node for node in subject.nodes if any(link.server == node and link.client != TESTS for link in links)
+    ]
+    clients = {link.client for link in links} - {link.server for link in links}
+    consumers = [node for node in subject.nodes if node in clients]
     for name, fault_type in FAULT_TYPES.items():
         if fault_type.on_links:
             usable = [link for link in links if link.has_tcp or name in ("cut", "delay")]
-            targets = [Target(link.server, link.client) for link in usable]
-        else:
             targets = [
-                Target(node) for node in subject.nodes if name != "power" or _has_volume(subject, node)
+                Target(each.server, each.client)
+                for each in usable
+                if fault_type.targets == "all" or each.client != TESTS
             ]
+        elif fault_type.targets == "peers":
+            targets = [Target(node) for group in peers for node in _list_peer_targets(subject, name, group)]
+        else:
+            nodes = {"all": subject.nodes, "servers": servers, "consumers": consumers}[fault_type.targets]
+            targets = [Target(node) for node in nodes if name != "power" or _has_volume(subject, node)]
         for target in targets:
             row = ScenarioRow(name=name_scenario(name, target), fault_type=name, target=target)
             if obstacles.get(name):
                 row.status = "unavailable"
                 row.reason = obstacles[name]
-            if subject.selects(row.name):
+            if (not is_selective or subject.selects(row.name)) and row not in rows:
                 rows.append(row)
     return rows
+
+
+def _list_peer_targets(subject: Subject, fault_type: str, group: Sequence[str]) -> Sequence[str]:
+    """Return the peers to cut off. Going through all of them meets the leader at least once."""
+    if fault_type == "split":
+        # In a group of three, the minority is one isolated peer.
+        return group[:: len(group) // 2] if len(group) > 3 else ()
+    # The leader's faults come first, because those of the others may replace it.
+    has_leader = subject.request.leader and fault_type != "catch-up"
+    return [LEADER, *group] if has_leader else group
 
 
 def _has_volume(subject: Subject, node: str) -> bool:

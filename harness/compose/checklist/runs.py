@@ -37,6 +37,13 @@ class Order(msgspec.Struct, frozen=True, eq=False):
     """What the run is for, in the progress line."""
     scenarios: Sequence[Scenario] = ()
     changes: Mapping[str, Any] = {}
+    retry_s: float | None = None
+    """Replaces the recovery timeout for failing tests and checks. A replay uses the whole timeout."""
+
+    @property
+    def is_open(self) -> bool:
+        """True if the run takes its scenarios from the checklist one after another, while it proceeds."""
+        return self.purpose in (Purpose.OBSERVE, Purpose.TEST)
 
 
 class Run(msgspec.Struct, kw_only=True):

@@ -1,10 +1,10 @@
-"""Decides which run of a Compose project comes next. It does no I/O and reads no clock.
+"""Decides which run of a Compose project comes next, and which scenario. It does no I/O and reads no clock.
 
-1. A run without faults observes the project's links.
-2. A run tries the scenarios one after another. If one fails, the next run continues with the rest.
-   Scenarios that cannot hide each other's damage form rounds, and are tried alone if their round fails.
+1. The first run observes the project without faults, from which the scenarios are planned.
+2. That run goes on with the scenarios. If one fails, a fresh project continues with the rest. Scenarios that
+   cannot hide each other's damage form rounds, and are tried alone if their round fails.
 3. Of the scenarios that fail in the same way, one is repeated, beside a control without its faults.
-4. If tests have failed but nothing was confirmed, they are repeated without faults, in case they are flaky.
+4. If a failure was not confirmed, the tests are repeated without faults, in case they are flaky.
 
 Each run has its own verdict, from which the summary derives that of the checklist.
 """
@@ -12,40 +12,44 @@ Each run has its own verdict, from which the summary derives that of the checkli
 from __future__ import annotations
 
 import itertools
+import math
 import shlex
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
 
 from ...api.errors import UserError
-from ...api.failures import FAILED_TEST
+from ...api.failures import FAILED_RECOVERY, FAILED_TEST
+from ...api.formatting import format_count
 from ...api.results import Verdict
 from ...api.spec import Spec
 from .. import settings
 from ..request import Subject
-from ..scenarios import Scenario, form_rounds, generate_extras, join_scenarios, split_rounds
+from ..scenarios import LEADER, Scenario, generate_extras, join_scenarios
 from ..summary import FindingGroup, Summary
 from ..testing.reach import IDLE_TESTS
-from ..testing.records import Baseline, merge_links
+from ..testing.records import Baseline, ScenarioRecord, merge_links
+from ..testing.rounds import NOT_REACHED
 from . import confirmation
+from .backlog import Backlog
 from .confirmation import Confirmation
 from .ledger import Ledger
 from .outline import outline_project
-from .planning import plan_checklist
+from .planning import Plan
 from .runs import Order, Purpose, Run
 from .tally import Tally
+from .windows import find_window
 
 MAX_CONFIRMATIONS = 3
 """How many scenarios of a group are repeated before the group is left unconfirmed."""
 FLAKINESS_RUNS = 25
 """A test that fails in one run of five passes this many in a row with a probability of 0.4%."""
-FLAKINESS_S = 60
-SUSPECTED_FLAKINESS_S = 300
-"""The time for those runs, and the time if the tests have also failed while no fault was active."""
+FLAKINESS_S = 300
 EXTRAS_PER_RUN = 50
-MIN_ROUND_S = 5.0
-"""Shorter tests cost little to repeat, and the faults of a round would mostly overlap in them."""
+MIN_RETRY_S = 5.0
+RETRY_FACTOR = 3
+"""A repetition retries a failing check for this multiple of the slowest recovery so far."""
 
 
 class Phase(StrEnum):
@@ -60,86 +64,153 @@ class Phase(StrEnum):
 class Checklist:
     """The state of a checklist. Execute each order of `advance`, and report its run with `finish`.
 
-    Times are in seconds since the checklist began. No scenario starts after `limit_s`, which unlike a budget
-    need not be used up. `obstacles` says why some types of fault are unavailable.
+    Several orders may be under way. An open one reports its baseline with `observe`, and then alternates
+    between `take` and `note`. Times are in seconds since the checklist began.
+
+    No scenario starts after `limit_s`, which unlike a budget need not be used up. `obstacles` says why some
+    types of fault are unavailable, and `resumed` are the scenarios that passed before an interruption.
     """
 
-    def __init__(self, subject: Subject, obstacles: Mapping[str, str], limit_s: float | None = None) -> None:
+    def __init__(
+        self,
+        subject: Subject,
+        obstacles: Mapping[str, str],
+        limit_s: float | None = None,
+        resumed: Sequence[ScenarioRecord] = (),
+    ) -> None:
         self.phase = Phase.OBSERVING
         self.summary = outline_project(subject)
         self.announcements: deque[str] = deque()
         """What the user should see at once. The caller takes them."""
         self.removable: deque[Path] = deque()
         """The run directories that nothing refers to. The caller takes and removes them."""
+        self.done: set[str] = set()
+        """The names of the scenarios that have been tried."""
         self._subject = subject
         self._request = subject.request
         self._obstacles = obstacles
-        self._budget_s = min((each for each in (subject.budget_s, limit_s) if each is not None), default=None)
-        self._ledger = Ledger(self._request)
-        self._tally = Tally(self.summary, self._request.accept, self.announcements.append)
-        self._baseline: Baseline | None = None
+        self._resumed = resumed
+        self._budget_s = min(each for each in (subject.budget_s, limit_s, math.inf) if each is not None)
+        self._ledger = Ledger(self._request, subject.accepted)
+        self._tally = Tally(self.summary, subject.accepted, self.announcements.append)
+        self._baseline = Baseline()
+        self._plan: Plan | None = None
+        self._backlog = Backlog((), 0, may_share=False)
         self._startup_s = 0.0
         """How long a fresh project takes to start and to pass its tests."""
-        self._planned: list[Scenario] = []
-        self._waiting: list[Scenario] = []
-        self._alone: set[str] = set()
-        """The scenarios that must not join a round."""
+        self._longest_wait_s = 0.0
         self._extras: Iterator[Scenario] = iter(())
-        self._orders: deque[Order] = deque()
+        self._orders = deque([Order(Purpose.OBSERVE, "")])
         """The runs that come before any further scenario."""
-        self._confirmations: deque[Confirmation] = deque()
+        self._running: dict[Order, list[Scenario]] = {}
+        """The scenarios that each order has taken, and whose result is still to be entered."""
+        self._confirmations: dict[Confirmation, Order | None] = {}
         self._postponed: list[tuple[list[FindingGroup], list[Scenario]]] = []
         """The failed rounds. One of their scenarios alone is the better explanation, so they wait."""
         self._attempts: Counter[int] = Counter()
-        self._controlled = Path()
-        """The run with a failed property whose control is under way."""
+        self._controlled: dict[Order, Path] = {}
+        """The run with a failed property that each control repeats."""
         self._has_measured_flakiness = False
-        # The second run shows whether the tests can be repeated at all.
-        self._orders.append(Order(Purpose.OBSERVE, "observing the project", (), {settings.REPEATS.name: 1}))
+
+    @property
+    def is_complete(self) -> bool:
+        """True if every planned scenario has been tried."""
+        return not self.summary.interrupted and not any(each.target for each in self._backlog.scenarios)
 
     def advance(self, now_s: float) -> Order | None:
-        """Return the next run, or None if the checklist has ended."""
+        """Return a run that can start now. Without one, and with none under way, the checklist has ended."""
         while self.phase is not Phase.DONE:
-            if self._orders:
-                return self._orders.popleft()
-            if order := self._confirm():
+            if order := (
+                self._orders.popleft() if self._orders else self._confirm() or self._open_run(now_s)
+            ):
+                self._running[order] = []
                 return order
-            if self._waiting and not self._should_stop(now_s):
-                return self._take_batch(now_s)
+            if self._running:
+                break
             self._enter_next_phase(now_s)
         return None
 
     def build_spec(self, order: Order) -> Spec:
         changes = self._ledger.build_settings()
-        if self._baseline and self._baseline.workloads:
+        if self._baseline.workloads:
             changes[settings.WORKLOADS.name] = shlex.join(self._baseline.workloads)
         return self._subject.build_spec(order.scenarios, {**changes, **order.changes})
 
+    def observe(self, order: Order, baseline: Baseline, now_s: float) -> None:
+        """Record what an open run has seen without faults. Raises `UserError` if there is nothing to test."""
+        if order.purpose is not Purpose.OBSERVE:
+            return
+        if self._startup_s:
+            self._baseline.links = merge_links([*self._baseline.links, *baseline.links])
+            self._baseline.peers = self._baseline.peers or baseline.peers
+            return
+        self._baseline = baseline
+        self._startup_s = now_s or math.ulp(0)
+        self._tally.add_notes(baseline.notes, "without faults")
+        # Other loads end with their run, and the later runs need to know a property that has already failed.
+        if self._request.has_tests and not baseline.has_failed_assertions:
+            self._start_testing()
+
+    def take(self, order: Order, now_s: float) -> Scenario | None:
+        """Return the next scenario or round of an open run, or None if the run should end."""
+        taken = self._running[order]
+        limit = self._ledger.get_batch_limit(len(self.summary.scenarios))
+        if self.phase not in (Phase.TESTING, Phase.EXTRAS) or self._is_failing_fast() or len(taken) >= limit:
+            return None
+        scenario = self._backlog.take(
+            needs_power=settings.POWER.name in order.changes,
+            left_s=self._budget_s - now_s,
+            # A long fault leaves the cores idle, so it is the best neighbour for the first run.
+            prefers_long=order is not next(each for each in self._running if each.is_open),
+        )
+        taken += (scenario.members or [scenario]) if scenario else []
+        return scenario
+
+    def note(self, order: Order, record: ScenarioRecord) -> None:
+        """Record that an open run has tried what it took last, and that nothing has failed so far."""
+        taken = self._running[order]
+        own = {each.name: each for each in record.members or [record]}
+        self._longest_wait_s = max(self._longest_wait_s, record.wait_seconds)
+        for scenario in [each for each in taken if each.name in own][-len(own) :]:
+            self._learn(scenario, own[scenario.name])
+        # A chain ends with the run of the tests, so its last points may not have had their turn.
+        left = [each for each in taken if each.name not in self.done]
+        taken[:] = [each for each in taken if each.name in self.done]
+        self._backlog.put_back(left)
+
     def finish(self, order: Order, run: Run, now_s: float) -> None:
         """Record the run of an order. Raises `UserError` if there is nothing to test."""
+        taken = self._running.pop(order)
         row = self._tally.add_run(order, run)
         self._ledger.add_run(run.folder, run.properties)
-        if order.purpose is Purpose.TEST:
-            self._finish_batch(order, run, now_s)
+        if order.is_open and self._plan:
+            self._finish_scenarios(taken, run, now_s)
         if run.is_interrupted:
             self.interrupt()
-        elif order.purpose is Purpose.OBSERVE:
-            self._finish_observation(run, now_s)
+        elif self.phase is Phase.OBSERVING:
+            self._finish_observation(run)
         elif order.purpose in (Purpose.REPEAT, Purpose.CONTROL):
-            self._finish_confirmation(run)
+            self._finish_confirmation(order, run)
             if run.verdict is Verdict.VALID and not run.failure and not run.accepted:
                 row.run = ""
                 self._ledger.removed.add(run.folder)
                 self.removable.append(run.folder)
-        elif order.purpose is Purpose.PROPERTY_CONTROL and run.records:
-            self._ledger.add_control(self._controlled)
+        elif order in self._controlled and run.records:
+            self._ledger.add_control(self._controlled[order])
         self.announcements += self._ledger.announce_failures(run.folder)
 
     def fail(self, error: UserError) -> None:
-        """End the checklist because a run could not be executed. Raises the error if nothing was tested."""
-        if self.phase is Phase.OBSERVING:
+        """End the checklist because a run could not be executed. Raises the error if nothing is known yet."""
+        summary = self.summary
+        if not (
+            summary.count("passed") or any(each.is_confirmed or each.is_accepted for each in summary.findings)
+        ):
             raise error
-        self.summary.problems.append(str(error))
+        summary.problems.append(str(error))
+        self.phase = Phase.DONE
+
+    def stop(self) -> None:
+        """Start no further run or scenario."""
         self.phase = Phase.DONE
 
     def interrupt(self) -> None:
@@ -152,7 +223,10 @@ class Checklist:
             if row.status == "planned":
                 row.status = "not-tested"
                 row.reason = self._explain_early_end()
-        summary.notes += self._tally.list_notes()
+        self._tally.drop_explained_rounds()
+        for group in summary.findings:
+            group.window = find_window(group, summary)
+        summary.notes += [*(self._plan.list_notes() if self._plan else ()), *self._tally.list_notes()]
         summary.seconds = round(now_s, 1)
         self._ledger.summarize(summary)
         summary.conclude(strict=self._request.strict)
@@ -163,159 +237,185 @@ class Checklist:
             self._add_confirmation(*self._postponed.pop(0))
         elif self.phase is Phase.FLAKINESS:
             self.phase = Phase.DONE
-        elif self._may_add_extras(now_s):
-            self._add_extras()
-        else:
+        elif not self._add_extras(now_s):
             self.phase = Phase.FLAKINESS
-            if self._should_measure_flakiness(now_s):
-                self._measure_flakiness(self._get_flakiness_limit_s(now_s))
+            findings = [each for each in self.summary.findings if not each.is_accepted]
+            limit_s = min(FLAKINESS_S, self._budget_s - now_s)
+            if findings and not any(each.is_confirmed for each in findings) and limit_s > self._startup_s:
+                self._measure_flakiness(limit_s)
 
-    def _finish_observation(self, run: Run, now_s: float) -> None:
-        if self._baseline:
-            others = run.baseline.links if run.baseline else ()
-            self._baseline.links = merge_links([*self._baseline.links, *others])
-        elif run.baseline:
-            self._baseline = run.baseline
-            self._startup_s = now_s - run.baseline.test_seconds
-            self._tally.add_notes(run.baseline.notes, "without faults")
-        else:
+    def _finish_observation(self, run: Run) -> None:
+        if not self._startup_s:
             raise UserError(f"the project could not be observed: {'; '.join(self.summary.problems)}")
         if self._ledger.timeline + 1 < self._ledger.timelines:
             self._ledger.timeline += 1
             self._orders.append(Order(Purpose.OBSERVE, "observing the other commands of the templates"))
-            return
-        self._planned = plan_checklist(
-            self._subject, self.summary, self._baseline, self._obstacles, self._ledger.template_nodes
+        else:
+            self._start_testing()
+
+    def _start_testing(self) -> None:
+        baseline = self._baseline
+        request = self._request
+        self._plan = Plan(self._subject, self.summary, baseline, self._obstacles, self._ledger.template_nodes)
+        # These need a result that names a single scenario at once.
+        needs_names = request.tolerant or request.accept or baseline.has_assertions or not request.has_tests
+        self._backlog = Backlog(
+            self._plan.scenarios, baseline.test_seconds, may_share=not (request.isolate or needs_names)
         )
-        self._waiting = list(self._planned)
         self.phase = Phase.TESTING
-        if self._baseline.has_idle_tests:
+        for record in self._resumed:
+            if scenario := next((each for each in self._backlog.scenarios if each.name == record.name), None):
+                self._backlog.scenarios.remove(scenario)
+                self._learn(scenario, record)
+                self._tally.add_resumed(record)
+        minutes = max(1, round(self._backlog.estimate_seconds() / self._subject.jobs / 60))
+        count = format_count(len(self._backlog.scenarios), "scenario")
+        self.announcements.append(
+            f"{count} planned, for about {format_count(minutes, 'minute')} if none fails"
+        )
+        if baseline.has_idle_tests:
             self.announcements.append(f"the verdict cannot be `valid`, because {IDLE_TESTS}")
 
-    @property
-    def _test_s(self) -> float:
-        return self._baseline.test_seconds if self._baseline else 0.0
+    def _learn(self, scenario: Scenario, record: ScenarioRecord) -> None:
+        """Adapt the plan to a scenario that has not failed."""
+        assert self._plan
+        self.done.add(scenario.name)
+        if scenario.point and record.shortfall == NOT_REACHED:
+            for other in self._backlog.drop(scenario.point):
+                self.done.add(other.name)
+                self._tally.skip(other.name, NOT_REACHED)
+        # Only one fault precedes a point, so the search ends with the recovery code's own requests.
+        is_nested = scenario.point is not None and len(scenario.faults) > 1
+        if (
+            scenario.target
+            and record.effective
+            and not (is_nested or scenario.is_long or scenario.needs_power)
+        ):
+            self._backlog.scenarios += self._plan.reveal(record.revealed, scenario)
 
-    def _may_share_tests(self) -> bool:
-        """Return True unless the tests are short, or a result has to name a single scenario at once."""
-        request = self._request
-        needs_names = request.tolerant or request.accept or self._ledger.has_properties
-        return self._test_s >= MIN_ROUND_S and not (request.isolate or needs_names)
-
-    def _take_batch(self, now_s: float) -> Order:
+    def _open_run(self, now_s: float) -> Order | None:
+        """Return a further run for the waiting scenarios, if they are worth the start of a project."""
+        fitting = self._backlog.list_fitting(self._budget_s - now_s - self._startup_s)
+        if self.phase not in (Phase.TESTING, Phase.EXTRAS) or not fitting or self._is_failing_fast():
+            return None
+        others = [each for each in self._running if each.is_open]
         # Only the runs that need them get disk images, which limit the size of the volumes.
-        _, alike = next(itertools.groupby(self._waiting, lambda each: each.needs_power))
-        batch = self._ledger.limit_batch(list(alike), len(self._planned))
-        del self._waiting[: len(batch)]
+        needs_power = all(each.needs_power for each in fitting)
+        has_colleague = any((settings.POWER.name in each.changes) == needs_power for each in others)
+        if has_colleague and self._backlog.estimate_seconds() < self._startup_s * len(others):
+            return None
         self._ledger.timeline += 1
-        left_s = self._get_left_s(now_s)
-        changes = {} if left_s is None else {settings.BUDGET.name: int(left_s * 1000)}
-        return Order(
-            Purpose.TEST, "", form_rounds(batch, self._alone) if self._may_share_tests() else batch, changes
-        )
+        return Order(Purpose.TEST, "", changes={settings.POWER.name: True} if needs_power else {})
 
-    def _finish_batch(self, order: Order, run: Run, now_s: float) -> None:
-        untried = split_rounds(order.scenarios)
+    def _finish_scenarios(self, taken: list[Scenario], run: Run, now_s: float) -> None:
         tried: list[Scenario] = []
         groups: list[FindingGroup] = []
         for record in run.records:
             names = [each.name for each in record.members or [record]]
-            members = [untried.pop([each.name for each in untried].index(name)) for name in names]
-            tried.append(join_scenarios(members))
+            tried.append(
+                join_scenarios([taken.pop([each.name for each in taken].index(name)) for name in names])
+            )
             groups = self._tally.add_record(record, run)
-        if not tried:
+        self.done.difference_update(each.name for each in taken)
+        self._backlog.put_back(taken)
+        if not run.baseline or (taken and not tried):
             # Another run would end in the same way.
-            self._waiting.clear()
-            self._extras = iter(())
             self.phase = Phase.FLAKINESS
-            return
-        if groups and tried[-1].members:
-            self._alone.update(each.name for each in tried[-1].members)
-            untried = [*tried[-1].members, *untried]
+        elif groups and tried[-1].members:
+            # In a chain, the last point that struck is the likeliest cause.
+            members = tried[-1].members
+            self.done.difference_update(each.name for each in members)
+            self._backlog.put_back(reversed(members) if members[0].point else members, alone=True)
             self._postponed.append((groups, tried))
         elif groups:
+            self.done.add(tried[-1].name)
             self._add_confirmation(groups, tried)
-        self._waiting[:0] = untried
-        if self._ledger.needs_control(run.folder) and not self._should_stop(now_s):
-            self._controlled = run.folder
-            changes = {settings.CONTROL.name: True}
-            self._orders.append(Order(Purpose.PROPERTY_CONTROL, "control without the faults", tried, changes))
+        has_time = now_s + self._startup_s < self._budget_s and not self._is_failing_fast()
+        if tried and has_time and self._ledger.needs_control(run.folder):
+            order = Order(
+                Purpose.PROPERTY_CONTROL, "control without the faults", tried, {settings.CONTROL.name: True}
+            )
+            self._orders.append(order)
+            self._controlled[order] = run.folder
 
-    def _add_confirmation(self, groups: Sequence[FindingGroup], tried: Sequence[Scenario]) -> None:
+    def _add_confirmation(self, groups: Iterable[FindingGroup], tried: Sequence[Scenario]) -> None:
+        pending = [group for each in self._confirmations for group in each.groups]
         groups = [
             group
             for group in groups
-            if not (group.is_accepted or group.is_confirmed) and self._attempts[id(group)] < MAX_CONFIRMATIONS
+            if not (group.is_accepted or group.is_confirmed or any(group is each for each in pending))
+            and self._attempts[id(group)] < MAX_CONFIRMATIONS
         ]
         self._attempts.update(map(id, groups))
-        if any(group.finding.anomaly == FAILED_TEST for group in groups):
+        findings = [group.finding for group in groups]
+        if any(each.anomaly == FAILED_TEST for each in findings):
             self._measure_flakiness(time_limit_s=0)
+        # Tests that pass only once on a project fail like this, and deserve an error that says so.
+        is_incurable = any(each.anomaly == FAILED_RECOVERY and not each.service for each in findings)
+        if is_incurable and self._request.has_tests and not self.summary.count("passed"):
+            self._orders.append(
+                Order(Purpose.FLAKINESS, "repeating the tests", (), {settings.REPEATS.name: 1})
+            )
         if groups:
-            self._confirmations.append(Confirmation(groups, tried, self._request.accept))
+            self._confirmations[Confirmation(groups, tried, self._subject.accepted)] = None
 
     def _confirm(self) -> Order | None:
-        while self._confirmations:
-            current = self._confirmations[0]
+        if any(each.purpose is Purpose.FLAKINESS for each in self._running):
+            return None
+        for current, running in list(self._confirmations.items()):
             for group in current.groups:
                 if group.finding.anomaly == FAILED_TEST and self._tally.repeats.failed:
                     group.doubt = "the tests are flaky"
-            if not all(group.doubt for group in current.groups):
-                return current.create_order()
-            self._confirmations.popleft()
+            if running:
+                continue
+            if all(group.doubt for group in current.groups) or self._is_failing_fast():
+                del self._confirmations[current]
+                continue
+            self._confirmations[current] = current.create_order(
+                max(MIN_RETRY_S, RETRY_FACTOR * self._longest_wait_s)
+            )
+            return self._confirmations[current]
         return None
 
-    def _finish_confirmation(self, run: Run) -> None:
-        current = self._confirmations[0]
+    def _finish_confirmation(self, order: Order, run: Run) -> None:
+        current = next(each for each, running in self._confirmations.items() if running is order)
+        self._confirmations[current] = None
         for finding in current.finish(run):
             assert run.failure
             self._tally.add_finding(finding, run.failure, run)
         if current.phase is confirmation.Phase.DONE:
-            self._confirmations.popleft()
+            del self._confirmations[current]
             for group in current.groups:
                 state = "confirmed" if group.is_confirmed else "not confirmed"
                 self.announcements.append(f"{state}: {group.sentence}")
 
-    def _may_add_extras(self, now_s: float) -> bool:
-        has_budget = self._subject.budget_s is not None and not self._should_stop(now_s)
-        return has_budget and bool(self._list_passed())
-
-    def _list_passed(self) -> list[Scenario]:
+    def _add_extras(self, now_s: float) -> bool:
+        """Plan further scenarios for the rest of a budget. Return False if none can start."""
         passed = {row.name for row in self.summary.scenarios if row.status == "passed"}
-        return [each for each in self._planned if each.name in passed and not each.needs_power]
-
-    def _add_extras(self) -> None:
+        brief = [
+            each
+            for each in (self._plan.scenarios if self._plan else ())
+            if each.name in passed
+            and not (each.point or each.is_long or each.needs_power)
+            and each.faults[0].selector != LEADER
+        ]
+        if self._subject.budget_s is None or not brief or self._is_failing_fast():
+            return False
         if self.phase is not Phase.EXTRAS:
             self.phase = Phase.EXTRAS
-            self._extras = generate_extras(self._ledger.weigh(self._list_passed()), self._request.seed)
-        self._waiting = list(itertools.islice(self._extras, EXTRAS_PER_RUN))
-
-    def _should_measure_flakiness(self, now_s: float) -> bool:
-        has_failed = self._tally.failed_under_faults or self._tally.failed_without_faults
-        is_explained = any(group.is_confirmed for group in self.summary.findings)
-        has_time = self._get_flakiness_limit_s(now_s) > self._startup_s + self._test_s
-        return has_failed and has_time and not is_explained
-
-    def _get_flakiness_limit_s(self, now_s: float) -> float:
-        limit_s = SUSPECTED_FLAKINESS_S if self._tally.failed_without_faults else FLAKINESS_S
-        left_s = self._get_left_s(now_s)
-        return limit_s if left_s is None else min(limit_s, left_s)
+            self._extras = generate_extras(self._ledger.weigh(brief), self._request.seed)
+        self._backlog.scenarios += list(itertools.islice(self._extras, EXTRAS_PER_RUN))
+        return bool(self._backlog.list_fitting(self._budget_s - now_s - self._startup_s))
 
     def _measure_flakiness(self, time_limit_s: float) -> None:
         """Repeat the tests without faults, unless that has been done. A time limit of 0 means none."""
-        if self.summary.flaky or self._has_measured_flakiness:
+        if self.summary.flaky or self._has_measured_flakiness or not self._request.has_tests:
             return
         self._has_measured_flakiness = True
         changes = {settings.REPEATS.name: FLAKINESS_RUNS, settings.BUDGET.name: int(time_limit_s * 1000)}
         self._orders.append(
             Order(Purpose.FLAKINESS, "repeating the tests, in case they are flaky", (), changes)
         )
-
-    def _get_left_s(self, now_s: float) -> float | None:
-        return None if self._budget_s is None else self._budget_s - now_s
-
-    def _should_stop(self, now_s: float) -> bool:
-        left_s = self._get_left_s(now_s)
-        return self._is_failing_fast() or (left_s is not None and left_s < self._startup_s + self._test_s)
 
     def _is_failing_fast(self) -> bool:
         has_finding = any(group.is_confirmed for group in self.summary.findings)
@@ -326,6 +426,6 @@ class Checklist:
             return "the checklist was interrupted"
         if self._is_failing_fast():
             return "--fail-fast ended the checklist"
-        if self.summary.problems or self._budget_s is None:
+        if self.summary.problems or self._budget_s == math.inf:
             return "an error ended the checklist"
         return "too little of the budget was left"

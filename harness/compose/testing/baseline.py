@@ -18,6 +18,7 @@ from ..project.model import TESTS
 from . import records
 from .commands import Commands, format_output
 from .reach import find_unexercised
+from .survey import Survey
 from .verification import Verifier, describe_exit
 
 MAX_ATTEMPTS = 5
@@ -25,6 +26,8 @@ MAX_ATTEMPTS = 5
 MIN_ATTEMPTS = 3
 GRACE_S = 30
 """The time after which `MIN_ATTEMPTS` are enough."""
+START_MARGIN_NS = 100_000_000
+"""Covers the time between the end of the tests and the moment at which the pacer learns of it."""
 
 
 async def run_setup(commands: Commands) -> None:
@@ -37,9 +40,16 @@ async def run_setup(commands: Commands) -> None:
 
 
 async def establish_baseline(
-    cluster: ComposeCluster, commands: Commands, verifier: Verifier, *, repeats: int, deadline_ns: int
+    cluster: ComposeCluster,
+    commands: Commands,
+    verifier: Verifier,
+    survey: Survey,
+    *,
+    repeats: int,
+    deadline_ns: int,
 ) -> records.Baseline:
     """Raise `UserError` unless the project works. Repeat its tests `repeats` times, or until the deadline."""
+    await survey.observe_idle()
     began_ns = cluster.now_ns()
     *failed, last = await _try_until_passed(commands.run_tests)
     if last.code is None:
@@ -55,6 +65,10 @@ async def establish_baseline(
     baseline = records.Baseline(
         test_seconds=last.seconds, failed_starts=len(failed), can_delay=cluster.network.can_delay
     )
+    ended_ns = cluster.now_ns()
+    await survey.observe_tests(
+        baseline, max(began_ns, ended_ns - int(last.seconds * 1e9) - START_MARGIN_NS), ended_ns
+    )
     await _repeat_tests(cluster, commands, baseline, repeats=repeats, deadline_ns=deadline_ns)
     # From here on, what comes from outside the project is the traffic of the checks.
     await cluster.network.sync()
@@ -64,10 +78,11 @@ async def establish_baseline(
     await require_checks(commands, verifier)
     await require_health(cluster, baseline)
     await cluster.flush_disks()
+    await survey.observe_checks(baseline)
 
     baseline.links = list_links(cluster, began_ns, used_by_tests)
     observed = [node for node in cluster.members if node not in baseline.unobserved]
-    baseline.unexercised = find_unexercised(observed, used_by_tests, entered)
+    baseline.unexercised = find_unexercised(observed, survey.remove_polling(used_by_tests, baseline), entered)
     is_used = any(link.client == TESTS for link in used_by_tests)
     baseline.has_idle_tests = not (is_used or entered or baseline.unobserved)
     return baseline

@@ -52,6 +52,7 @@ class Commands:
         self._test = settings.read_words(config, settings.TEST.name)
         self._service = config[settings.TEST_SERVICE.name]
         self._history = cluster.workspace.scratch / records.HISTORY_FILE
+        self._copies: int = config[settings.PARALLEL.name]
         self.has_tests = settings.has_tests(config)
         self.model: str = config[settings.MODEL.name]
         self.checks = settings.split_scripts(config[settings.CHECKS.name])
@@ -68,7 +69,9 @@ class Commands:
 
     async def run_tests(self) -> CommandResult:
         name = self._service or shlex.join(self._test)
-        return await self._perform(records.TEST, name, self._run_tests)
+        copies = (self._perform(records.TEST, name, self._run_tests) for _ in range(self._copies))
+        # The result of several copies is that of one that failed, or else of the slowest.
+        return max(await asyncio.gather(*copies), key=lambda result: (not result.passed, result.seconds))
 
     async def run_script(self, f: str, script: str) -> CommandResult:
         """Run a check or a setup command in a shell."""

@@ -10,16 +10,20 @@ from ...api.failures import FAILED_TEST
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.processes import CommandResult
+from ..point_faults import KIND
+from ..scenarios import get_fault_type
 from .baseline import establish_baseline
 from .commands import Commands
 from .operations import Operations
 from .records import Baseline, Finding
 from .rounds import POLL_S, UNOBSERVED, Round
+from .survey import Survey
 from .verification import Verifier
 
 SLOWDOWN = 3
 """After the baseline, the tests are stopped at this multiple of their duration plus the recovery timeout."""
 PAUSE_AFTER_FAILURE_S = 0.25
+PAUSE_IN_OUTAGE_S = 2.0
 
 
 class Context(NamedTuple):
@@ -30,6 +34,7 @@ class Context(NamedTuple):
     commands: Commands
     verifier: Verifier
     operations: Operations
+    survey: Survey
     has_faults: bool
     deadline_ns: int
     """The end of the budget."""
@@ -52,13 +57,13 @@ class Load:
         """Verify that the project works without faults, and observe it. Raises `UserError`."""
         raise NotImplementedError
 
-    async def exercise(self, current: Round, *, is_last: bool) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[Finding]:
         """Let a round strike, wait for the project to recover, and return what has failed meanwhile."""
         raise NotImplementedError
 
-    async def finish(self) -> None:
-        """End the load after the last round has passed."""
-        return
+    async def finish(self, last: Round) -> list[Finding]:
+        """End the load after the last round has passed, and return what fails then."""
+        return []
 
     async def close(self) -> None:
         """End whatever is still running."""
@@ -78,6 +83,8 @@ class TestLoad(Load):
         self._results: list[CommandResult] = []
         self._ended_ns = 0
         """When the latest run of the tests ended."""
+        self._has_repeated = False
+        """True if the tests have been run from their start after the faults of the latest round."""
 
     async def start(self) -> Baseline:
         commands = self._commands
@@ -86,6 +93,7 @@ class TestLoad(Load):
             self._cluster,
             commands,
             self._verifier,
+            self._context.survey,
             repeats=self._context.config[settings.REPEATS.name],
             deadline_ns=self._context.deadline_ns,
         )
@@ -93,21 +101,19 @@ class TestLoad(Load):
         commands.test_timeout_s = min(commands.timeout_s, limit_s)
         return baseline
 
-    async def exercise(self, current: Round, *, is_last: bool) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[Finding]:
         verifier = self._verifier
         verifier.failed_tests = 0
         self._results = []
         findings: list[Finding] = []
-        known = self._context.config[settings.SUSPECT.name]
-        suspects = [*filter(None, [known]), *current.list_suspects()]
         striking = asyncio.ensure_future(current.strike())
-        tests = asyncio.ensure_future(self._repeat(current, striking, findings))
+        tests = asyncio.ensure_future(self._repeat(current, findings))
         try:
             await asyncio.wait([striking, tests], return_when=asyncio.FIRST_COMPLETED)
             if tests.done():
                 tests.result()
             await striking
-            illness = await verifier.wait_for_health(suspects, tests)
+            illness = await verifier.wait_for_health(self._list_suspects(current), tests)
             verifier.activity = "the tests to end"
             await tests
         finally:
@@ -115,29 +121,45 @@ class TestLoad(Load):
             tests.cancel()
 
         # Tests that went on to use the targets after the last fault, and passed, have shown the recovery.
-        is_shown = self._results[-1].passed and all(
-            part.resumed_ns < self._ended_ns for part in current.parts
-        )
-        if not illness and (findings or not is_shown or is_last):
+        has_resumed = all(part.resumed_ns < self._ended_ns for part in current.parts)
+        is_shown = self._results[-1].passed and (has_resumed or not current.touches)
+        self._has_repeated = bool(findings) or not is_shown
+        if not illness and self._has_repeated:
             # The tests may reset the data, so the checks must see it first.
             findings = findings or await verifier.run_checks()
-            illness = await verifier.repeat_tests(suspects)
-        self._complete_record(current, is_shown=is_shown)
+            illness = await verifier.repeat_tests(self._list_suspects(current))
+        self._complete_record(current, is_shown=is_shown and has_resumed)
         # A check that failed in a project that had not recovered says nothing about its data.
-        return [illness] if illness else [*findings, *self._check_tolerance()]
+        return [illness] if illness else [*findings, *self._check_tolerance(current)]
 
-    async def _repeat(self, current: Round, striking: asyncio.Future[None], findings: list[Finding]) -> None:
+    async def finish(self, last: Round) -> list[Finding]:
+        """Run the tests from their start, as the next round would have done."""
+        if self._has_repeated:
+            return []
+        if illness := await self._verifier.repeat_tests(self._list_suspects(last)):
+            return [illness]
+        return await self._verifier.check_data(last.record)
+
+    def _list_suspects(self, current: Round) -> list[str]:
+        known = self._context.config[settings.SUSPECT.name]
+        return [*filter(None, [known]), *current.list_suspects()]
+
+    async def _repeat(self, current: Round, findings: list[Finding]) -> None:
         """Run the tests until the faults have ended. Add to `findings` what the checks between runs find."""
         checked = 0
+        await current.wait_until_ready()
         while True:
             self._verifier.activity = "the faults to meet traffic"
             self._results.append(await self._commands.run_tests())
             self._ended_ns = self._cluster.now_ns()
-            if not self._results[-1].passed and not striking.done():
-                await asyncio.sleep(PAUSE_AFTER_FAILURE_S)
+            await self._cluster.tap.sync()
+            current.count_test_run()
+            if not self._results[-1].passed and not current.is_finished:
+                is_outage = current.has_long_fault and current.is_striking
+                await asyncio.sleep(PAUSE_IN_OUTAGE_S if is_outage else PAUSE_AFTER_FAILURE_S)
             # The next run may reset the data that the faults have touched. A long fault needs load, though.
             is_touched = current.touches > checked or current.is_striking
-            if self._commands.checks and is_touched and not current.has_long_fault and not striking.done():
+            if self._commands.checks and is_touched and not (current.has_long_fault or current.is_finished):
                 async with current.pause():
                     if not current.is_finished:
                         findings += await self._check_between_runs(current)
@@ -145,6 +167,7 @@ class TestLoad(Load):
             # A new test container could take the address of the container that is down.
             while self._commands.starts_containers and current.has_stopped_node:  # noqa: ASYNC110
                 await asyncio.sleep(POLL_S)
+            await current.wait_until_ready()
             if current.is_finished:
                 return
 
@@ -170,7 +193,10 @@ class TestLoad(Load):
             ends_ns = [self._verifier.recovered_ns, part.resumed_ns if is_shown else 0]
             part.record_recovery(max(ends_ns))
 
-    def _check_tolerance(self) -> list[Finding]:
+    def _check_tolerance(self, current: Round) -> list[Finding]:
+        timed = [step.fault for step in current.steps if step.fault.kind != KIND]
+        if any(get_fault_type(fault).is_severe for fault in timed):
+            return []
         failed = [result for result in self._results if not result.passed]
         if not failed or not self._context.config[settings.TOLERANT.name]:
             return []
@@ -178,6 +204,7 @@ class TestLoad(Load):
             anomaly=FAILED_TEST,
             cause="tests",
             symptom="the tests failed",
+            consequence="the tests fail",
             detail=f"--tolerant requires them to pass during faults ({failed[0].describe()})",
             output=failed[0].output,
         )

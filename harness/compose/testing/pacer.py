@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
@@ -16,17 +16,19 @@ from ...api.scenarios import Execution
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.instance import LogLine
+from ..point_faults import KIND, get_suspect
 from ..scenarios import describe_faults, name_cause
 from . import records
 from .baseline import run_setup
 from .commands import Commands
+from .guide import Guide, ScheduleGuide
 from .load import Context, Load
 from .logs import excerpt_log
 from .operations import Operations
 from .peers import observe_peers
 from .records import Baseline, Finding, ScenarioRecord
 from .rounds import Faults, Round
-from .striker import ScheduledFault
+from .survey import Survey
 from .verification import Verifier
 
 NEVER_NS = 1 << 62
@@ -39,7 +41,10 @@ class Observer(Protocol):
     has_new_failure: bool
 
     def follow_run(self) -> contextlib.AbstractAsyncContextManager[None]: ...
-    def follow_scenario(self, name: str) -> contextlib.AbstractAsyncContextManager[None]: ...
+    async def observe(self, baseline: Baseline) -> None: ...
+    def follow_scenario(
+        self, get_name: Callable[[], str]
+    ) -> contextlib.AbstractAsyncContextManager[None]: ...
 
 
 class ComposePacer(RunPacer):
@@ -54,7 +59,10 @@ class ComposePacer(RunPacer):
         operations: Operations,
         observer: Observer,
         choose_load: Callable[[Context], Awaitable[Load]],
+        guide: Guide | None = None,
+        retry_s: float | None = None,
     ) -> None:
+        """Without a `guide`, the run follows its schedule. `retry_s` shortens `Verifier.retry_s`."""
         config = run.test.config
         commands = Commands(cluster, config, operations)
         self._run = run
@@ -62,6 +70,8 @@ class ComposePacer(RunPacer):
         self._observer = observer
         self._choose_load = choose_load
         self._verifier = Verifier(cluster, commands, config["recovery.timeout.ms"] / 1000)
+        self._verifier.retry_s = min(retry_s or math.inf, self._verifier.timeout_s)
+        self._guide = guide or ScheduleGuide(run.schedule.faults, self._has_time)
         self._faults = Faults(cluster, observer.gate, run.ops, is_control=config[settings.CONTROL.name])
         self._context = Context(
             config=config,
@@ -69,7 +79,8 @@ class ComposePacer(RunPacer):
             commands=commands,
             verifier=self._verifier,
             operations=operations,
-            has_faults=bool(run.schedule.faults),
+            survey=Survey(cluster),
+            has_faults=self._guide.has_faults,
             deadline_ns=config[settings.BUDGET.name] * 1_000_000 or NEVER_NS,
         )
         self._records: list[ScenarioRecord] = []
@@ -92,6 +103,7 @@ class ComposePacer(RunPacer):
                     self._cluster, self._context.config
                 )
                 await self._cluster.require_leader(self._verifier.timeout_s)
+                await self._observer.observe(baseline)
                 await self._context.operations.record(records.BASELINE, baseline)
                 await self._run_scenarios(load, baseline)
             finally:
@@ -99,38 +111,39 @@ class ComposePacer(RunPacer):
         self.status = ""
 
     async def _run_scenarios(self, load: Load, baseline: Baseline) -> None:
-        faults = self._run.schedule.faults
-        steps = [ScheduledFault(position, f, f.scenario) for position, f in enumerate(faults) if f.scenario]
-        waiting = [list(group) for _, group in itertools.groupby(steps, lambda step: step.pacing.number)]
-        if not self._has_time(baseline):
-            return
-        while waiting:
-            current = Round(waiting.pop(0), self._faults, baseline)
+        guide = self._guide
+        guide.observe(baseline)
+        steps = guide.take()
+        while steps:
+            current = Round(steps, self._faults, baseline)
             self.status = current.record.name
-            async with self._observer.follow_scenario(self.status):
-                findings = await self._run_round(current, load, is_last=not waiting)
-            is_last = not (waiting and self._has_time(baseline)) or load.is_over
-            if (is_last or self._observer.has_new_failure) and not findings:
-                findings = await self._finish(load, current.record)
-                waiting.clear()
-            await self._record(current, findings, load, baseline)
-            if findings:
-                break
+            async with self._observer.follow_scenario(lambda: current.record.name):  # noqa: B023
+                findings = await self._run_round(current, load)
+            await self._describe(current, baseline)
+            # A scenario that the end of the load has overtaken is left for a fresh project.
+            record = current.record
+            is_overtaken = bool(self._records) and not record.faults and record.shortfall == load.end_reason
+            if not (findings or is_overtaken):
+                guide.note(record)
+            steps = () if findings or load.is_over or self._observer.has_new_failure else guide.take()
+            if not (steps or findings):
+                findings = await self._finish(load, current)
+            if findings or not is_overtaken:
+                await self._record(current, findings)
 
-    def _has_time(self, baseline: Baseline) -> bool:
-        return self._cluster.now_ns() + baseline.test_seconds * 1e9 <= self._context.deadline_ns
+    def _has_time(self, test_s: float) -> bool:
+        return self._cluster.now_ns() + test_s * 1e9 <= self._context.deadline_ns
 
-    async def _run_round(self, current: Round, load: Load, *, is_last: bool) -> list[Finding]:
+    async def _run_round(self, current: Round, load: Load) -> list[Finding]:
         """Return everything that failed, so that accepting one finding cannot hide another."""
         verifier = self._verifier
-        record = current.record
         try:
-            findings = await load.exercise(current, is_last=is_last)
+            findings = await load.exercise(current)
         finally:
             current.close()
+        record = current.record
         if load.checks_each_round and not any(self._blocks_checks(each, record) for each in findings):
-            findings += await verifier.run_checks(findings)
-            findings += await verifier.check_history(record)
+            findings += await verifier.check_data(record, findings)
         if not findings and not all(map(self._cluster.running, self._cluster.members)):
             findings += filter(None, [await verifier.wait_for_health(current.list_suspects(), None)])
         return [*await verifier.check_exits(record), *findings]
@@ -145,24 +158,33 @@ class ComposePacer(RunPacer):
         signature = f"{finding.anomaly}:{name_cause(finding.cause, record.name)}"
         return not (finding.is_cured and is_accepted(signature, self._run.accepted))
 
-    async def _finish(self, load: Load, record: ScenarioRecord) -> list[Finding]:
-        """End the load. What fails now counts against the last scenario."""
-        verifier = self._verifier
-        await load.finish()
-        findings = []
-        if not load.checks_each_round:
-            findings += [*await verifier.run_checks(), *await verifier.check_history(record)]
-        return [*await verifier.check_exits(record), *findings]
+    async def _describe(self, current: Round, baseline: Baseline) -> None:
+        """Add to the records of a round what its requests show."""
+        ended_ns = self._verifier.diagnosed_ns or self._cluster.now_ns()
+        current.record.wait_seconds = round(self._verifier.longest_wait_s, 2)
+        starts_ns = [part.began_ns for part in current.parts]
+        for part, next_ns in zip(current.parts, [*starts_ns[1:], ended_ns], strict=True):
+            record = part.record
+            record.shortfall = part.explain_unexercised(baseline) or record.shortfall
+            step = part.steps[-1]
+            if part.point:
+                record.action = step.fault.params["action"]
+                record.suspect = current.record.suspect = get_suspect(record.action, part.point)
+                await self._context.survey.describe(record, step, part.began_ns, next_ns)
+            elif len(current.parts) == 1:
+                await self._context.survey.describe(record, None, part.began_ns, ended_ns)
 
-    async def _record(
-        self, current: Round, findings: Sequence[Finding], load: Load, baseline: Baseline
-    ) -> None:
+    async def _finish(self, load: Load, last: Round) -> list[Finding]:
+        """End the load. What fails now counts against the last scenario."""
+        findings = await load.finish(last)
+        if not load.checks_each_round:
+            findings += await self._verifier.check_data(last.record)
+        return [*await self._verifier.check_exits(last.record), *findings]
+
+    async def _record(self, current: Round, findings: Sequence[Finding]) -> None:
         record = current.record
         record.seconds = round((self._cluster.now_ns() - current.began_ns) / 1e9, 3)
         record.notes += self._cluster.take_notes()
-        for part in current.parts:
-            if reason := part.explain_unexercised(baseline):
-                part.record.shortfall = reason
         for finding in findings:
             finding = self._add_hint(finding, current)
             now_ns = self._cluster.now_ns()
@@ -170,11 +192,11 @@ class ComposePacer(RunPacer):
         if findings:
             record.recovery_seconds = None
             record.logs = await self._read_logs(current)
-        # A scenario that the end of the load has overtaken is left for a fresh project.
-        if self._records and not record.faults and not findings and record.shortfall == load.end_reason:
-            return
+        for each in record.members if findings else [record, *record.members]:
+            each.trace = each.normal_trace = []
         self._records.append(record)
         await self._context.operations.record(records.SCENARIO, record)
+        self._guide.commit(record)
 
     def _add_hint(self, finding: Finding, current: Round) -> Finding:
         hints = [
@@ -185,15 +207,14 @@ class ComposePacer(RunPacer):
         return msgspec.structs.replace(finding, detail="; ".join([finding.detail, *hints]))
 
     async def _read_logs(self, current: Round) -> dict[str, list[str]]:
-        kinds = {step.position: step.fault for step in current.steps}
-        faults = [
-            LogLine(op.time, describe_faults([fault]))
-            for op in self._run.ops
-            if op.is_fault
-            and op.type == "invoke"
-            and (fault := kinds.get(op.value["fault"]))
-            and op.f == fault.kind
-        ]
+        faults = []
+        for step in current.steps:
+            events = (op for op in self._run.ops if op.is_fault and op.value["fault"] == step.position)
+            times = [op.time for op in events if op.type == "invoke" and op.f == step.fault.kind]
+            if step.fault.kind == KIND:
+                times = [hit.time_ns for hit in [self._cluster.tap.hit(step.position)] if hit]
+            faults += [LogLine(time_ns, describe_faults([step.fault])) for time_ns in times]
+        faults.sort()
         logs = {}
         for node in list(self._cluster.containers.by_node):
             if lines := await self._cluster.read_log_since(node, current.began_ns):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 import msgspec
 
@@ -11,9 +11,12 @@ from ...api.failures import CHECKERS, FAILED_RECOVERY, Failure
 from ...api.history.history import History
 from ...api.scenarios import Execution
 from .. import settings
-from ..scenarios import name_cause
+from ..requests.points import Point
+from ..scenarios import describe_failure, name_cause
 
 T = TypeVar("T")
+Reaction = Literal["", "retried", "gave up", "fell silent", "went on"]
+"""What a client did after a fault at one of its requests."""
 
 SETUP = "setup"
 TEST = "test"
@@ -48,6 +51,38 @@ def merge_links(links: Iterable[ObservedLink]) -> list[ObservedLink]:
     return [ObservedLink(*ends, tuple(sorted(ports[ends]))) for ends in sorted(ports)]
 
 
+class DecodedLink(msgspec.Struct, frozen=True):
+    """What was understood of the connections between two services."""
+
+    client: str
+    server: str
+    protocols: tuple[str, ...]
+    obstacles: tuple[str, ...]
+    """Why some of the connections could not be decoded."""
+
+
+class SeenPoint(msgspec.Struct):
+    point: Point
+    count: int
+    is_polled: bool = False
+    """True if the project also sends it while it is idle, although less often."""
+    is_pushed: bool = False
+    """True if the server sends it without a request."""
+    successor: str = ""
+    """The name of the point that its client sent next."""
+
+
+class Message(msgspec.Struct, frozen=True, kw_only=True):
+    """A request in a sequence diagram. `offset_ms` is relative to the one that `is_focus`."""
+
+    client: str
+    server: str
+    label: str
+    result: str
+    offset_ms: int
+    is_focus: bool = False
+
+
 class Baseline(msgspec.Struct, kw_only=True):
     """What the project did without faults."""
 
@@ -56,6 +91,15 @@ class Baseline(msgspec.Struct, kw_only=True):
     links: list[ObservedLink] = []
     peers: list[list[str]] = []
     """The groups of nodes that talk to each other on the same port, or that the user has named."""
+    points: list[SeenPoint] = []
+    """The requests that the tests cause."""
+    known_points: list[str] = []
+    """The names of all requests so far, including idle polls and those of the checks."""
+    decoded: list[DecodedLink] = []
+    tap_obstacle: str = ""
+    """Why the requests are not all known, if so."""
+    has_assertions: bool = False
+    has_failed_assertions: bool = False
     one_shot: list[str] = []
     """The nodes that have exited with 0."""
     unobserved: list[str] = []
@@ -86,6 +130,8 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     """What tells it from other failures with the same anomaly, such as the number of the check."""
     symptom: str
     """A clause such as "the check failed"."""
+    consequence: str = ""
+    """The same clause in the present tense."""
     detail: str = ""
     output: str = ""
     service: str = ""
@@ -124,6 +170,8 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     seconds: float = 0.0
     recovery_seconds: float | None = None
     """The time from the end of the last fault until the project worked again, if something measured it."""
+    wait_seconds: float = 0.0
+    """The longest time for which a test or a check had to be retried."""
     test_runs: int = 0
     """How many runs of the tests began before the last fault ended."""
     failed_during: int = 0
@@ -136,6 +184,15 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     notes: list[str] = []
     unchecked: str = ""
     """Why the tests' own history could not be checked, if so."""
+    revealed: list[SeenPoint] = []
+    """The requests that the services sent only after its faults."""
+    action: str = ""
+    suspect: str = ""
+    """For a fault at a request, what it does and the service that has to cope with it."""
+    reaction: Reaction = ""
+    trace: list[Message] = []
+    """The requests around that fault, and then the same without it, if the scenario failed."""
+    normal_trace: list[Message] = []
     members: list[ScenarioRecord] = []
     """The strikes and the recovery time of each scenario of a round."""
 
@@ -143,15 +200,17 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     def findings(self) -> list[Finding]:
         return [self.finding, *self.other_findings] if self.finding else []
 
+    def describe(self, finding: Finding) -> str:
+        return describe_failure(self.description, finding.symptom, is_exact=bool(self.suspect))
+
     def report(self, finding: Finding, time_ns: int, *, is_control: bool) -> Failure:
         """Add a finding with its signature, and return the failure that decides the run's verdict."""
-        when = "without any fault" if is_control else f"after {self.description}"
         is_of_history = not finding.can_be_accepted
         failure = Failure(
             kind=finding.anomaly,
             node="",
             time=time_ns,
-            summary=f"{when}, {finding.symptom}",
+            summary=f"without any fault, {finding.symptom}" if is_control else self.describe(finding),
             error=finding.detail,
             cause=name_cause(finding.cause, self.name),
             ended_run=True,

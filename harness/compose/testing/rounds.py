@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import math
+from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
@@ -13,12 +14,17 @@ from ...antithesis.gate import FaultGate, FaultsSuspended
 from ...api.history.ops import Op
 from ..cluster.cluster import ComposeCluster
 from ..cluster.network import Link
+from ..point_faults import KIND, get_point
 from ..project.model import TESTS
-from ..scenarios import LONG_FAULT_MS, Target, describe_faults, join_names
+from ..scenarios import MANY_HITS, Target, describe_faults, join_names
 from .records import Baseline, ScenarioRecord
-from .striker import Order, Phase, ScheduledFault, Striker, list_links
+from .striker import Order, ScheduledFault, Striker, list_links
+from .trap import Trap
 
 POLL_S = 0.02
+RECURRENCES = 2
+"""How often a request must recur before a chain goes on. The first time may only be a retry."""
+NOT_REACHED = "the request was not sent again"
 NO_TRAFFIC = "the fault met no traffic"
 UNOBSERVED = "the service has no network of its own to observe, and the tests did not notice the fault"
 SUSPENDED = "ANTITHESIS_STOP_FAULTS held the fault back for the test timeout"
@@ -39,16 +45,19 @@ class Faults:
         """Carry out an order, and return its result. Raises `FaultsSuspended`."""
         position, fault, _ = order.step
         if self.is_control:
-            return order.action != "end" or bool(order.step.target.client)
+            return order.action != "end" or order.step.is_on_network
         match order.action:
             case "begin":
                 await self.gate.begin(position, fault)
                 return self._list_events(position)[-1].value.get("verified") is True
+            case "probe" if fault.kind == KIND:
+                return self.cluster.tap.hit(position) is not None
             case "probe":
                 # A request to stop the faults ends them early.
                 async with self.gate.lock:
                     is_active = self.gate.is_active(position)
-                    return not is_active or bool(await self.cluster.network.count_hits(position))
+                    needed = MANY_HITS if order.step.needs_many_hits else 1
+                    return not is_active or await self.cluster.network.count_hits(position) >= needed
             case "end":
                 await self.gate.end(position)
                 return any(op.value.get("felt") is True for op in self._list_events(position)[-1:])
@@ -70,13 +79,18 @@ class Part:
 
     def __init__(self, steps: Sequence[ScheduledFault], baseline: Baseline) -> None:
         self.steps = steps
-        self.striker = Striker(steps, baseline)
+        self.point = get_point(steps[-1].fault)
+        """The request at which it strikes. Any faults before it make the project send that request."""
+        timed = [step for step in steps if step.fault.kind != KIND]
+        self.strikers: list[Striker | Trap] = [Striker(timed, baseline)] if timed else []
+        self.strikers += [Trap(step) for step in steps if step.fault.kind == KIND]
         self.targets = list(dict.fromkeys(step.target for step in steps))
         self.links = [link for target in self.targets for link in list_links(target, baseline)]
         self.record = create_record(steps)
+        self.began_ns = 0
         self.healed_ns = 0
         self.resumed_ns = math.inf
-        """When the targets' links had all carried a response after the last fault."""
+        """When, after the last fault, its request had recurred or its links had all carried a response."""
 
     def record_recovery(self, recovered_ns: float) -> None:
         """Note when the project was found to work again. An earlier time means that nothing measured it."""
@@ -88,6 +102,13 @@ class Part:
         reasons = [baseline.unexercised.get(target.node, "") for target in self.targets]
         return reasons[0] if all(reasons) else ""
 
+    def count_test_run(self) -> None:
+        # A request that only follows a fault cannot be sent before that fault.
+        for striker in self.strikers:
+            striker.count_test_run()
+            if not striker.is_done:
+                break
+
 
 def create_record(steps: Sequence[ScheduledFault]) -> ScenarioRecord:
     return ScenarioRecord(
@@ -98,13 +119,16 @@ def create_record(steps: Sequence[ScheduledFault]) -> ScenarioRecord:
 
 
 class Round:
-    """The scenarios that strike at the same time, and that are verified together."""
+    """The scenarios that are verified together. Timed ones strike at once, and those at points in turn."""
 
     def __init__(self, steps: Sequence[ScheduledFault], faults: Faults, baseline: Baseline) -> None:
-        self.steps = steps
         groups = itertools.groupby(steps, lambda step: step.pacing.name)
-        self.parts = [Part(list(group), baseline) for _, group in groups]
-        self.record = self.parts[0].record if len(self.parts) == 1 else create_record(steps)
+        self._waiting = deque(Part(list(group), baseline) for _, group in groups)
+        self.parts: list[Part] = []
+        """The scenarios that have started. The others of a chain are left for another round."""
+        self._admit(1 if self._waiting[0].point else len(self._waiting))
+        self.record = self.parts[0].record
+        """The result. It is that of all parts once `strike` has returned."""
         self.began_ns = faults.cluster.now_ns()
         self._faults = faults
         self._cluster = faults.cluster
@@ -114,49 +138,74 @@ class Round:
         self._tasks: list[asyncio.Task[None]] = []
 
     @property
+    def steps(self) -> list[ScheduledFault]:
+        return [step for part in self.parts for step in part.steps]
+
+    @property
     def targets(self) -> list[Target]:
         return [target for part in self.parts for target in part.targets]
 
     @property
     def touches(self) -> int:
         """How many faults may have changed the project so far."""
-        return sum(part.striker.touches for part in self.parts)
+        return sum(striker.touches for striker in self._strikers)
 
     @property
     def is_finished(self) -> bool:
         """True if no further fault will begin."""
-        return bool(self._stop_reason) or all(part.striker.phase is Phase.DONE for part in self.parts)
+        return bool(self._stop_reason) or (not self._waiting and all(each.is_done for each in self._strikers))
 
     @property
     def has_stopped_node(self) -> bool:
-        return any(step.stops_node for step in self._list_active())
+        is_killing = any(isinstance(each, Trap) and each.is_striking for each in self._strikers)
+        return is_killing or any(step.stops_node for step in self._list_active())
 
     @property
     def has_long_fault(self) -> bool:
-        return any(step.duration_s * 1000 >= LONG_FAULT_MS[0] for step in self._list_active())
+        return any(step.is_long for step in self._list_active())
 
     @property
     def is_striking(self) -> bool:
-        """True while a fault is in effect that is no longer waiting for its first packet."""
-        return any(part.striker.active and part.striker.phase is not Phase.EXTENDING for part in self.parts)
+        return any(striker.is_striking for striker in self._strikers)
+
+    @property
+    def _strikers(self) -> list[Striker | Trap]:
+        return [striker for part in self.parts for striker in part.strikers]
 
     def list_suspects(self) -> list[str]:
         """Return the nodes whose restart is most likely to cure a failed recovery."""
         # Restarting a server also makes its clients reconnect, so the clients are tried first.
         faulted = [target.node for target in self.targets]
-        clients = [link.client for part in self.parts for link in part.links]
+        hits = filter(None, (self._cluster.tap.hit(step.position) for step in self.steps))
+        clients = [
+            *(hit.client for hit in hits),
+            *(link.client for part in self.parts for link in part.links),
+        ]
         return [client for client in clients if client not in (TESTS, *faulted)] + faulted
 
     async def strike(self) -> None:
         """Inject and end all faults, and note in the records which of them met traffic."""
-        drivers = [asyncio.ensure_future(self._drive(part)) for part in self.parts]
-        self._tasks += drivers
-        await asyncio.gather(*drivers)
+        await self._run_parts(self.parts)
+        while await self._may_continue():
+            self._admit(1)
+            await self._run_parts(self.parts[-1:])
         if len(self.parts) > 1:
+            self.record = create_record(self.steps)
             members = self.record.members = [part.record for part in self.parts]
             self.record.faults = sorted(position for each in members for position in each.faults)
             self.record.effective = sum(each.effective for each in members)
             self.record.shortfall = "" if self.record.effective else members[0].shortfall
+
+    def count_test_run(self) -> None:
+        """Record that a run of the tests has ended. A chain then gets no further point."""
+        self._waiting.clear()
+        for part in self.parts:
+            part.count_test_run()
+
+    async def wait_until_ready(self) -> None:
+        """Wait until a run of the tests may start, which is when the faults at points have been armed."""
+        while not (self.is_finished or all(each.is_ready for each in self._strikers)):  # noqa: ASYNC110
+            await asyncio.sleep(POLL_S)
 
     def stop(self, reason: str) -> None:
         """Let `strike` end the active faults and return."""
@@ -177,15 +226,43 @@ class Round:
         for task in self._tasks:
             task.cancel()
 
-    def _list_active(self) -> list[ScheduledFault]:
-        return [step for part in self.parts for step in part.striker.active]
+    def _admit(self, count: int) -> None:
+        self.parts += [self._waiting.popleft() for _ in range(count)]
 
-    async def _drive(self, part: Part) -> None:
-        striker = part.striker
+    def _list_active(self) -> list[ScheduledFault]:
+        return [step for striker in self._strikers for step in striker.active]
+
+    async def _may_continue(self) -> bool:
+        """Wait until the client has got past the last point, so that the next fault hits other work."""
+        last = self.parts[-1]
+        goal = self._count_requests(last) + RECURRENCES
+        while self._waiting and not self._stop_reason:
+            if self._count_requests(last) >= goal:
+                return True
+            await asyncio.sleep(POLL_S)
+        return False
+
+    def _count_requests(self, part: Part) -> int:
+        count = self._cluster.tap.counts.get(part.point) if part.point else None
+        return count.count if count else 0
+
+    async def _run_parts(self, parts: Sequence[Part]) -> None:
+        tasks = [asyncio.ensure_future(self._run_part(part)) for part in parts]
+        self._tasks += tasks
+        await asyncio.gather(*tasks)
+
+    async def _run_part(self, part: Part) -> None:
+        part.began_ns = self._cluster.now_ns()
+        await asyncio.gather(*map(self._drive, part.strikers))
+        part.healed_ns = self._cluster.now_ns()
+        self._tasks.append(asyncio.ensure_future(self._time_resumption(part)))
+        self._complete_record(part)
+
+    async def _drive(self, striker: Striker | Trap) -> None:
         now_ns = self._cluster.now_ns
         # The striker's clock stands still during a pause, and the traffic of a pause is that of the checks.
         origin_ns = seen_ns = now_ns()
-        while striker.phase is not Phase.DONE:
+        while not striker.is_done:
             if self._stop_reason:
                 striker.stop()
             elif self._is_paused and striker.active:
@@ -200,11 +277,8 @@ class Round:
             if order := striker.advance((seen_ns - origin_ns) / 1e9, traffic):
                 striker.finish(order, await self._perform(order), (now_ns() - origin_ns) / 1e9)
                 seen_ns = now_ns()
-            else:
+            elif not striker.is_done:
                 await self._cluster.network.wait_until(partial(self._list_traffic, seen_ns), POLL_S)
-        part.healed_ns = now_ns()
-        self._tasks.append(asyncio.ensure_future(self._time_resumption(part)))
-        self._complete_record(part)
 
     async def _perform(self, order: Order) -> bool:
         try:
@@ -217,25 +291,34 @@ class Round:
         return [link for link, seen in self._cluster.network.traffic.items() if seen.last_ns > since_ns]
 
     async def _time_resumption(self, part: Part) -> None:
-        traffic = self._cluster.network.traffic
+        cluster = self._cluster
+        traffic = cluster.network.traffic
+        counts = cluster.tap.counts
 
         def has_resumed() -> bool:
             return all(link in traffic and traffic[link].response_ns > part.healed_ns for link in part.links)
 
-        if all(list_links(target, self._baseline) for target in part.targets):
-            await self._cluster.network.wait_until(has_resumed, timeout_s=None)
-            part.resumed_ns = self._cluster.now_ns()
+        if point := part.point:
+            if await cluster.tap.wait_until(
+                lambda: point in counts and counts[point].last_ns > part.healed_ns, None
+            ):
+                part.resumed_ns = counts[point].last_ns
+        elif all(list_links(target, self._baseline) for target in part.targets):
+            await cluster.network.wait_until(has_resumed, timeout_s=None)
+            part.resumed_ns = cluster.now_ns()
 
     def _complete_record(self, part: Part) -> None:
         record = part.record
-        record.faults = list(filter(self._faults.was_injected, part.striker.injected))
-        record.effective = part.striker.effective
-        first = part.steps[0]
+        injected = (position for striker in part.strikers for position in striker.injected)
+        record.faults = list(filter(self._faults.was_injected, injected))
+        record.effective = part.strikers[-1].effective
+        step = part.steps[-1 if part.point else 0]
         if record.effective:
             return
-        if first.target.node in self._baseline.unobserved:
+        if step.target.node in self._baseline.unobserved:
             record.shortfall = UNOBSERVED
         else:
-            record.shortfall = (
-                self._stop_reason or self._faults.explain_no_effect(first.position) or NO_TRAFFIC
+            reason = self._stop_reason or self._faults.explain_no_effect(step.position)
+            record.shortfall = reason or (
+                (self._cluster.tap.obstacle or NOT_REACHED) if part.point else NO_TRAFFIC
             )

@@ -14,7 +14,7 @@ from ...api.fault_kind import get_fault_kind
 from ...api.schedule import Fault, ScenarioStep
 from ..cluster.network import Link
 from ..project.model import TESTS
-from ..scenarios import Target, get_target
+from ..scenarios import LONG_FAULT_MS, MANY_HITS_S, PARTITION, Target, get_target
 from .records import Baseline
 
 MIN_WAIT_S = 5.0
@@ -42,6 +42,19 @@ class ScheduledFault(NamedTuple):
         return (self.fault.duration_ms or 0) / 1000
 
     @property
+    def is_on_network(self) -> bool:
+        """True if only its end shows whether it met traffic."""
+        return bool(self.target.client) or self.fault.kind == PARTITION
+
+    @property
+    def needs_many_hits(self) -> bool:
+        return self.pacing.until == "many-hits"
+
+    @property
+    def is_long(self) -> bool:
+        return self.needs_many_hits or self.duration_s * 1000 >= LONG_FAULT_MS[0]
+
+    @property
     def stops_node(self) -> bool:
         return get_fault_kind(self.fault.kind).leaves == "stopped"
 
@@ -50,8 +63,8 @@ class Order(NamedTuple):
     """What to do with a fault. The caller reports the result with `finish`:
 
     - `begin`: True if the fault is known to have been injected.
-    - `probe`: True unless the fault of a link is still waiting for its first packet.
-    - `end`: True if it was a fault of a link that met traffic.
+    - `probe`: True unless the fault is still waiting for the traffic that it needs.
+    - `end`: True if it was a fault of the network that met traffic.
     """
 
     action: Literal["begin", "probe", "end"]
@@ -109,6 +122,23 @@ class Striker:
         """
         self._is_withdrawn = False
 
+    @property
+    def is_done(self) -> bool:
+        return self.phase is Phase.DONE
+
+    @property
+    def is_striking(self) -> bool:
+        """True while a fault is in effect that is no longer waiting for its first packet."""
+        return bool(self.active) and self.phase is not Phase.EXTENDING
+
+    @property
+    def is_ready(self) -> bool:
+        """True if a run of the tests may start, which a timed fault never prevents."""
+        return True
+
+    def count_test_run(self) -> None:
+        """Record that a run of the tests has ended, on which a timed fault does not depend."""
+
     def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
         """Return the order that is due. `now_s` starts at 0, and `traffic` is that since the last call."""
         is_late = now_s >= self._deadline_s
@@ -120,7 +150,9 @@ class Striker:
                 self._delay(now_s)
             case Phase.DELAYING if is_late:
                 step = self._steps[0]
-                if self.active or self._is_rarely_used or step.target.node in self._baseline.unobserved:
+                # A partition lasts long enough to meet traffic.
+                is_blind = step.fault.kind == PARTITION or step.target.node in self._baseline.unobserved
+                if self.active or self._is_rarely_used or is_blind:
                     return self._begin(now_s, is_busy=True)
                 self._enter(Phase.AIMING, now_s + self._get_wait_s())
             case Phase.AIMING if self._has_traffic(traffic):
@@ -202,7 +234,7 @@ class Striker:
         if step.position not in self.injected:
             self.injected.append(step.position)
         target = step.target
-        if not target.client:
+        if not step.is_on_network:
             self.touches += is_injected
             self.effective += is_injected and self._is_busy and target.node not in self._baseline.unobserved
         self._needs_probe = bool(target.client) and len(self.active) == 1 and not self._outlasts_next(step)
@@ -216,7 +248,7 @@ class Striker:
             self._enter(Phase.HOLDING, now_s + step.duration_s if self.phase is Phase.EXTENDING else now_s)
         elif self.phase is Phase.HOLDING:
             self._is_rarely_used = True
-            self._enter(Phase.EXTENDING, now_s + self._wait_s)
+            self._enter(Phase.EXTENDING, now_s + (MANY_HITS_S if step.needs_many_hits else self._wait_s))
 
     def _outlasts_next(self, step: ScheduledFault) -> bool:
         return step.pacing.until == "next-fault" and bool(self._steps)

@@ -31,8 +31,14 @@ class Verifier:
         self._cluster = cluster
         self._commands = commands
         self.timeout_s = timeout_s
+        self.retry_s = timeout_s
+        """How long a failing test or check is retried. It is shorter while a known failure is repeated."""
+        self.longest_wait_s = 0.0
+        """The longest time for which a test or a check had to be retried."""
         self.recovered_ns = 0
         """The latest time at which something that had failed was found to work again."""
+        self.diagnosed_ns = 0
+        """When the search for a cure began, which ends the run."""
         self.failed_tests = 0
         self.activity = ""
         self.has_waited = False
@@ -55,26 +61,26 @@ class Verifier:
         node = next(iter(illnesses))
         output = await self._cluster.last_lines(node)
         detail = f"{self.timeout_s:g} s after the fault, {_describe(illnesses)}"
-        return await self._diagnose(
-            f"`{node}` did not become healthy", detail, output, [*illnesses, *suspects]
-        )
+        symptoms = (f"`{node}` did not become healthy", f"`{node}` does not become healthy")
+        return await self._diagnose(symptoms, detail, output, [*illnesses, *suspects])
 
     async def repeat_tests(self, suspects: Sequence[str]) -> Finding | None:
         self.activity = "the tests to pass again"
-        results = await self._retry(self._commands.run_tests, self.timeout_s, MIN_ATTEMPTS)
+        results = await self._retry(self._commands.run_tests, self.retry_s, MIN_ATTEMPTS)
         self.failed_tests += sum(not result.passed for result in results)
         if results[-1].passed:
             return None
         detail = (
             f"they failed {len(results)} times in a row after the fault had ended ({results[-1].describe()})"
         )
-        return await self._diagnose("the tests kept failing", detail, results[-1].output, suspects)
+        symptoms = ("the tests kept failing", "the tests keep failing")
+        return await self._diagnose(symptoms, detail, results[-1].output, suspects)
 
     async def run_checks(self, known: Collection[Finding] = ()) -> list[Finding]:
         """Run every check that is not `known` to fail. The checks share the timeout."""
         checks = self._commands.checks
         skipped = {each.cause for each in known if each.anomaly == FAILED_CHECK}
-        deadline_ns = self._cluster.now_ns() + self.timeout_s * 1e9
+        deadline_ns = self._cluster.now_ns() + self.retry_s * 1e9
         findings = []
         for number, script in enumerate(checks, start=1):
             if str(number) in skipped:
@@ -88,14 +94,19 @@ class Verifier:
                     anomaly=FAILED_CHECK,
                     cause=str(number),
                     symptom=f"{name} failed",
-                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {self.timeout_s:g} s "
+                    consequence=f"{name} fails",
+                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {self.retry_s:g} s "
                     f"({last.describe()})",
                     output=last.output,
                 )
                 findings.append(finding)
         return findings
 
-    async def check_history(self, record: ScenarioRecord) -> list[Finding]:
+    async def check_data(self, record: ScenarioRecord, known: Collection[Finding] = ()) -> list[Finding]:
+        """Run the checks that are not `known` to fail, and check the tests' history."""
+        return [*await self.run_checks(known), *await self._check_history(record)]
+
+    async def _check_history(self, record: ScenarioRecord) -> list[Finding]:
         """Check the operations in `$CHAOS_HISTORY`, and note in `record` if that is not possible."""
         if not self._commands.model:
             return []
@@ -112,6 +123,7 @@ class Verifier:
                 anomaly=worst.name,
                 cause=self._commands.model,
                 symptom=f"the tests' history showed `{worst.name}`",
+                consequence=f"the tests' history shows `{worst.name}`",
                 detail=worst.summary,
                 output="\n".join(entry.text for entry in worst.story),
             )
@@ -140,7 +152,8 @@ class Verifier:
 
         An attempt that begins after that time and hangs is the last, because each costs a whole timeout.
         """
-        deadline_ns = self._cluster.now_ns() + timeout_s * 1e9
+        first_ns = self._cluster.now_ns()
+        deadline_ns = first_ns + timeout_s * 1e9
         results = [await run()]
         while not results[-1].passed:
             if len(results) >= attempts and self._cluster.now_ns() >= deadline_ns:
@@ -151,12 +164,18 @@ class Verifier:
             results.append(result)
             if result.passed:
                 self.recovered_ns = began_ns
+                self.longest_wait_s = max(self.longest_wait_s, (began_ns - first_ns) / 1e9)
             elif result.code is None and began_ns >= deadline_ns:
                 break
         return results
 
-    async def _diagnose(self, symptom: str, detail: str, output: str, suspects: Sequence[str]) -> Finding:
+    async def _diagnose(
+        self, symptoms: tuple[str, str], detail: str, output: str, suspects: Sequence[str]
+    ) -> Finding:
+        """Search for a cure. `symptoms` is the same clause in the past and in the present tense."""
+        symptom, consequence = symptoms
         self._exits += self._cluster.take_exits()
+        self.diagnosed_ns = self._cluster.now_ns()
         cure = await self._find_cure(suspects)
         # The search for a cure kills services, so the exits meanwhile are not those of the scenario.
         self._cluster.take_exits()
@@ -165,6 +184,7 @@ class Verifier:
             anomaly=FAILED_RECOVERY,
             cause=cure or "no-cure",
             symptom=f"{symptom} until `{cure}` was restarted" if cure else symptom,
+            consequence=f"{consequence} until `{cure}` is restarted" if cure else consequence,
             detail=f"{detail}; {advice}",
             output=output,
             service=cure,
@@ -196,6 +216,7 @@ def _report_exit(ended: Exit, log: str) -> Finding:
             anomaly=CRASH,
             cause=f"{ended.node}.{ended.crash_signal}",
             symptom=f"`{ended.node}` crashed with {ended.crash_signal}",
+            consequence=f"`{ended.node}` crashes with {ended.crash_signal}",
             detail=f"it exited with code {ended.code}",
             output=log,
             service=ended.node,
@@ -205,6 +226,7 @@ def _report_exit(ended: Exit, log: str) -> Finding:
         anomaly=FAILED_RECOVERY,
         cause=f"{ended.node}.{records.EXITED}",
         symptom=f"{describe_exit(ended)} and stayed down",
+        consequence=f"`{ended.node}` exits and stays down",
         detail=f"no restart policy covers this exit, so Docker Compose would not start it again: {advice}"
         + ("" if ended.code else "; if it has only finished its work, pass --workload or --exempt"),
         output=log,

@@ -93,3 +93,11 @@ def _iter_types_of_nested_field(info: Any, part: str) -> Iterator[Any]:
             yield from _iter_types_of_nested_field(one, part)
     else:
         yield getattr(info, "item_type", getattr(info, "value_type", info))
+
+
+def parse_shard(text: str) -> tuple[int, int]:
+    """Return the number and the count of `--shard I/N`. Raises `UserError`."""
+    match = re.fullmatch(r"(\d+)/(\d+)", text)
+    if match is None or not 1 <= int(match[1]) <= int(match[2]):
+        raise UserError(f"--shard {text}: expected I/N with I from 1 to N, as in --shard 2/4")
+    return int(match[1]), int(match[2])

@@ -79,6 +79,15 @@ def create_run_directory(root: Path, spec: Spec, schedule: Schedule) -> Path:
     return folder
 
 
+def replace_schedule(folder: Path, spec: Spec, schedule: Schedule) -> None:
+    """Store the schedule of a run that chooses its faults while it proceeds. Raises `UserError`."""
+    try:
+        write_atomically(folder / SPEC, encode_pretty_json(msgspec.structs.replace(spec, schedule=schedule)))
+        write_atomically(folder / SCHEDULE, encode_pretty_json(schedule))
+    except OSError as error:
+        raise _make_write_error(error, folder) from None
+
+
 def remove_unstarted_run(folder: Path) -> None:
     """Remove the directory of a run that failed before it produced any output, so that `latest` still points
     to a real run.

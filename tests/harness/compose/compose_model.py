@@ -12,9 +12,12 @@ from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.scenarios import assign_anomalies_to_scenarios
 from chaos_harness.harness.compose import request
 from chaos_harness.harness.compose.checklist import execution, runs
+from chaos_harness.harness.compose.checklist.journal import Journal
 from chaos_harness.harness.compose.checklist.state import Checklist
-from chaos_harness.harness.compose.scenarios import describe_faults
-from chaos_harness.harness.compose.testing.records import Baseline, Finding, ObservedLink, ScenarioRecord
+from chaos_harness.harness.compose.point_faults import KIND, get_point, get_suspect
+from chaos_harness.harness.compose.testing.guide import ScheduleGuide
+from chaos_harness.harness.compose.testing.records import Baseline, Finding, Message, ObservedLink
+from chaos_harness.harness.compose.testing.rounds import NOT_REACHED, create_record
 from chaos_harness.harness.compose.workload import ComposeWorkload
 from chaos_harness.harness.run.checking.tested import Tested
 from chaos_harness.harness.run.checking.verdict import compute_verdict
@@ -35,7 +38,13 @@ def build_history(*records):
 
 
 def fail_check(number=1):
-    return Finding(anomaly="failed-check", cause=str(number), symptom="the check failed", output=HOSTILE)
+    return Finding(
+        anomaly="failed-check",
+        cause=str(number),
+        symptom="the check failed",
+        consequence="the check fails",
+        output=HOSTILE,
+    )
 
 
 class Model:
@@ -52,6 +61,9 @@ class Model:
         idle=(),
         failed_repeats=0,
         scenario_seconds=0,
+        startup_seconds=0,
+        chain_length=None,
+        reveals=None,
         properties=None,
         **baseline,
     ):
@@ -61,45 +73,70 @@ class Model:
         self.idle = idle
         self.failed_repeats = failed_repeats
         self.scenario_seconds = scenario_seconds
+        self.startup_seconds = startup_seconds
+        self.chain_length = chain_length
+        self.reveals = reveals or {}
         self.properties = properties
         self.baseline = {"test_seconds": 1, "links": LINKS} | baseline
         self.now_s = 0
         self.runs = []
+        self.orders = []
         self.results = []
         self.removed = []
 
-    def __call__(self, spec, purpose):
+    def __call__(self, spec, order, guide, interrupt):
         is_control = spec.settings.get("compose.control", False)
         repeats = spec.settings.get("compose.repeats", 0)
         failed_repeats = self.failed_repeats if repeats > 1 else 0
         baseline = Baseline(repeats=repeats, failed_repeats=failed_repeats, **self.baseline)
-        deadline_s = self.now_s + spec.settings.get("compose.budget.ms", 10**12) / 1000
+        guide = guide or ScheduleGuide(spec.schedule.faults if spec.schedule else (), lambda test_s: True)
         records, failures, names = [], [], []
-        faults = spec.schedule.faults if spec.schedule else ()
-        for number, group in itertools.groupby(faults, lambda fault: fault.scenario.number):
-            if failures or self.now_s + self.scenario_seconds > deadline_s:
-                break
+        self.runs.append((names, is_control))
+        self.orders.append(order)
+        folder = Path(str(len(self.runs)))
+        self.now_s += self.startup_seconds
+        guide.observe(baseline)
+        while not failures and (steps := guide.take()):
             self.now_s += self.scenario_seconds
-            own = list(group)
-            members = list(dict.fromkeys(fault.scenario.name for fault in own))
-            names.append("+".join(members))
-            record = self.make_record(names[-1], number, own)
-            record.members = [self.make_record(name, number, own) for name in members if len(members) > 1]
-            record.logs = {"api": [HOSTILE]}
+            record = self.make_round(steps)
+            names.append(record.name)
             failures += [
                 record.report(each, 0, is_control=is_control) for each in self.fails(names, is_control)
             ]
             records.append(record)
-        self.runs.append((names, is_control))
-        return self.judge(spec, baseline, records, failures, self.problems(names))
+            if not failures:
+                guide.note(record)
+            guide.commit(record)
+        return runs.read_run(self.judge(spec, folder, baseline, records, failures, self.problems(names)))
 
-    def make_record(self, name, number, faults):
-        shortfall = "the fault met no traffic" if name in self.idle else ""
-        return ScenarioRecord(
-            name=name, number=number, description=describe_faults(faults), shortfall=shortfall
-        )
+    def make_round(self, steps):
+        parts = [list(group) for _, group in itertools.groupby(steps, lambda step: step.pacing.name)]
+        parts = parts[: self.chain_length] if steps[0].fault.kind == KIND else parts
+        if len(parts) == 1:
+            return self.make_record(parts[0])
+        record = self.make_record([step for part in parts for step in part])
+        record.members = list(map(self.make_record, parts))
+        return record
 
-    def judge(self, spec, baseline, records, failures, problems):
+    def make_record(self, steps):
+        record = create_record(steps)
+        record.logs = {"api": [HOSTILE]}
+        record.revealed = self.reveals.get(record.name, [])
+        point = get_point(steps[-1].fault)
+        if record.name in self.idle:
+            record.shortfall = NOT_REACHED if point else "the fault met no traffic"
+        record.effective = int(not record.shortfall)
+        if point:
+            record.action = steps[-1].fault.params["action"]
+            record.suspect = get_suspect(record.action, point)
+            record.reaction = "retried"
+            fields = {"client": point.client, "server": point.server, "label": point.shape.label}
+            record.trace = record.normal_trace = [
+                Message(result="data", offset_ms=0, is_focus=True, **fields)
+            ]
+        return record
+
+    def judge(self, spec, folder, baseline, records, failures, problems):
         history = build_history(baseline, *records)
         result = compute_verdict(
             history,
@@ -115,11 +152,12 @@ class Model:
         result.tested = Tested(checklist=ComposeWorkload().summarize_scenarios(executions, None, {}, ()))
         assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
         self.results.append(result)
-        return Outcome(spec, result, Path(str(len(self.runs))), history=history)
+        return Outcome(spec, result, folder, history=history)
 
 
-def run_checklist(model, **options):
-    project = make_project({name: {} for name in model.services})
+def run_checklist(model, journal=None, **options):
+    services = model.services
+    project = make_project(services if isinstance(services, dict) else {name: {} for name in services})
     with (
         mock.patch.object(request, "load_project", return_value=project),
         mock.patch.object(request, "record_variables", return_value={}),
@@ -128,7 +166,10 @@ def run_checklist(model, **options):
             execution.store, "remove_run_directory", lambda path: model.removed.append(str(path))
         ),
     ):
-        subject = request.Subject(request.Request(command=("test",), **options), Path())
-        return execution.execute_checklist(
-            Checklist(subject, {}), model, lambda text: None, lambda: model.now_s
-        )
+        subject = request.Subject(request.Request(**{"command": ("test",)} | options), Path())
+        journal = journal and Journal(subject, journal)
+        checklist = Checklist(subject, {}, resumed=journal.read() if subject.request.resume else ())
+        clock = {"clock_s": lambda: model.now_s}
+        return execution.Driver(
+            checklist, model, lambda text: None, jobs=subject.jobs, journal=journal, **clock
+        ).run()

@@ -1,6 +1,7 @@
 """The series of runs of `chaos compose`, on a model of a project."""
 
 import itertools
+import threading
 from xml.etree import ElementTree
 
 import pytest
@@ -29,10 +30,10 @@ def fail_after(*culprits):
     return lambda names, is_control: [fail_check()] if names[-1] in culprits and not is_control else []
 
 
-def test_a_correct_project_needs_two_runs():
+def test_a_correct_project_needs_one_run():
     summary, runs = run()
     assert summary.verdict is Verdict.VALID
-    assert [len(names) for names, _ in runs] == [0, 10]
+    assert [len(names) for names, _ in runs] == [12]
     assert [row.name for row in summary.scenarios if "api:db" in row.name] == ["cut:api:db", "delay:api:db"]
 
 
@@ -40,22 +41,22 @@ def test_a_finding_is_confirmed_once_and_the_other_scenarios_continue():
     summary, runs = run(fail_after("kill:db", "pause:api"))
     assert summary.verdict is Verdict.INVALID
     assert summary.headline == (
-        "after `db` was killed, the check failed in 3 of 3 runs, and in 0 of 3 without the fault"
+        "after `db` was killed, the check failed in 2 of 2 runs, and in 0 of 3 without the fault"
     )
     assert [group.scenarios for group in summary.findings] == [["kill:db", "pause:api"]]
-    assert runs[2:8] == [(["kill:db"], False)] * 3 + [(["kill:db"], True)] * 3
-    assert (summary.count("passed"), summary.count("failed")) == (8, 2)
+    assert runs[1:4] == [(["kill:db"], False)] * 2 + [(["kill:db"] * 3, True)]
+    assert (summary.count("passed"), summary.count("failed")) == (10, 2)
 
 
 def test_fail_fast_reports_the_rest_as_not_tested():
     summary, _ = run(fail_after("kill:db"), fail_fast=True)
-    assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 8)
+    assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 10)
 
 
 def test_a_failure_that_the_control_shares_is_not_blamed_on_the_fault():
     summary, _ = run(lambda names, is_control: [fail_check()], only=("kill:db",))
     assert summary.verdict is Verdict.UNKNOWN
-    assert "3 of 3 without the fault" in summary.headline
+    assert "1 of 1 without the fault" in summary.headline
 
 
 def test_a_failure_that_does_not_recur_is_never_valid():
@@ -116,7 +117,7 @@ ROUND = "cut:tests:api+cut:api:db"
 
 def test_unrelated_links_share_a_run_of_slow_tests():
     summary, runs = run(model=SLOW_TESTS | {"idle": ["cut:api:db"]}, only=("cut", "kill"))
-    assert runs[1][0] == ["kill:api", "kill:db", ROUND]
+    assert runs[0][0] == ["kill:api", "kill:db", ROUND]
     statuses = {row.name: row.status for row in summary.scenarios if row.fault_type == "cut"}
     assert statuses == {"cut:tests:api": "passed", "cut:api:db": "not-tested"}
     assert any("--isolate" in note for note in summary.notes)
@@ -125,24 +126,24 @@ def test_unrelated_links_share_a_run_of_slow_tests():
 @pytest.mark.parametrize("option", [{"isolate": True}, {"tolerant": True}, {"accept": ("crash",)}])
 def test_an_option_gives_each_link_its_own_run_of_the_tests(option):
     _, runs = run(model=SLOW_TESTS, only=("cut",), **option)
-    assert runs[1][0] == ["cut:tests:api", "cut:api:db"]
+    assert runs[0][0] == ["cut:tests:api", "cut:api:db"]
 
 
 @pytest.mark.parametrize("other", [("tests", "db"), ("db", "api")])
 def test_links_with_the_same_client_or_server_do_not_share(other):
     links = [LINKS[0], ObservedLink(*other, ("80/tcp",))]
     _, runs = run(model=SLOW_TESTS | {"links": links}, only=("cut",))
-    assert len(runs[1][0]) == 2
+    assert len(runs[0][0]) == 2
 
 
 def test_a_failed_round_is_traced_to_one_scenario():
     summary, runs = run(fail_after(ROUND, "cut:api:db"), model=SLOW_TESTS, only=("cut", "delay"))
     assert summary.headline.startswith(
-        "after the link from `api` to `db` was cut, the check failed in 3 of 3"
+        "after the link from `api` to `db` was cut, the check failed in 2 of 2"
     )
-    assert [names for names, _ in runs[1:3]] == [[ROUND], ["cut:tests:api", "cut:api:db"]]
-    assert [row.name for row in summary.scenarios if row.status == "failed"] == ["cut:api:db", ROUND]
-    assert not any("+" in name for names, _ in runs[2:] for name in names)
+    assert [names for names, _ in runs[:2]] == [[ROUND], ["cut:tests:api", "cut:api:db"]]
+    assert [row.name for row in summary.scenarios if row.status == "failed"] == ["cut:api:db"]
+    assert not any("+" in name for names, _ in runs[1:] for name in names)
 
 
 def test_a_round_is_the_finding_if_its_scenarios_pass_alone():
@@ -180,21 +181,21 @@ def test_an_accepted_finding_hides_neither_another_of_its_scenario_nor_a_problem
 
 
 def test_a_run_that_a_problem_refers_to_is_kept():
-    problems = iter([[], [], ["the collector failed"]])
+    problems = iter([[], ["the collector failed"]])
     project = Model(fail_after("kill:db"), problems=lambda names: next(problems, []))
     summary = run_checklist(project, only=("kill:db",))
-    assert summary.problems == ["the collector failed (in 3)"]
-    assert project.removed == ["6", "7", "8"]
+    assert summary.problems == ["the collector failed (in 2)"]
+    assert project.removed == ["4"]
 
 
 def test_a_short_budget_reaches_each_service_before_it_is_valid():
     model = {"services": ["api", "db", "idle", "queue"], "unexercised": {"idle": UNREACHED}}
-    summary, runs = run(model=model | {"scenario_seconds": 10}, budget="35s")
-    assert (summary.verdict, runs[1][0]) == (Verdict.VALID, ["kill:api", "kill:db", "kill:queue"])
-    assert summary.coverage[0] == "3 of 16 scenarios tested, with faults on 3 of 4 services"
+    summary, runs = run(model=model | {"scenario_seconds": 10}, budget="25s")
+    assert (summary.verdict, runs[0][0]) == (Verdict.VALID, ["kill:api", "kill:db", "kill:queue"])
+    assert summary.coverage[0] == "3 of 18 scenarios tested, with faults on 3 of 4 services"
     assert any("restart" in line and "budget" in line for line in summary.coverage)
 
-    summary, _ = run(model=model | {"scenario_seconds": 10}, budget="25s")
+    summary, _ = run(model=model | {"scenario_seconds": 10}, budget="15s")
     assert summary.verdict is Verdict.UNKNOWN
     assert summary.headline.startswith("no fault was tested on `queue`")
 
@@ -204,8 +205,133 @@ def test_a_short_budget_reaches_each_service_before_it_is_valid():
 def test_the_container_that_makes_the_load_is_spared_unless_named(kind, only, expected):
     properties = RunProperties(observations=observe(assertion(condition=True)), template_nodes=["api"])
     model = {"properties": properties} if kind == "templates" else {"workloads": ["api"]}
-    summary, _ = run(model=model, only=only)
+    summary, _ = run(model=model, only=only, command=())
     assert [row.name for row in summary.scenarios] == [*expected, "kill:db"]
+
+
+def list_names(summary, *fault_types):
+    return [row.name for row in summary.scenarios if row.fault_type in fault_types]
+
+
+def connect(*links):
+    return [ObservedLink(*link.split(":"), ("7000/tcp",)) for link in links]
+
+
+def test_servers_share_an_outage_only_if_they_have_nothing_in_common():
+    links = connect("tests:api", "api:db", "api:queue", "worker:queue", "worker:mail")
+    project = Model(fail_after(), services=["api", "db", "mail", "queue", "worker"], links=links)
+    summary = run_checklist(project, only=("outage", "backlog", "break-requests:*:queue"), outage="90s")
+    assert project.runs[0][0].count("outage:db+outage:mail") == project.runs[0][0].count("outage:queue") == 1
+    assert list_names(summary, "backlog", "break-requests") == [
+        "break-requests:api:queue",
+        "break-requests:worker:queue",
+        "backlog:worker",
+    ]
+    summary, _ = run(fail_after("outage:db"), only=("outage",), outage="90s")
+    assert summary.headline.startswith("after `db` was down for 90 s, the check failed in 1 of 1 runs")
+
+
+def test_each_peer_is_partitioned_and_all_links_between_peers_count():
+    group = ["a", "b", "c", "d", "e"]
+    model = {"services": group, "peers": [group], "links": connect("tests:a", "a:b", "a:c")}
+    summary, _ = run(model=model, leader="echo a")
+    assert list_names(summary, "isolate") == [f"isolate:{node}" for node in ["leader", *group]]
+    assert list_names(summary, "split", "catch-up", "outage") == [
+        "split:a",
+        "split:c",
+        "split:e",
+        "catch-up:a",
+        "outage:a",
+    ]
+    assert len(list_names(summary, "cut")) == 1 + 5 * 4
+    assert any("peers" in note and "a, b, c, d, e" in note for note in summary.notes)
+
+
+@pytest.mark.parametrize(
+    ("fault_type", "node", "expected"),
+    [
+        ("isolate", "b", [("b", "a+c+d")] * 2),
+        ("isolate", "leader", [("leader", "a+b+c+d")] * 2),
+        ("split", "d", [("d+a", "b+c")] * 2),
+        ("catch-up", "a", [("a", "b+c+d"), ("a", None), ("a", None)]),
+    ],
+)
+def test_a_partition_separates_only_peers(fault_type, node, expected):
+    scenario = plan_scenario(fault_type, Target(node), test_seconds=1, seed=0, peers="abcd")
+    assert [(fault.selector, fault.params.get("to")) for fault in scenario.faults] == expected
+
+
+def test_one_replica_stands_for_the_others_except_in_kills():
+    model = {
+        "services": {"db": {}, "worker": {"scale": 3}},
+        "links": connect("tests:db", "worker-1:db", "worker-2:db", "worker-3:db"),
+    }
+    summary, _ = run(
+        model=model, only=("worker", "pause:worker-3"), skip=("restart", "lose-responses", "reset")
+    )
+    assert list_names(summary, "kill", "cut", "pause") == [
+        *(f"kill:worker-{number}" for number in (1, 2, 3)),
+        "cut:worker-1:db",
+        "pause:worker-1",
+        "pause:worker-3",
+    ]
+
+
+def test_an_interrupted_checklist_resumes_from_its_journal(tmp_path):
+    def interrupt(names, is_control):
+        if len(names) == 4:
+            raise KeyboardInterrupt
+        return []
+
+    first = Model(interrupt)
+    assert run_checklist(first, journal=tmp_path).interrupted
+    [path] = tmp_path.iterdir()
+    path.write_bytes(path.read_bytes() + b'\n{"name": "kill')
+
+    second = Model(fail_after())
+    summary = run_checklist(second, journal=tmp_path, resume=True)
+    assert (summary.verdict, summary.count("passed"), len(second.runs[0][0])) == (Verdict.VALID, 12, 9)
+    assert set(first.runs[0][0][:3]).isdisjoint(second.runs[0][0])
+    other = Model(fail_after())
+    run_checklist(other, journal=tmp_path, resume=True, seed=1)
+    assert len(other.runs[0][0]) == 12
+
+
+def test_two_jobs_try_each_scenario_once_and_reach_the_same_verdict():
+    second_job = threading.Event()
+
+    def fails(names, is_control):
+        if len(project.runs) > 1:
+            second_job.set()
+        assert second_job.wait(60)
+        return fail_after("pause:db")(names, is_control)
+
+    project = Model(fails)
+    summary = run_checklist(project, jobs=2)
+    tested = [
+        name
+        for (names, _), order in zip(project.runs, project.orders, strict=True)
+        if order.is_open
+        for name in names
+    ]
+    assert sorted(tested) == sorted(row.name for row in summary.scenarios if row.status != "unavailable")
+    assert (summary.verdict, summary.count("passed")) == (Verdict.INVALID, 11)
+
+
+def test_jobs_say_why_instances_cannot_coexist():
+    summary, runs = run(
+        model={"services": {"api": {"ports": [{"published": "80", "target": 80}]}, "db": {}}}, jobs=2
+    )
+    assert "--jobs tests only one instance at a time, because `api` publishes the port 80" in summary.notes
+    assert len(runs) == 1
+
+
+@pytest.mark.parametrize(
+    "options", [{"jobs": 0}, {"parallel": 65}, {"shard": "3/2"}, {"outage": "long"}, {"max_points": -1}]
+)
+def test_a_bad_number_names_its_option(options):
+    with pytest.raises(UserError, match=f"--{next(iter(options)).replace('_', '-')}"):
+        run(**options)
 
 
 def test_output_stays_text(tmp_path):

@@ -18,7 +18,7 @@ import pytest
 from chaos_harness.harness.adapters.single_file.compose_command import find_compose_command
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from chaos_harness.harness.clusters.run_id import LABEL
-from chaos_harness.harness.compose.checklist import confirmation, state
+from chaos_harness.harness.compose.checklist import backlog, confirmation, state
 from chaos_harness.harness.compose.cluster.workspace import explain_missing_power
 from tests.command_line import CHAOS, invoke
 
@@ -196,7 +196,7 @@ class TestSlowly:
 
     def test_a_hung_test_is_stopped_inside_its_containers(self, ledger):
         Path("hang-once.sh").write_text(
-            "echo >> runs; test $(wc -l < runs) = 4 || exit 0\n"
+            "echo >> runs; test $(wc -l < runs) = 2 || exit 0\n"
             "docker compose exec -T api sh -c 'sleep 601; true' &\n"
             "docker compose run --rm --no-deps -T tester sleep 601\n"
         )
@@ -218,7 +218,8 @@ class TestSlowly:
         assert any("had stopped `store`" in note for note in summary["notes"])
 
     def test_tests_that_pass_only_once_are_explained(self, ledger):
-        assert "repeated" in ledger.reject(test=["--", "mkdir", "once"])
+        options = ["--only", "kill:store", "--recovery-timeout", "1s", "--setup", "rm -rf once"]
+        assert "repeated" in ledger.reject(*options, test=["--", "mkdir", "once"])
 
     def test_a_failing_check_is_named(self, ledger):
         message = ledger.reject("--check", "true", "--check", "false", "--recovery-timeout", "1s")
@@ -397,7 +398,7 @@ class TestSlowly:
 
 @pytest.mark.campaign
 def test_a_round_that_fails_is_traced_to_one_link(ledger, monkeypatch):
-    monkeypatch.setattr(state, "MIN_ROUND_S", 0)
+    monkeypatch.setattr(backlog, "MIN_ROUND_S", 0)
     monkeypatch.setenv("VARIANT", "no-reconnect")
     code, summary = ledger.run("--only", "reset", "--recovery-timeout", "3s")
 
@@ -405,6 +406,5 @@ def test_a_round_that_fails_is_traced_to_one_link(ledger, monkeypatch):
     assert get_statuses(summary) == {
         "reset:api:store": "failed",
         "reset:tests:api": "passed",
-        "reset:api:store+reset:tests:api": "failed",
     }
     assert summary["headline"].startswith("after the connections from `api` to `store` were reset, the tests")

@@ -65,7 +65,7 @@ def test_one_failure_is_invalid_until_it_is_accepted(add):
     assert summary.headline.endswith("failed after `db` was killed, but not in a run without faults")
     assert all(fact in format_summary(summary) for fact in ("bank, bank.go:7", '{"balance": -5}'))
 
-    accepting = Ledger(Request(accept=(summary.properties[0].signature,)))
+    accepting = Ledger(Request(), [summary.properties[0].signature])
     add(accepting, observe(SETUP, assertion()), faults=[KILL])
     assert conclude(accepting).verdict == "valid"
 

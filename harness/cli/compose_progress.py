@@ -1,0 +1,53 @@
+"""The progress of `chaos compose`: a line that is redrawn in a terminal, or a line for each step in a log."""
+
+from __future__ import annotations
+
+import threading
+import time
+
+import click
+
+from ...reports.compose_text import strip_control
+from ..compose.checklist.runs import Order
+from ..compose.checklist.state import Checklist
+from ..run.recording import RunProgress
+from .progress import Progress
+
+
+class ChecklistProgress:
+    """Several runs may report at once."""
+
+    def __init__(self, progress: Progress, checklist: Checklist, *, quiet: bool) -> None:
+        self._progress = progress
+        self._checklist = checklist
+        self._quiet = quiet
+        self._began_s = time.monotonic()
+        self._steps: dict[Order, str] = {}
+        self._lock = threading.RLock()
+
+    def announce(self, text: str) -> None:
+        if not self._quiet:
+            with self._lock:
+                self._progress.clear()
+                click.echo(self._format_clock() + strip_control(text), err=True)
+
+    def show(self, order: Order, live: RunProgress) -> None:
+        planned = [
+            row.name
+            for row in list(self._checklist.summary.scenarios)
+            if row.target and row.status != "unavailable"
+        ]
+        done = sum(name in self._checklist.done for name in planned)
+        count = f"{done}/{len(planned)}  " if planned else ""
+        step = ": ".join(filter(None, [order.text, live.scenario]))
+        with self._lock:
+            if live.scenario and step != self._steps.get(order) and not self._progress.on:
+                self._steps[order] = step
+                self.announce(count + step)
+            waiting = f"waiting for {live.waiting_for}" if live.waiting_for else ""
+            # In a log, each line of progress starts with the time already.
+            clock = self._format_clock() if self._progress.on else ""
+            self._progress.draw_progress_line(clock + count + ", ".join(filter(None, [step, waiting])))
+
+    def _format_clock(self) -> str:
+        return f"{time.monotonic() - self._began_s:5.0f} s  "

@@ -1,0 +1,197 @@
+"""Plans the faults at single requests, and finds the timed faults that they replace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from ...api.formatting import format_count
+from ...api.schedule import Fault, ScenarioStep
+from ..point_faults import (
+    ACTIONS,
+    KIND,
+    get_victim,
+    label_request,
+    name_point_scenario,
+    name_services,
+    quote_node,
+)
+from ..project.model import TESTS
+from ..request import Subject
+from ..requests.points import Point
+from ..scenarios import Scenario, Target
+from ..summary import PointRow, ScenarioRow, Summary, list_names
+from ..testing.records import Baseline, SeenPoint
+
+MIN_CHAIN_COUNT = 4
+"""A point must occur this often in a run of the tests to share that run with other points."""
+
+
+class PointPlan:
+    """The points of one checklist. It enters each into `summary`, with the rows of its scenarios."""
+
+    def __init__(self, subject: Subject, summary: Summary, baseline: Baseline) -> None:
+        self._subject = subject
+        self._summary = summary
+        self._baseline = baseline
+        self._links = {
+            name_services(subject.project, link.client, link.server): link
+            for link in reversed(baseline.links)
+        }
+        self._known = set(baseline.known_points)
+        self._shapes: set[tuple[object, ...]] = set()
+        self._omitted: list[Point] = []
+        self._selected: set[tuple[str, str, str]] = set()
+        """The action, client and server of each selected scenario."""
+
+    def plan(self) -> list[Scenario]:
+        """Return the scenarios of the points that the tests cause: the writes first, then by action."""
+        points = sorted(self._baseline.points, key=lambda each: not each.point.shape.is_write)
+        scenarios = [each for seen in points for each in self._add(seen, None)]
+        actions = list(ACTIONS)
+
+        def get_rank(scenario: Scenario) -> tuple[bool, int, str]:
+            assert scenario.point
+            return not scenario.point.shape.is_write, actions.index(scenario.action), scenario.point.client
+
+        return sorted(scenarios, key=get_rank)
+
+    def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Scenario]:
+        """Return the scenarios of the new ones among the requests that followed the faults of `cause`."""
+        new = [each for each in points if each.point.name not in self._known]
+        self._known.update(each.point.name for each in new)
+        return [each for seen in new for each in self._add(seen, cause)]
+
+    def replaces(self, row: ScenarioRow) -> bool:
+        """Return True if the selected points cover everything that a timed scenario could hit."""
+        assert row.target
+        if row.target.client:
+            link = name_services(self._subject.project, row.target.client, row.target.node)
+            actions = [name for name, action in ACTIONS.items() if row.fault_type in action.replaces]
+            return any(self._covers(action, link) for action in actions)
+        if row.fault_type != "kill":
+            return False
+        service = self._subject.project.find_service(row.target.node)
+        outgoing = [link for link in self._links if link[0] == service.name]
+        incoming = [link for link in self._links if link[1] == service.name]
+        # What a service writes to its own files, it can write between any two requests.
+        has_files = any(not mount.get("read_only") for mount in service.mounts)
+        return (
+            not has_files
+            and any(self._covers("kill-client", link) for link in outgoing)
+            and all(self._is_understood(link) for link in (*outgoing, *incoming))
+        )
+
+    def list_notes(self) -> Iterator[str]:
+        """Yield which requests get no faults of their own."""
+        baseline = self._baseline
+        if baseline.tap_obstacle:
+            yield f"all links keep their timed faults, because {baseline.tap_obstacle}"
+        for link in () if baseline.tap_obstacle else baseline.decoded:
+            if link.obstacles and (link.client, link.server) in self._links:
+                yield (
+                    f"the link from {quote_node(link.client)} to `{link.server}` keeps its timed faults, "
+                    f"because a connection was not understood: {' or '.join(link.obstacles)}"
+                )
+        if self._omitted:
+            labels = list_names([f"`{label_request(each)}`" for each in self._omitted])
+            yield (
+                f"{format_count(len(self._omitted), 'point')} beyond --max-points "
+                f"{self._subject.request.max_points} got only timed faults: {labels}"
+            )
+
+    def _is_understood(self, link: tuple[str, str]) -> bool:
+        decoded = [each for each in self._baseline.decoded if (each.client, each.server) == link]
+        is_complete = not self._baseline.tap_obstacle and all(
+            (p.client, p.server) != link for p in self._omitted
+        )
+        has_only_tcp = all(port.endswith("/tcp") for port in self._links[link].ports)
+        return is_complete and has_only_tcp and bool(decoded) and not decoded[0].obstacles
+
+    def _covers(self, action: str, link: tuple[str, str]) -> bool:
+        return (action, *link) in self._selected and self._is_understood(link)
+
+    def _add(self, seen: SeenPoint, cause: Scenario | None) -> list[Scenario]:
+        point = seen.point
+        link = self._links.get((point.client, point.server))
+        if link is None:
+            return []
+        actions = [
+            each
+            for each in self._list_actions(seen)
+            if self._subject.selects(name_point_scenario(each, point))
+        ]
+        if actions and len(self._summary.points) >= self._subject.request.max_points:
+            self._omitted.append(point)
+        if not actions or point in self._omitted:
+            return []
+        self._summary.points.append(
+            PointRow(
+                point=point,
+                name=point.name,
+                count=seen.count,
+                successor=seen.successor,
+                revealed_by=cause.name if cause else "",
+            )
+        )
+        self._selected.update((action, point.client, point.server) for action in actions)
+        target = Target(link.server, link.client)
+        return [self._create_scenario(action, seen, target, cause) for action in actions]
+
+    def _list_actions(self, seen: SeenPoint) -> Iterator[str]:
+        point = seen.point
+        # A request is lost before its result is known, so the points of one shape share that scenario.
+        shape = (point.client, point.server, point.shape)
+        may_reset = not seen.is_pushed and shape not in self._shapes
+        self._shapes.add(shape)
+        for action in ACTIONS:
+            victim = get_victim(action, point)
+            if victim:
+                is_possible = victim != TESTS and self._may_kill(victim)
+            else:
+                is_possible = may_reset if action == "reset" else point.result != "none"
+            if is_possible:
+                yield action
+
+    def _may_kill(self, service: str) -> bool:
+        return set(self._subject.project.services[service].nodes) <= set(self._subject.nodes)
+
+    def _create_scenario(
+        self, action: str, seen: SeenPoint, target: Target, cause: Scenario | None
+    ) -> Scenario:
+        name = name_point_scenario(action, seen.point)
+        hold_ms = self._subject.hold_ms if action == "hold" else 0
+        fault = Fault(
+            at_ms=0,
+            kind=KIND,
+            selector=target.node,
+            duration_ms=hold_ms,
+            params=seen.point.to_params() | {"action": action} | ({"hold_ms": hold_ms} if hold_ms else {}),
+            scenario=ScenarioStep(name=name, number=0, delay_ms=int(seen.is_polled)),
+        )
+        # One fault is enough to run the recovery code, and the last of a timed scenario is the longest.
+        earlier = [_rename(each, name) for each in cause.faults[-1:]] if cause else []
+        return Scenario(
+            name,
+            (*earlier, fault),
+            ACTIONS[action].fault_type,
+            target,
+            can_chain=seen.count >= MIN_CHAIN_COUNT and not cause,
+        )
+
+
+def _rename(fault: Fault, name: str) -> Fault:
+    assert fault.scenario
+    return msgspec.structs.replace(fault, scenario=msgspec.structs.replace(fault.scenario, name=name))
+
+
+def create_row(scenario: Scenario) -> ScenarioRow:
+    assert scenario.point
+    return ScenarioRow(
+        name=scenario.name,
+        fault_type=scenario.fault_type,
+        target=scenario.target,
+        point=scenario.point.name,
+        action=scenario.action,
+    )

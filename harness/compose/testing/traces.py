@@ -1,0 +1,124 @@
+"""Derives from the log of requests what the tests cause, and what a client did after a fault."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from ..cluster.network import Link
+from ..cluster.tap import Coverage, Record
+from ..point_faults import label_request
+from ..project.model import TESTS
+from ..requests.points import Point
+from .records import DecodedLink, Message, Reaction, SeenPoint
+
+POLL_FACTOR = 1.5
+"""A request is an idle poll unless the tests raise its rate by more than this factor."""
+MESSAGES_BEFORE = 5
+MESSAGES_AFTER = 9
+
+
+def select(log: Sequence[Record], began_ns: int, ended_ns: int) -> Sequence[Record]:
+    start, end = (bisect_left(log, each, key=lambda record: record.time_ns) for each in (began_ns, ended_ns))
+    return log[start:end]
+
+
+def find_points(idle: Sequence[Record], busy: Sequence[Record], ratio: float) -> list[SeenPoint]:
+    """Return the points that the tests cause, in the order of their first requests.
+
+    `idle` is the log of a period without tests, and `busy` that of the tests, `ratio` times as long.
+    """
+    polls = _count_points(idle)
+    counts = _count_points(busy)
+    caused = {
+        point
+        for point, count in counts.items()
+        if not polls[point] or count > POLL_FACTOR * ratio * polls[point] + 1
+    }
+    points: dict[Point, SeenPoint] = {}
+    latest: dict[str, SeenPoint] = {}
+    for record in busy:
+        if record.kind != "exchange" or record.point not in caused:
+            continue
+        point = record.point
+        is_pushed = record.sent_ns == record.time_ns and point.result != "none"
+        seen = points.setdefault(point, SeenPoint(point, counts[point], bool(polls[point]), is_pushed))
+        previous = latest.get(record.client)
+        if previous and previous is not seen and not previous.successor:
+            previous.successor = point.name
+        latest[record.client] = seen
+    return list(points.values())
+
+
+def _count_points(records: Iterable[Record]) -> Counter[Point]:
+    return Counter(record.point for record in records if record.kind == "exchange")
+
+
+def list_decoded_links(coverage: Mapping[Link, Coverage]) -> list[DecodedLink]:
+    return [
+        DecodedLink(*link, protocols=tuple(sorted(each.protocols)), obstacles=tuple(each.reasons))
+        for link, each in sorted(coverage.items())
+    ]
+
+
+def find_revealed(records: Iterable[Record], known: Collection[Point]) -> list[SeenPoint]:
+    """Return the requests of the services that were never seen without faults, which are recovery code."""
+    exchanges = [each for each in records if each.point not in known and each.client != TESTS]
+    return find_points((), exchanges, 1)
+
+
+def find_reaction(action: str, strike: Record, later: Iterable[Record], polls: Collection[Point]) -> Reaction:
+    """Return what the client did next, given the log from the strike on.
+
+    Shapes have no values, so the next request of the same shape looks like a retry.
+    """
+    point = strike.point
+    # After a kill, any replica may take the work over.
+    own = [
+        each
+        for each in later
+        if each.kind != "strike"
+        and each.sent_ns > strike.time_ns
+        and (each.point.client, each.point.server) == (point.client, point.server)
+        and (each.client == strike.client or action == "kill-client")
+    ]
+    if not own:
+        return "fell silent"
+    following = next(
+        (each for each in own if each.point not in polls or each.point.shape == point.shape), None
+    )
+    attempt = (point.shape.label, *point.shape.transaction[:1])
+    is_retry = following is not None and following.point.shape.label in attempt
+    if action in ("hold", "kill-server"):
+        # The response does arrive, so only a second connection is a sign of a retry.
+        has_left = action == "hold" and following is not None and following.connection != strike.connection
+        return "retried" if is_retry and has_left else "went on"
+    return "retried" if is_retry else "gave up"
+
+
+def excerpt_trace(records: Sequence[Record], focus: Record, polls: Collection[Point]) -> list[Message]:
+    """Return the requests around one of them, without the idle polls. A strike marks its request."""
+    point = focus.point
+
+    def is_focus(record: Record) -> bool:
+        # The request that a strike refers to has an entry of its own, beside that of the strike.
+        is_near = record.connection == focus.connection and record.sent_ns <= focus.time_ns <= record.time_ns
+        return record is focus or (is_near and record.point.shape == point.shape)
+
+    shown = [
+        each for each in records if each.kind != "strike" and each.point not in polls and not is_focus(each)
+    ]
+    before = [each for each in shown if each.time_ns <= focus.time_ns][-MESSAGES_BEFORE:]
+    after = [each for each in shown if each.time_ns > focus.time_ns][:MESSAGES_AFTER]
+    return [
+        Message(
+            client=each.client,
+            server=each.server,
+            label=label_request(each.point),
+            result="unanswered" if each.kind == "unanswered" else each.point.result,
+            offset_ms=round((each.time_ns - focus.time_ns) / 1e6),
+            is_focus=each is focus,
+        )
+        for each in (*before, focus, *after)
+    ]

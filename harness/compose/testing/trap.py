@@ -1,0 +1,100 @@
+"""Decides when a fault at one request is armed, and when it ends. It does no I/O and reads no clock."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import StrEnum
+
+from ..cluster.network import Link
+from ..project.model import TESTS
+from .striker import Order, ScheduledFault
+
+MAX_TEST_RUNS = 2
+"""How often the tests run before a point counts as not reached. The work of one run may outlast it."""
+
+
+class Phase(StrEnum):
+    WAITING = "waiting"
+    """Waits for the traffic of the tests, because the project also sends this request while it is idle."""
+    DISARMED = "disarmed"
+    ARMED = "armed"
+    STRUCK = "struck"
+    HEALING = "healing"
+    DONE = "done"
+
+
+class Trap:
+    """The state of one fault. It has the interface of `Striker`, and a `probe` asks whether it has struck."""
+
+    def __init__(self, step: ScheduledFault) -> None:
+        self.phase = Phase.WAITING if step.pacing.delay_ms else Phase.DISARMED
+        self.active: list[ScheduledFault] = []
+        self.injected: list[int] = []
+        self.effective = 0
+        self.touches = 0
+        self._step = step
+        self._test_runs = 0
+        self._deadline_s = 0.0
+        self._is_due = False
+        """True if the next call of `advance` should probe. Every other call lets the caller wait."""
+        self._is_over = False
+
+    @property
+    def is_done(self) -> bool:
+        return self.phase is Phase.DONE
+
+    @property
+    def is_striking(self) -> bool:
+        return self.phase is Phase.STRUCK or (self.phase is Phase.HEALING and bool(self.touches))
+
+    @property
+    def is_ready(self) -> bool:
+        """False while a run of the tests would pass the point too early, or would be in vain."""
+        is_changing = self.phase is Phase.DISARMED or (self.phase is Phase.HEALING and not self.touches)
+        return not is_changing
+
+    def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
+        match self.phase:
+            case Phase.WAITING if self._test_runs or any(link.client == TESTS for link in traffic):
+                self.phase = Phase.DISARMED
+                return Order("begin", self._step)
+            case Phase.DISARMED:
+                return Order("begin", self._step)
+            case Phase.ARMED:
+                self._is_due = not self._is_due
+                return Order("probe", self._step) if self._is_due else None
+            case Phase.STRUCK if now_s >= self._deadline_s:
+                self.phase = Phase.HEALING
+        return Order("end", self._step) if self.phase is Phase.HEALING else None
+
+    def finish(self, order: Order, result: bool, now_s: float) -> None:
+        match order.action:
+            case "begin":
+                self.active = [self._step]
+                self.injected = [self._step.position]
+                self.phase = Phase.HEALING if self._is_over else Phase.ARMED
+            case "probe" if result:
+                self.touches = 1
+                self.phase = Phase.STRUCK
+                self._deadline_s = now_s + self._step.duration_s
+            case "end":
+                self.active = []
+                # It may have struck just before it was withdrawn.
+                self.effective = int(result)
+                self.touches |= result
+                self.phase = Phase.DONE if self.touches or self._is_over else Phase.DISARMED
+
+    def count_test_run(self) -> None:
+        """Record that a run of the tests has ended."""
+        self._test_runs += 1
+        if self._test_runs >= MAX_TEST_RUNS and not self.touches:
+            self.stop()
+
+    def withdraw(self) -> None:
+        """Disarm the fault for a while, so that it does not strike a request of the checks."""
+        if self.phase is Phase.ARMED:
+            self.phase = Phase.HEALING
+
+    def stop(self) -> None:
+        self._is_over = True
+        self.phase = Phase.HEALING if self.active else Phase.DONE

@@ -1,0 +1,278 @@
+"""The faults at single requests: how they are found, planned, traced and explained."""
+
+import itertools
+
+import pytest
+from compose_model import Model, fail_check, run_checklist
+
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.api.schedule import Fault, ScenarioStep
+from chaos_harness.harness.compose.cluster.network import Link
+from chaos_harness.harness.compose.cluster.tap import Record
+from chaos_harness.harness.compose.point_faults import name_point_scenario
+from chaos_harness.harness.compose.requests.points import Point
+from chaos_harness.harness.compose.requests.shapes import Shape
+from chaos_harness.harness.compose.testing import traces
+from chaos_harness.harness.compose.testing.records import DecodedLink, ObservedLink, SeenPoint
+from chaos_harness.harness.compose.testing.striker import ScheduledFault
+from chaos_harness.harness.compose.testing.trap import Trap
+from chaos_harness.reports.compose_html import write_compose_page
+from chaos_harness.reports.compose_text import format_summary
+
+
+def make_point(server, label, result="data", client="worker", **shape):
+    return Point(client, server, Shape(label, label, **shape), result)
+
+
+POST = make_point("db", "POST /<b>jobs</b>", client="tests", is_write=True)
+POP = make_point("redis", "RPOP jobs", is_write=True)
+POLL = make_point("redis", "RPOP jobs", "empty", is_write=True)
+INSERT = make_point("db", "INSERT INTO charges", is_write=True)
+COMMIT = make_point("db", "COMMIT", transaction=("INSERT INTO charges",), is_write=True, is_commit=True)
+READ = make_point("redis", "GET rate")
+REQUEUE = make_point("redis", "LMOVE active")
+WORK = [POP, INSERT, COMMIT, READ]
+LINKS = [("tests", "db"), ("worker", "db"), ("worker", "redis")]
+
+
+def log(*points, client="worker", connection=0):
+    return [
+        Record("exchange", time_ns * 10 + 5, time_ns * 10, client, point.server, connection, point)
+        for time_ns, point in enumerate(points, start=1)
+    ]
+
+
+def make_model(fails=lambda names, is_control: [], *, opaque=(), count=2, **fields):
+    points = [SeenPoint(POST, count), *traces.find_points((), log(*WORK * count), 1)]
+    return Model(
+        fails,
+        services=fields.pop("services", ("db", "redis", "worker")),
+        links=[ObservedLink(*link, ("1/tcp",)) for link in LINKS],
+        decoded=[DecodedLink(*link, ("Redis",), ("it is encrypted",) * (link in opaque)) for link in LINKS],
+        points=points,
+        known_points=[each.name for each in (POST, POLL, *WORK)],
+        can_delay=True,
+        **fields,
+    )
+
+
+def kill_at(point):
+    return name_point_scenario("kill-client", point)
+
+
+def fail_at(*names):
+    def fails(tried, is_control):
+        return [fail_check()] if not is_control and set(tried[-1].split("+")) & set(names) else []
+
+    return fails
+
+
+def list_timed(summary):
+    return [row.name for row in summary.scenarios if not row.point]
+
+
+def test_an_idle_poll_is_no_point_unless_the_tests_make_it_more_frequent():
+    idle = log(POLL, POLL, READ)
+    points = traces.find_points(idle, log(POLL, POP, READ, INSERT, READ, POLL, READ, POLL), ratio=1)
+    assert [(each.point, each.is_polled) for each in points] == [(POP, False), (READ, True), (INSERT, False)]
+    assert [each.successor for each in points] == [READ.name, INSERT.name, READ.name]
+
+
+@pytest.mark.parametrize(
+    ("action", "later", "connection", "expected"),
+    [
+        ("lose-response", [POLL, COMMIT], 1, "retried"),
+        ("lose-response", [INSERT, COMMIT], 1, "retried"),
+        ("lose-response", [make_point("db", "SELECT 1")], 1, "gave up"),
+        ("lose-response", [POLL, READ], 1, "fell silent"),
+        ("hold", [INSERT], 0, "went on"),
+        ("hold", [INSERT], 1, "retried"),
+    ],
+)
+def test_what_a_client_did_next(action, later, connection, expected):
+    strike = Record("strike", 1, 1, "worker", "db", 0, COMMIT, 0)
+    assert traces.find_reaction(action, strike, log(*later, connection=connection), {POLL}) == expected
+
+
+def test_a_trace_shows_the_struck_request_once():
+    records = log(POLL, POP, INSERT, POLL, COMMIT)
+    strike = Record("strike", records[2].time_ns, records[2].time_ns, "worker", "db", 0, INSERT, 0)
+    trace = traces.excerpt_trace([*records[:3], strike, *records[3:]], strike, {POLL})
+    assert [(each.label, each.is_focus) for each in trace] == [
+        ("RPOP jobs", False),
+        ("INSERT INTO charges", True),
+        ("COMMIT of INSERT INTO charges", False),
+    ]
+
+
+def make_trap(duration_ms=0, delay_ms=0):
+    pacing = ScenarioStep(name="x", number=0, delay_ms=delay_ms)
+    return Trap(
+        ScheduledFault(0, Fault(at_ms=0, kind="at-request", selector="db", duration_ms=duration_ms), pacing)
+    )
+
+
+def step(trap, now_s=0, result=False, traffic=()):
+    """Carry out the next order, if there is one within two calls, and return its action."""
+    order = trap.advance(now_s, traffic) or trap.advance(now_s, traffic)
+    if order:
+        trap.finish(order, result, now_s)
+    return order and order.action
+
+
+def test_a_trap_is_armed_before_the_tests_and_holds_its_response_for_the_duration():
+    trap = make_trap(duration_ms=2_500)
+    assert not trap.is_ready
+    assert [step(trap), step(trap), step(trap, 1, True)] == ["begin", "probe", "probe"]
+    assert [step(trap, 3.4), step(trap, 3.5, True)] == [None, "end"]
+    assert (trap.is_done, trap.effective) == (True, 1)
+
+
+def test_a_trap_at_a_polled_request_waits_for_the_tests():
+    trap = make_trap(delay_ms=1)
+    assert [trap.is_ready, step(trap), step(trap, traffic=[Link("tests", "api")])] == [True, None, "begin"]
+
+
+def test_a_trap_is_disarmed_for_the_checks_and_gives_up_after_two_runs_of_the_tests():
+    trap = make_trap()
+    step(trap)
+    trap.count_test_run()
+    trap.withdraw()
+    assert [step(trap), step(trap), trap.is_done] == ["end", "begin", False]
+    trap.count_test_run()
+    assert [step(trap), trap.is_done, trap.effective] == ["end", True, 0]
+
+
+def test_points_replace_the_timed_faults_that_they_cover():
+    model = make_model(opaque=[("tests", "db")])
+    summary = run_checklist(model)
+    timed = list_timed(summary)
+    assert summary.verdict is Verdict.VALID
+    assert {"kill:db", "reset:worker:db", "cut:tests:db", "lose-responses:tests:db", "delay:tests:db"} <= set(
+        timed
+    )
+    assert not {"kill:worker", "cut:worker:db", "lose-responses:worker:db", "delay:worker:redis"} & set(timed)
+    assert sum(row.point == POP.name for row in summary.scenarios) == 5
+    assert sum(row.point == POST.name for row in summary.scenarios) == 4
+    assert any(
+        "the tests to `db` keeps its timed faults" in note and "encrypted" in note for note in summary.notes
+    )
+    tried = model.runs[0][0]
+    assert tried.index(name_point_scenario("kill-server", COMMIT)) < tried.index(kill_at(READ))
+
+
+@pytest.mark.parametrize(
+    ("fields", "options"),
+    [
+        ({"opaque": [("worker", "db")]}, {}),
+        ({"tap_obstacle": "the kernel cannot queue packets"}, {}),
+        ({"services": {"db": {}, "redis": {}, "worker": {"volumes": [{"type": "volume"}]}}}, {}),
+        ({}, {"max_points": 3}),
+        ({}, {"only": ("kill:worker",)}),
+    ],
+)
+def test_a_client_keeps_its_timed_kill_unless_points_cover_it(fields, options):
+    assert "kill:worker" in list_timed(run_checklist(make_model(**fields), **options))
+
+
+def test_the_limit_says_what_it_left_out():
+    summary = run_checklist(make_model(), max_points=4)
+    assert "1 point beyond --max-points 4 got only timed faults: `GET rate`" in summary.notes
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"only": (kill_at(POP),)}, [kill_at(POP)]),
+        ({"only": ("kill:worker:RPOP*",)}, [kill_at(POP)]),
+        ({"only": ("kill:worker",)}, ["kill:worker"]),
+        ({"only": ("cut:worker:db",)}, ["cut:worker:db"]),
+        ({"only": (POP.name,), "skip": ("kill:worker", "redis")}, None),
+    ],
+)
+def test_names_select_points_and_timed_scenarios(options, expected):
+    if expected is None:
+        with pytest.raises(UserError, match="leave no scenario"):
+            run_checklist(make_model(), **options)
+    else:
+        assert [row.name for row in run_checklist(make_model(), **options).scenarios] == expected
+
+
+def test_neighbouring_points_are_one_finding_with_a_window(tmp_path):
+    model = make_model(fail_at(kill_at(POP), kill_at(INSERT)))
+    summary = run_checklist(model)
+    assert summary.headline == (
+        "the check fails if `worker` is killed after `RPOP jobs` has returned data, "
+        "and before `INSERT INTO charges` is committed"
+    )
+    [group] = summary.findings
+    assert (group.window.points, group.window.end) == ([POP.name, INSERT.name], COMMIT.name)
+    assert (group.suspect, str(group.with_fault), str(group.control)) == ("worker", "1 of 1", "0 of 3")
+    assert [order.retry_s for order in model.orders if order.retry_s] == [5]
+
+    write_compose_page(tmp_path / "report.html", summary)
+    page = (tmp_path / "report.html").read_text()
+    assert page.count('<svg class="sequence"') == 2
+    assert "POST /&lt;b&gt;jobs" in page
+    assert "<b>jobs" not in page
+    assert "retried" in format_summary(summary)
+
+
+def test_a_window_ends_only_at_a_request_that_was_tested():
+    summary = run_checklist(make_model(fail_at(kill_at(POP))), fail_fast=True)
+    assert summary.headline == "the check fails if `worker` is killed after `RPOP jobs` has returned data"
+
+
+@pytest.mark.parametrize(
+    ("accepted", "verdict"),
+    [
+        (f"worker@{POP.name}", Verdict.VALID),
+        ("worker", Verdict.VALID),
+        (f"worker@{READ.name}", Verdict.INVALID),
+    ],
+)
+def test_a_point_is_accepted_by_its_signature_or_by_that_of_its_timed_scenario(accepted, verdict):
+    summary = run_checklist(make_model(fail_at(kill_at(POP))), accept=(f"failed-check:1@kill.{accepted}",))
+    assert summary.verdict is verdict
+
+
+@pytest.mark.parametrize("chain_length", [None, 2])
+def test_points_share_slow_tests_and_a_failure_is_reduced_to_one(chain_length):
+    model = make_model(fail_at(kill_at(INSERT)), count=9, test_seconds=9, chain_length=chain_length)
+    summary = run_checklist(model, only=("kill:worker:*",))
+    assert model.runs[0][0][0].startswith(f"{kill_at(POP)}+{kill_at(INSERT)}")
+    assert {row.name: row.status for row in summary.scenarios} == {
+        kill_at(point): "failed" if point == INSERT else "passed" for point in WORK
+    }
+    assert [group.scenarios for group in summary.findings] == [[kill_at(INSERT)]]
+
+
+def test_recovery_code_is_tried_after_the_fault_that_revealed_it():
+    reveals = {name: [SeenPoint(POLL, 1), SeenPoint(REQUEUE, 1)] for name in (kill_at(POP), kill_at(INSERT))}
+    summary = run_checklist(make_model(fail_at(kill_at(REQUEUE)), reveals=reveals))
+    assert [(each.point, each.revealed_by) for each in summary.points if each.revealed_by] == [
+        (REQUEUE, kill_at(POP))
+    ]
+    assert summary.headline.startswith(
+        "the check failed when `worker` was killed after `RPOP jobs` had returned data, "
+        "and then `worker` was killed after `LMOVE active` had returned data, in 1 of 1 runs"
+    )
+
+
+def test_a_point_that_is_not_reached_is_not_tested():
+    model = make_model(idle=[kill_at(READ)])
+    summary = run_checklist(model)
+    assert {row.status for row in summary.scenarios if row.point == READ.name} == {"not-tested"}
+    assert sum(READ.name in name for name in model.runs[0][0]) == 1
+    assert "faults were injected at 4 of 5 distinct requests" in summary.coverage
+
+
+def test_the_shards_together_test_the_same_scenarios_as_the_whole():
+    def list_passed(**options):
+        model = make_model(reveals={kill_at(POP): [SeenPoint(REQUEUE, 1)]})
+        return [row.name for row in run_checklist(model, **options).scenarios if row.status == "passed"]
+
+    shards = [list_passed(shard=f"{number}/3") for number in (1, 2, 3)]
+    assert all(shards)
+    assert sorted(itertools.chain(*shards)) == sorted(list_passed())
