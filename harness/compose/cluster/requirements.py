@@ -89,5 +89,7 @@ def _create_tap(helper: Helper, run: str) -> Tap:
 
 
 def _remove_images(client: Any, run: str) -> None:
-    for image in find_built_images(client, f"{LABEL}={run}"):
-        image.remove()
+    # A failed cleanup must not hide the result. `chaos doctor --clean` removes the rest.
+    with contextlib.suppress(UserError):
+        for image in find_built_images(client, f"{LABEL}={run}"):
+            image.remove()
