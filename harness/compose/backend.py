@@ -51,6 +51,7 @@ class ComposeBackend(Backend):
         from ..clusters.docker.engine import connect
         from ..clusters.real import run_scenario
         from .antithesis.capture import CapturedCluster
+        from .cluster.requirements import check_engine
         from .cluster.workspace import Workspace
         from .testing.commands import share_history
 
@@ -58,6 +59,7 @@ class ComposeBackend(Backend):
             raise UserError("the backend 'compose' runs only Compose projects: run `chaos compose`")
         with contextlib.ExitStack() as stack:
             client = stack.enter_context(contextlib.closing(connect()))
+            check_engine(client)
             workspace = Workspace(client, config, folder)
             stack.callback(_ignore_errors, workspace.remove)
             workspace.add_override(workspace.create())

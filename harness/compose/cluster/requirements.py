@@ -1,4 +1,4 @@
-"""Checks for `chaos doctor` that this machine can run `chaos compose`, with the steps of a real run."""
+"""Checks that this machine can run `chaos compose`. For `chaos doctor`, it takes the steps of a real run."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ def check_requirements(helper_image: str = "") -> list[tuple[str, bool, str]]:
 
             needs = "a Docker engine"
             client = stack.enter_context(contextlib.closing(connect()))
-            met.append(_describe_engine(client))
+            met.append(f"{needs}: {check_engine(client)}")
 
             needs = "helper containers that can enter the networks of other containers"
             stack.callback(_remove_images, client, run)
             helper = prepare_helper(client, run, helper_image)
-            asyncio.run(_start_network(helper, run))
+            obstacle = asyncio.run(_try_helpers(helper, run))
             met.append(needs)
 
             needs = "a directory that the engine shares with chaos"
@@ -45,11 +45,10 @@ def check_requirements(helper_image: str = "") -> list[tuple[str, bool, str]]:
             met.append(f"{needs}: {scratch.parent}")
 
             # A run goes on without these two.
-            obstacle = asyncio.run(_find_tap_obstacle(helper, run))
             met.append(
-                f"requests will not be observed, because {obstacle}"
+                f"requests cannot be observed or delayed, because {obstacle}"
                 if obstacle
-                else "a kernel that can queue packets, to observe requests"
+                else "a kernel that can queue packets, to observe and delay requests"
             )
             obstacle = explain_missing_power(client)
             met.append(f"volumes cannot lose power, because {obstacle}" if obstacle else "power loss")
@@ -58,34 +57,31 @@ def check_requirements(helper_image: str = "") -> list[tuple[str, bool, str]]:
     return [(each, True, "") for each in met]
 
 
-def _describe_engine(client: Any) -> str:
+def check_engine(client: Any) -> str:
+    """Return the engine's version and platform. Raises `UserError` if it cannot run a project under test."""
     with convert_docker_errors("describe itself"):
         version = client.version()
-    return f"a Docker engine: {version['Version']} for {version['Os']}/{version['Arch']}"
+    if any("podman" in each["Name"].lower() for each in version.get("Components") or ()):
+        raise UserError(
+            f"the engine is Podman {version['Version']}, which chaos compose does not support: "
+            "select a Docker engine with DOCKER_HOST or `docker context use`"
+        )
+    return f"{version['Version']} for {version['Os']}/{version['Arch']}"
 
 
-async def _start_network(helper: Helper, run: str) -> None:
-    network = Network(helper, run, time.monotonic_ns, _create_tap(helper, run))
+async def _try_helpers(helper: Helper, run: str) -> str:
+    """Start and stop the helper containers, and return why the tap does not work, or an empty string."""
+    tap = Tap(helper, run, {}, time.monotonic_ns, lambda: asyncio.sleep(0))
+    network = Network(helper, run, time.monotonic_ns, tap)
     try:
         await network.start()
+        await tap.start()
     except UserError:
         check_privileges(helper, run, OPTIONS)
         raise
     finally:
-        await network.stop()
-
-
-async def _find_tap_obstacle(helper: Helper, run: str) -> str:
-    tap = _create_tap(helper, run)
-    try:
-        await tap.start()
-        return tap.obstacle
-    finally:
-        await tap.stop()
-
-
-def _create_tap(helper: Helper, run: str) -> Tap:
-    return Tap(helper, run, {}, time.monotonic_ns, lambda: asyncio.sleep(0))
+        await asyncio.gather(network.stop(), tap.stop())
+    return tap.obstacle
 
 
 def _remove_images(client: Any, run: str) -> None:

@@ -19,6 +19,7 @@ from chaos_harness.harness.clusters.docker.engine import connect
 from chaos_harness.harness.clusters.run_id import LABEL, new_run_id
 from chaos_harness.harness.compose import settings
 from chaos_harness.harness.compose.antithesis import capture
+from chaos_harness.harness.compose.backend import ComposeBackend
 from chaos_harness.harness.compose.cluster import containers, requirements, scratch
 from chaos_harness.harness.compose.cluster.helper import Helper, build_bind_option, is_engine_local
 from chaos_harness.harness.compose.project.invocation import Invocation
@@ -55,6 +56,16 @@ def test_events_of_other_containers_do_not_redirect_a_kill(other):
     assert killed == ["ours"]
 
 
+def test_podman_is_rejected_before_anything_is_created(monkeypatch):
+    version = {"Version": "5.8.6", "Components": [{"Name": "Podman Engine"}, {"Name": "Engine"}]}
+    client = SimpleNamespace(ping=lambda: True, version=lambda: version, close=lambda: None)
+    monkeypatch.setenv("DOCKER_HOST", "unix:///run/podman/podman.sock")
+    monkeypatch.setattr(docker, "from_env", lambda **options: client)
+    given = {"system": None, "topology": None, "bugs": frozenset(), "seed": 0, "folder": None}
+    with pytest.raises(UserError, match=r"the engine is Podman 5\.8\.6.*select a Docker engine"):
+        ComposeBackend().run(None, config={settings.NODES.name: "db"}, **given)
+
+
 @pytest.fixture
 def addresses(monkeypatch):
     """Return the addresses to which the library was asked to connect. It connects to none."""
@@ -62,7 +73,7 @@ def addresses(monkeypatch):
 
     def from_env(environment, **options):
         asked.append(environment["DOCKER_HOST"])
-        return SimpleNamespace(ping=lambda: True, version=lambda: {"Components": [{"Name": "Engine"}]})
+        return SimpleNamespace(ping=lambda: True)
 
     monkeypatch.setattr(docker, "from_env", from_env)
     return asked
