@@ -27,6 +27,7 @@ class Survey:
         """The requests of one run of the tests without faults."""
         self._polls: set[Point] = set()
         self._known: set[Point] = set()
+        self._successors: dict[Point, str] = {}
 
     async def observe_idle(self) -> None:
         self._idle_ns = self._cluster.now_ns()
@@ -40,6 +41,7 @@ class Survey:
         idle = traces.select(tap.log, self._idle_ns, self._idle_ns + int(IDLE_S * 1e9))
         self._normal = traces.select(tap.log, began_ns, ended_ns)
         baseline.points = traces.find_points(idle, self._normal, (ended_ns - began_ns) / 1e9 / IDLE_S)
+        self._successors = {each.point: each.successor for each in baseline.points}
         baseline.decoded = traces.list_decoded_links(tap.opaque)
         baseline.tap_obstacle = tap.obstacle
         if tap.omitted:
@@ -74,7 +76,8 @@ class Survey:
             record.revealed = traces.find_revealed(records, self._known)
         if not step or not strike:
             return
-        record.reaction = traces.find_reaction(step.fault.params["action"], strike, records, self._polls)
+        successor = self._successors.get(strike.point, "")
+        record.reaction = traces.find_reaction(step.fault.params["action"], strike, records, successor)
         record.trace = traces.excerpt_trace(records, strike, self._polls)
         point = get_point(step.fault)
         if normal := next((each for each in self._normal if each.point == point), None):

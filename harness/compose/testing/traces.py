@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -68,10 +69,10 @@ def find_revealed(records: Iterable[Record], known: Collection[Point]) -> list[S
     return find_points((), exchanges, 1)
 
 
-def find_reaction(action: str, strike: Record, later: Iterable[Record], polls: Collection[Point]) -> Reaction:
-    """Return what the client did next, given the log from the strike on.
+def find_reaction(action: str, strike: Record, later: Iterable[Record], successor: str) -> Reaction:
+    """Return what the client did next, given the log from the strike on and the point that usually follows.
 
-    Shapes have no values, so the next request of the same shape looks like a retry.
+    Shapes have no values, so the same request for the next piece of work looks like a retry.
     """
     point = strike.point
     # After a kill, any replica may take the work over.
@@ -80,21 +81,18 @@ def find_reaction(action: str, strike: Record, later: Iterable[Record], polls: C
         for each in later
         if each.kind != "strike"
         and each.sent_ns > strike.time_ns
-        and (each.point.client, each.point.server) == (point.client, point.server)
+        and each.point.client == point.client
         and (each.client == strike.client or action == "kill-client")
     ]
-    if not own:
+    if all(each.point.server != point.server for each in own):
         return "fell silent"
-    following = next(
-        (each for each in own if each.point not in polls or each.point.shape == point.shape), None
-    )
-    attempt = (point.shape.label, *point.shape.transaction[:1])
-    is_retry = following is not None and following.point.shape.label in attempt
+    before_successor = itertools.takewhile(lambda each: each.point.name != successor, own)
+    retry = next((each for each in before_successor if each.point.shape == point.shape), None)
     if action in ("hold", "kill-server"):
         # The response does arrive, so only a second connection is a sign of a retry.
-        has_left = action == "hold" and following is not None and following.connection != strike.connection
-        return "retried" if is_retry and has_left else "went on"
-    return "retried" if is_retry else "gave up"
+        has_left = action == "hold" and retry is not None and retry.connection != strike.connection
+        return "retried" if has_left else "went on"
+    return "retried" if retry else "gave up"
 
 
 def excerpt_trace(records: Sequence[Record], focus: Record, polls: Collection[Point]) -> list[Message]:

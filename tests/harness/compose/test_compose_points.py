@@ -82,17 +82,16 @@ def test_an_idle_poll_is_no_point_unless_the_tests_make_it_more_frequent():
 @pytest.mark.parametrize(
     ("action", "later", "connection", "expected"),
     [
-        ("lose-response", [POLL, COMMIT], 1, "retried"),
-        ("lose-response", [INSERT, COMMIT], 1, "retried"),
-        ("lose-response", [make_point("db", "SELECT 1")], 1, "gave up"),
+        ("lose-response", [POLL, INSERT, COMMIT, READ], 1, "retried"),
+        ("lose-response", [READ, INSERT, COMMIT], 1, "gave up"),
         ("lose-response", [POLL, READ], 1, "fell silent"),
-        ("hold", [INSERT], 0, "went on"),
-        ("hold", [INSERT], 1, "retried"),
+        ("hold", [INSERT, COMMIT], 0, "went on"),
+        ("hold", [INSERT, COMMIT], 1, "retried"),
     ],
 )
 def test_what_a_client_did_next(action, later, connection, expected):
     strike = Record("strike", 1, 1, "worker", "db", 0, COMMIT, 0)
-    assert traces.find_reaction(action, strike, log(*later, connection=connection), {POLL}) == expected
+    assert traces.find_reaction(action, strike, log(*later, connection=connection), READ.name) == expected
 
 
 def test_a_trace_shows_the_struck_request_once():
