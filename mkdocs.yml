@@ -77,6 +77,7 @@ nav:
   - Reference:
       - What works with each command: reference/features.md
       - Commands: reference/commands.md
+      - What chaos compose changes: reference/compose-isolation.md
       - Workloads and settings: reference/settings.md
       - Nemeses and faults: reference/nemeses.md
       - Anomalies and checkers: reference/anomalies.md

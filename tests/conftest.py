@@ -83,6 +83,14 @@ def count_librdkafka_clients():
     return names.count("rdk:main")
 
 
+@pytest.fixture(scope="session", autouse=True)
+def state_directory(tmp_path_factory):
+    """Keep the private values of Compose variables out of the real home directory."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
+        yield
+
+
 @pytest.fixture
 def golden(request):
     """Return a function that compares a text with the file `golden/NAME.txt` beside the test."""

@@ -68,6 +68,17 @@ class Channel:
             self._observations.add_gap(f"the collector of assertions failed: {await self._read_error()}")
         return arrived.done()
 
+    async def renew_files(self, directory: Path) -> None:
+        """Give the next process empty files in the directory of a source, so that its SDK erases no records.
+
+        With file leases, which only Linux has, the collector has done that already.
+        """
+        for path in (directory / name for name in collector.SDK_FILES):
+            with suppress(OSError):
+                if path.stat().st_size and self.is_running:
+                    path.unlink()  # The collector keeps reading it, and creates another.
+                    await self.sync()
+
     def kill(self, marker: str) -> None:
         """Kill the processes whose environment contains `marker`, which has the form NAME=VALUE."""
         self._send(kill=marker)

@@ -26,6 +26,7 @@ import json
 import mmap
 import os
 import re
+import resource
 import select
 import signal
 import stat
@@ -43,6 +44,7 @@ MAX_LINE_BYTES = 16 << 20
 POLL_S = 0.05
 _CHUNK_BYTES = 1 << 20
 _TAIL_BYTES = 256
+_OPEN_FILES = 10_240
 _LINGER_S = 2.0
 """How long a file without writers stays open. A process may have found it just before it was replaced."""
 _SETTLE_S = 0.005
@@ -347,6 +349,11 @@ def main(root: Path, names: list[str]) -> None:
     os.set_blocking(wakeup, False)
     signal.set_wakeup_fd(wakeup, warn_on_full_buffer=False)
     signal.signal(signal.SIGIO, lambda number, frame: None)
+
+    # Without leases, a replaced file must stay open, and macOS allows only 256 files by default.
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, _OPEN_FILES), hard))
 
     sources = {name: Source(root, name) for name in names}
     unread = b""

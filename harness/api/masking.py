@@ -27,8 +27,11 @@ DISTINCTIVE_LENGTH = 10
 """Shorter secrets are masked only by position, and longer ones even inside a word."""
 COMMON_WORDS = frozenset(
     {"admin", "chaos", "guest", "kafka", "password", "postgres", "redis", "secret", "test"}
+    | {"development", "example", "production"}
 )
-"""Default passwords that are masked only by position, because they are also ordinary words in messages."""
+"""Default values that are masked only by position, because they are also ordinary words in messages."""
+LONGEST_WORD = 6
+"""A Compose password of so few letters, all in one case, is taken for an ordinary word."""
 
 _NAME = (
     r"(?:pass(?:word|wd|phrase)|(?:(?<![a-z])|require|store|key)pass|(?<=[_.-])pwd?|secret|token|credentials?"
@@ -75,12 +78,60 @@ _seen: set[str] = set()
 """The secrets that this process has seen, in plain, URL-encoded and backslash-escaped form."""
 _public: set[str] = set()
 """The names that are no secrets, although a default password may equal one of them."""
+_private: set[str] = set()
+"""The values of variables that may or may not be secrets. They are masked in messages, but not in data."""
+_shown: set[str] = set()
+"""The values of variables that the user has declared public."""
+_labels: dict[str, set[str]] = {}
+"""For each value that is an ordinary word or a number, patterns of the names after which it is masked."""
 
 
 def register_public_names(names: Iterable[str]) -> None:
     """Mask these names only by position, like `COMMON_WORDS`. Messages would be unclear otherwise."""
     _public.update(names)
     _seen.difference_update(_public)
+    _private.difference_update(_public)
+
+
+def register_public_variables(variables: Mapping[str, str]) -> None:
+    """Leave the values of these variables unmasked, unless their name or their syntax marks a secret."""
+    _shown.update(variables.values())
+    _private.difference_update(form for value in variables.values() for form in _list_encodings(value))
+    for name, value in variables.items():
+        if not is_secret_name(name):
+            _labels.get(value, set()).discard(re.escape(name))
+
+
+def register_private_value(name: str, value: str, *, is_secret: bool) -> None:
+    """Mask the value of a variable in later messages, and the passwords within it.
+
+    An ordinary word is masked only after `name`, and a secret one also after a word such as `password`.
+    """
+    if not value or _PLACEHOLDER.fullmatch(value) or (value in _shown and not is_secret):
+        return
+    longest = LONGEST_WORD if is_secret else DISTINCTIVE_LENGTH - 1
+    is_word = value.isalpha() and len(value) <= longest and (value[1:].islower() or value.isupper())
+    is_number = not is_secret and re.fullmatch(r"\d{1,9}|\d{1,3}(\.\d{1,3}){1,3}", value) is not None
+    if is_word or is_number or len(value) < SHORTEST_VALUE or value in COMMON_WORDS or value in _public:
+        _labels.setdefault(value, set()).update([re.escape(name), *([_NAME] if is_secret else [])])
+        if is_secret and value not in _seen:
+            _public.add(value)  # It may also be part of a command or a URL that is registered later.
+    elif is_secret:
+        register_secret_for_masking(value)
+    else:
+        _private.update(_list_encodings(value))
+
+
+def list_secrets_in_text(text: str) -> list[str]:
+    """Return the secrets that the surrounding syntax identifies."""
+    found: list[str] = []
+
+    def collect(secret: str) -> str:
+        found.append(secret)
+        return MASK
+
+    _replace_secrets_in_text(text, collect)
+    return found
 
 
 def is_secret_name(name: str) -> bool:
@@ -92,16 +143,21 @@ def register_secret_for_masking(value: str) -> None:
     """Mask `value` in all later messages and logs of this process."""
     is_ordinary = value in COMMON_WORDS or value in _public
     if len(value) >= SHORTEST_VALUE and not is_ordinary and not _PLACEHOLDER.fullmatch(value):
-        in_url = (encode(value, safe="", errors="replace") for encode in (quote, quote_plus))
-        quoted = (repr(value), json.dumps(value), json.dumps(value, ensure_ascii=False))
-        _seen.update((value, *in_url, *(each[1:-1] for each in quoted)))
+        _seen.update(_list_encodings(value))
+
+
+def _list_encodings(value: str) -> list[str]:
+    in_url = (encode(value, safe="", errors="replace") for encode in (quote, quote_plus))
+    quoted = (repr(value), json.dumps(value), json.dumps(value, ensure_ascii=False))
+    return [value, *in_url, *(each[1:-1] for each in quoted)]
 
 
 def register_secrets_found_in_text(text: str) -> None:
     """Remember every secret in `text` that the surrounding syntax identifies, such as a password in a URL,
     so that it is masked later.
     """
-    _replace_secrets_in_text(text, _registering_replacer(lambda secret: MASK))
+    for secret in list_secrets_in_text(text):
+        register_secret_for_masking(secret)
 
 
 def has_registered_secrets() -> bool:
@@ -110,7 +166,11 @@ def has_registered_secrets() -> bool:
 
 def mask_registered_secrets(text: str) -> str:
     """Replace the remembered secrets with `***`."""
-    for secret in sorted(_seen, key=len, reverse=True):
+    return _mask_values(text, _seen)
+
+
+def _mask_values(text: str, values: Iterable[str]) -> str:
+    for secret in sorted(values, key=len, reverse=True):
         if secret in text:
             edge = ("", "") if len(secret) >= DISTINCTIVE_LENGTH else (r"(?<![^\W_])", r"(?![^\W_])")
             if secret.isdecimal() and len(secret) < DISTINCTIVE_LENGTH:
@@ -122,7 +182,12 @@ def mask_registered_secrets(text: str) -> str:
 
 def mask_secrets_in_text(text: str) -> str:
     """Replace the secrets in a message with `***`."""
-    return mask_by_pattern(mask_registered_secrets(text))
+    text = _mask_values(text, _seen | _private)
+    for value, names in list(_labels.items()):
+        if names and value in text:
+            position = rf"""((?i:{"|".join(sorted(names))})[ \t=:"'\\]{{1,6}}){re.escape(value)}(?!\w)"""
+            text = re.sub(position, rf"\1{MASK}", text)
+    return mask_by_pattern(text)
 
 
 def mask_by_pattern(text: str) -> str:

@@ -26,14 +26,14 @@ from ..compose.checklist.execution import Driver, execute_run, find_obstacles
 from ..compose.checklist.journal import Journal
 from ..compose.checklist.outline import guess_links, outline_project, plan_rows
 from ..compose.checklist.state import Checklist
-from ..compose.project.override import reject_external_volumes
+from ..compose.project.model import list_service_names
 from ..compose.request import MAX_POINTS, Request, Subject
 from ..compose.summary import Summary
 from ..run.planning.config_parsing import parse_key_value_settings
 from ..run.stored import store
 from . import options
+from .compose_operands import ComposeCommand, may_name_services, split_operands
 from .compose_progress import ChecklistProgress
-from .help_sections import SectionedCommand
 from .output_files import prepare_output_files
 from .progress import Progress
 
@@ -43,10 +43,11 @@ SUMMARY_FILE = "summary.json"
 
 @click.command(
     "compose",
-    cls=SectionedCommand,
+    cls=ComposeCommand,
     context_settings={"allow_interspersed_args": False},
     sections={
-        "Project": "-f --profile --env-file --project-directory --scale --build --allow-volume",
+        "Project": "-f --profile --env-file --project-directory --scale --build",
+        "Isolation": "--allow-volume --allow-network --allow-mount --allow-provider --show-variable",
         "Tests": "--run --workload --check --setup --model --tolerant --parallel",
         "Clusters": "--peers --leader",
         "Scenarios": "--exempt --only --skip --outage --hold --max-points --isolate --seed --dry-run",
@@ -56,7 +57,7 @@ SUMMARY_FILE = "summary.json"
         "Output": "--junit",
     },
 )
-@click.argument("command", nargs=-1, type=click.UNPROCESSED, metavar="[-- TEST-COMMAND...]")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED, metavar="[SERVICE...] [-- TEST-COMMAND...]")
 @click.option(
     "-f",
     "--file",
@@ -80,10 +81,39 @@ SUMMARY_FILE = "summary.json"
     help="Let the services write to this external volume, although faults may damage its data.",
 )
 @click.option(
+    "--allow-network",
+    "allow_networks",
+    multiple=True,
+    metavar="NAME",
+    help="Let the services join this external network, although they can reach your containers on it.",
+)
+@click.option(
+    "--allow-mount",
+    "allow_mounts",
+    multiple=True,
+    metavar="PATH",
+    help="Let the services write to this bind mount itself, instead of a copy.",
+)
+@click.option(
+    "--allow-provider",
+    "allow_providers",
+    multiple=True,
+    metavar="SERVICE",
+    help="Let this service's provider create its resources for each fresh project.",
+)
+@click.option(
+    "--show-variable",
+    "show_variables",
+    multiple=True,
+    metavar="NAME",
+    help="Print and store the value of this variable of the Compose files. Others are only named.",
+)
+@click.option(
     "--run",
     default="",
     metavar="SERVICE",
-    help="Run the tests in this service, instead of on the host. TEST-COMMAND then replaces its command.",
+    help="Run the tests in this service, instead of on the host. TEST-COMMAND then replaces its command. "
+    "It also runs as a service if --scale or SERVICE names it.",
 )
 @click.option(
     "--workload",
@@ -236,13 +266,15 @@ def command(
     to which. While the tests run again, it kills, restarts and pauses each service, and breaks each link.
     After each scenario the services must become healthy, and the tests and checks must pass.
 
+    If you name services, only they and their dependencies start, as with `docker compose up`.
+
     Assertions of the Antithesis SDKs are always checked. Without TEST-COMMAND, chaos runs the Antithesis test
     templates in the containers.
 
     Example: chaos compose --check ./every-order-is-charged-once.sh -- pytest tests/e2e
     """
     request = Request(settings=parse_key_value_settings(settings), **given)
-    subject = Subject(request, Path())
+    subject = Subject(_separate_services(request), Path())
     if dry_run:
         return _print_plan(subject, as_json=as_json)
     subject.validate()
@@ -255,6 +287,15 @@ def command(
         except OSError as error:
             raise UserError(f"cannot write {junit}: {error.strerror}") from None
     return INTERRUPTED if summary.interrupted else EXIT_CODES[summary.verdict]
+
+
+def _separate_services(request: Request) -> Request:
+    """Move the service names that precede the test command to their own field."""
+    known = []
+    if may_name_services(request.command):
+        known = list_service_names(request.build_invocation(Path()))
+    services, command = split_operands(request.command, known, runs_in_service=bool(request.run))
+    return msgspec.structs.replace(request, services=services, command=command)
 
 
 def run_checklist(
@@ -306,7 +347,7 @@ def _print_plan(subject: Subject, *, as_json: bool) -> int:
     summary.scenarios = plan_rows(subject, summary.links, obstacles, subject.peers)
     summary.headline = "nothing was run"
     click.echo(msgspec.json.encode(summary) if as_json else compose_text.format_plan(summary))
-    reject_external_volumes(subject.project, subject.request.allow_volumes)
+    subject.require_permissions()
     return VALID
 
 

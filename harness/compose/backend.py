@@ -62,7 +62,7 @@ class ComposeBackend(Backend):
             check_engine(client)
             workspace = Workspace(client, config, folder)
             stack.callback(_ignore_errors, workspace.remove)
-            workspace.add_override(workspace.create())
+            workspace.create()
             share_history(workspace)
             cluster = CapturedCluster(workspace, topology)
             stack.callback(_ignore_errors, cluster.close)

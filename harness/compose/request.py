@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ import msgspec
 
 from ..antithesis.scheduler import MAX_RUNNING
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.masking import MASK
 from ..api.spec import Spec
 from ..run.planning.config_parsing import parse_duration_ms, parse_shard
 from ..run.planning.plan import resolve_plan
@@ -20,8 +22,9 @@ from .point_faults import POINT_NAME, split_point
 from .project.coexistence import list_conflicts
 from .project.invocation import Invocation
 from .project.model import TESTS, Project, load_project, parse_scale
-from .project.override import reject_external_volumes
-from .project.variables import record_variables
+from .project.permissions import Permissions, require_permissions
+from .project.private_values import store_values
+from .project.variables import Variables, hide_values, parse_variables, record_variables, show_values
 from .scenarios import FAULT_TYPES, LEADER, OUTAGE_MS, Scenario, build_schedule, is_selected
 
 MAX_POINTS = 100
@@ -33,6 +36,7 @@ MAX_COPIES = 64
 class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
     """The options of `chaos compose`, which are also the keys of a `[[compose]]` entry in chaos.toml."""
 
+    services: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
     env_files: tuple[str, ...] = ()
@@ -40,6 +44,10 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     scale: tuple[str, ...] = ()
     build: bool = False
     allow_volumes: tuple[str, ...] = ()
+    allow_networks: tuple[str, ...] = ()
+    allow_mounts: tuple[str, ...] = ()
+    allow_providers: tuple[str, ...] = ()
+    show_variables: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     run: str = ""
     workloads: tuple[str, ...] = ()
@@ -74,20 +82,27 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     def has_tests(self) -> bool:
         return bool(self.command or self.run)
 
+    def build_invocation(self, directory: Path) -> Invocation:
+        given = parse_variables(str(self.settings.get(settings.VARIABLES.name, "{}")))
+        return Invocation(
+            directory=directory.resolve(),
+            files=self.files,
+            profiles=self.profiles,
+            env_files=self.env_files,
+            project_directory=self.project_directory,
+            variables={name: value for name, value in given.items() if value != MASK},
+        )
+
 
 class Subject:
     """A request and its resolved project. Raises `UserError` if they do not fit together."""
 
     def __init__(self, request: Request, directory: Path) -> None:
         self.request = request
-        invocation = Invocation(
-            directory=directory.resolve(),
-            files=request.files,
-            profiles=request.profiles,
-            env_files=request.env_files,
-            project_directory=request.project_directory,
+        invocation = request.build_invocation(directory)
+        self.project: Project = load_project(
+            invocation, parse_scale(request.scale), request.run, request.services
         )
-        self.project: Project = load_project(invocation, parse_scale(request.scale), request.run)
         self.budget_s = (
             None if request.budget == "" else parse_duration_ms(str(request.budget), "--budget") / 1000
         )
@@ -103,10 +118,7 @@ class Subject:
         self._validate_numbers()
         self._validate_names()
         services = self.project.started
-        self.variables = record_variables(
-            self.project.invocation,
-            [each.definition.get("environment") or {} for each in self.project.services.values()],
-        )
+        self.variables, self._private_values = self._record_variables()
         self.nodes = [
             node
             for service in services
@@ -118,16 +130,21 @@ class Subject:
         if not self.nodes:
             raise UserError("every service is one-shot or exempt, so nothing can get a fault: exempt fewer")
         self._settings = self._build_settings()
+        self.permissions = Permissions.from_settings(self._settings, invocation.directory)
 
     def validate(self) -> None:
         """Raise `UserError` if the checklist cannot be run."""
-        reject_external_volumes(self.project, self.request.allow_volumes)
+        self.require_permissions()
         resolve_plan(self.build_spec())
 
     @property
     def peers(self) -> list[list[str]]:
         """The groups that `--peers` names."""
         return settings.read_peers({settings.PEERS.name: self._resolve_peers()})
+
+    def require_permissions(self) -> None:
+        """Raise `UserError` if a run could change something of the user's that no option allows."""
+        require_permissions(self.project, self.project.usable, self.permissions)
 
     def selects(self, scenario: str) -> bool:
         """Return True if the options select a scenario. A service's name stands for all its replicas."""
@@ -145,6 +162,8 @@ class Subject:
     ) -> Spec:
         """Return the run that tries some scenarios on a fresh instance of the project."""
         given = {**self._settings, settings.NODES.name: shlex.join(self.nodes), **(changes or {})}
+        if self._private_values and self._private_id:
+            given[settings.VARIABLES_ID.name] = self._private_id
         if any(scenario.needs_power for scenario in scenarios):
             given[settings.POWER.name] = True
         return Spec(
@@ -170,6 +189,22 @@ class Subject:
             raise UserError(
                 "--parallel runs copies of the tests: pass them after --, or name their service with --run"
             )
+
+    @cached_property
+    def _private_id(self) -> str:
+        """The file with the private values, which is written only once a run needs it."""
+        return store_values(self._private_values)
+
+    def _record_variables(self) -> tuple[Variables, dict[str, str]]:
+        """Return the variables as they are shown, and the private values. A value from `--set` is public."""
+        invocation = self.project.invocation
+        values = record_variables(invocation, self.project.document) | dict(invocation.variables)
+        for name in self.request.show_variables:
+            if name not in values:
+                raise make_unknown_name_error("variable for --show-variable", name, values)
+        shown, private = hide_values(values, [*self.request.show_variables, *invocation.variables])
+        show_values(shown)
+        return shown, private
 
     def _validate_names(self) -> None:
         services = self.project.services
@@ -218,8 +253,11 @@ class Subject:
             settings.ARGUMENTS.name: shlex.join(invocation.arguments),
             settings.SCALE.name: shlex.join(request.scale),
             settings.BUILD.name: request.build,
-            settings.VARIABLES.name: json.dumps(self.variables),
+            settings.SERVICES.name: shlex.join(request.services),
             settings.ALLOWED_VOLUMES.name: shlex.join(request.allow_volumes),
+            settings.ALLOWED_NETWORKS.name: shlex.join(request.allow_networks),
+            settings.ALLOWED_MOUNTS.name: shlex.join(request.allow_mounts),
+            settings.ALLOWED_PROVIDERS.name: shlex.join(request.allow_providers),
             settings.TEST.name: shlex.join(request.command),
             settings.TEST_SERVICE.name: request.run,
             settings.CHECKS.name: settings.join_scripts(request.checks),
@@ -241,7 +279,8 @@ class Subject:
         for option, (name, text) in timeouts.items():
             if text != "":
                 given[name] = parse_duration_ms(str(text), option)
-        return {name: value for name, value in given.items() if value} | dict(request.settings)
+        variables = {settings.VARIABLES.name: json.dumps(self.variables)}
+        return {name: value for name, value in given.items() if value} | dict(request.settings) | variables
 
 
 def _parse_time_ms(given: str | float, option: str, default_ms: int) -> int:

@@ -18,11 +18,24 @@ ARGUMENTS = _project("compose.arguments", "", "Options for Docker Compose, such 
 SCALE = _project("compose.scale", "", "Numbers of replicas, as SERVICE=NUMBER separated by spaces")
 BUILD = _project("compose.build", False, "Build the images that have a name even if they exist")
 VARIABLES = _project(
-    "compose.variables", "{}", "The variables that the Compose files use, as JSON. Secrets are masked"
+    "compose.variables", "{}", "The variables of the Compose files, as JSON. A given value is public"
 )
+VARIABLES_ID = _project(
+    "compose.variables.id", "", "Names the private file of this machine that holds the other values"
+)
+SERVICES = _project("compose.services", "", "The services to start, separated by spaces (default: all)")
 NODES = _project("compose.nodes", "", "The services and replicas that may get faults, separated by spaces")
 ALLOWED_VOLUMES = _project(
     "compose.allowed.volumes", "", "External volumes that a run may change, separated by spaces"
+)
+ALLOWED_NETWORKS = _project(
+    "compose.allowed.networks", "", "External networks that a run may join, separated by spaces"
+)
+ALLOWED_MOUNTS = _project(
+    "compose.allowed.mounts", "", "Bind mounts whose originals a run may change, separated by spaces"
+)
+ALLOWED_PROVIDERS = _project(
+    "compose.allowed.providers", "", "Services whose provider a run may call, separated by spaces"
 )
 COPY_LIMIT = _project(
     "compose.copy.mb", 2_048, "Size limit of the writable bind mounts, which each run copies", minimum=0
@@ -58,8 +71,13 @@ PROJECT_SETTINGS = (
     SCALE,
     BUILD,
     VARIABLES,
+    VARIABLES_ID,
+    SERVICES,
     NODES,
     ALLOWED_VOLUMES,
+    ALLOWED_NETWORKS,
+    ALLOWED_MOUNTS,
+    ALLOWED_PROVIDERS,
     COPY_LIMIT,
     POWER,
     HELPER_IMAGE,

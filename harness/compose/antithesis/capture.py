@@ -56,6 +56,7 @@ class CapturedCluster(ComposeCluster):
     async def start(self) -> None:
         await super().start()
         self.processes.environment |= self.capture.host_variables
+        self.processes.preparations.append(self.capture.renew_host_files)
 
 
 class Capture:
@@ -149,6 +150,9 @@ class Capture:
     async def sync(self, *, final: bool = False) -> None:
         """Wait for all records that have been written so far."""
         await asyncio.gather(self.containers.sync(final=final), self.host.sync(final=final))
+
+    async def renew_host_files(self) -> None:
+        await self.host.renew_files(self._host_root / HOST)
 
     async def stop(self) -> None:
         await asyncio.gather(*(channel.sync(final=True) for channel in self.channels))

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
-from ...api.formatting import shorten_path
-from ..project.model import TESTS, Project, Service
-from ..project.mounts import list_copied, list_uncopied
+from ..project.model import TESTS, Service
+from ..project.notes import list_project_notes
 from ..request import Subject
 from ..scenarios import FAULT_TYPES, LEADER, Target, name_scenario
 from ..summary import ScenarioRow, ServiceRow, Summary, list_names
@@ -30,7 +29,7 @@ def outline_project(subject: Subject) -> Summary:
         if service.replicas or role == "tests":
             detail = _ROLE_DETAILS.get(role) or _describe_service(service)
             services.append(ServiceRow(name=service.name, role=role, nodes=service.nodes, detail=detail))
-    notes = list(_list_notes(project))
+    notes = list(list_project_notes(project, subject.permissions, has_command=bool(request.command)))
     if request.tolerant and not request.has_tests:
         notes.append(TOLERANT_NOTE)
     if subject.conflicts:
@@ -57,26 +56,13 @@ def _describe_service(service: Service) -> str:
     return "; ".join(filter(None, parts))
 
 
-def _list_notes(project: Project) -> Iterator[str]:
-    if copied := list_copied(project):
-        paths = ", ".join(map(shorten_path, copied))
-        yield f"the services get copies of these writable bind mounts: {paths}"
-    for path in list_uncopied(project):
-        yield f"the bind mount {path} cannot be copied, so the services use the original"
-    used = {name for each in project.services.values() for name in each.definition.get("networks") or ()}
-    for name, network in project.document["networks"].items():
-        if name in used and network.get("external"):
-            yield f"the services join the external network '{name}', and can reach your containers on it"
-        if name in used and network.get("enable_ipv6"):
-            yield f"IPv6 traffic on the network '{name}' is neither observed nor affected by faults of links"
-
-
 def guess_links(subject: Subject) -> list[ObservedLink]:
     """Return the links that dependencies and published ports suggest. Only `--dry-run` uses them."""
     project = subject.project
     links = []
     for service in project.services.values():
-        clients = [TESTS] if service.name == project.test_service else service.nodes
+        clients = service.nodes if project.get_role(service) != "tests" else []
+        clients += [TESTS] if service.name == project.test_service else []
         servers = [
             node
             for name in service.dependencies

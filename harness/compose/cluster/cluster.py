@@ -20,6 +20,7 @@ from ..project.model import TESTS
 from . import leader
 from .capabilities import CAPABILITIES
 from .containers import KILLED
+from .hooks import run_hooks
 from .instance import POLL_S, Instance
 from .network import Link
 from .startup import start_project
@@ -54,6 +55,7 @@ class ComposeCluster(Instance):
         """Stop a container with its own signal and grace period, which take the place of `patience_ms`."""
         container = self.containers.by_node[node]
         grace_s = container.details["Config"].get("StopTimeout") or DEFAULT_GRACE_S
+        await run_hooks(self, node, "pre_stop")
         evidence = await self._take_down(node, self.containers.api.stop, grace_s)
         if evidence.verified and container.exit_code == KILLED:
             self.notes.append(f"`{node}` did not stop within its grace period of {grace_s} s, and was killed")
@@ -81,6 +83,7 @@ class ComposeCluster(Instance):
             self._held_down.discard(node)
         if before and container.is_running and container.list_addresses() != before:
             self.notes.append(f"`{node}` got another IP address when it was started again")
+        await run_hooks(self, node, "post_start")
         # A container that shares this one's network is left with the namespace of the old process.
         for other in list(self.containers.by_node.values()):
             if other.is_running and other.network_mode == f"container:{container.id}":

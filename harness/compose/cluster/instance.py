@@ -121,7 +121,9 @@ class Instance:
             for node in self.containers.by_node if self.workspace.folder else ():
                 assert self.workspace.folder is not None
                 if log := self.containers.read_log(node, tail=MAX_LOG_LINES):
-                    (self.workspace.folder / f"{node}.log").write_text(log, encoding="utf-8")
+                    (self.workspace.folder / f"{node}.log").write_text(
+                        mask_secrets_in_text(log), encoding="utf-8"
+                    )
         finally:
             self.workspace.remove()
 
@@ -183,7 +185,7 @@ class Instance:
         return [each for each in exits if not each.is_requested and not self.is_completion(each)]
 
     def take_notes(self) -> list[str]:
-        notes = list(dict.fromkeys(self.notes))
+        notes = list(dict.fromkeys([*self.notes, *self.workspace.refusals]))
         self.notes.clear()
         return notes
 

@@ -7,7 +7,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
@@ -75,12 +75,16 @@ class Processes:
     def __init__(self, directory: Path, environment: Mapping[str, str]) -> None:
         self._directory = directory
         self.environment = dict(environment)
+        self.preparations: list[Callable[[], Awaitable[None]]] = []
+        """What must happen before each command."""
         self._groups: list[int] = []
 
     async def run(
         self, command: Sequence[str], timeout_s: float | None, environment: Mapping[str, str] | None = None
     ) -> CommandResult:
         """Run a command, and kill it with its children at the timeout or if the caller is cancelled."""
+        for prepare in self.preparations:
+            await prepare()
         began_s = time.monotonic()
         reading, writing = os.pipe()
         tail = _Tail(reading)

@@ -10,6 +10,7 @@ from ...api.errors import UserError
 from .. import settings
 from ..project.invocation import extract_error
 from .instance import Instance
+from .ports import require_free_ports
 
 POLL_S = 0.25
 LISTEN_TIMEOUT_S = 30
@@ -21,11 +22,14 @@ async def start_project(cluster: Instance) -> None:
     """Build, create and start the containers, and wait until they are healthy. Raises `UserError`."""
     project = cluster.workspace.project
     config = cluster.workspace.config
-    selection = [f"--scale={service.name}={service.replicas}" for service in project.started]
-    selection += [service.name for service in project.started]
+    # Every service is named, so that Docker Compose adds no dependency that the user has left out.
+    selection = ["--no-deps", *(f"--scale={service.name}={service.replicas}" for service in project.started)]
+    selection += [*(service.name for service in project.started), *project.providers]
     build = ["--build"] if config[settings.BUILD.name] else []
 
+    await asyncio.to_thread(require_free_ports, project)
     await asyncio.gather(*(each.start() for each in cluster.sidecars), cluster.containers.follow_events())
+    cluster.workspace.expect_providers()
     await _run_compose(cluster, "up", "--no-start", *build, *selection)
     if project.test_service:
         # Otherwise the first run of the tests would include the build.

@@ -25,9 +25,13 @@ from ...clusters.run_id import LABEL, get_short_run_id, new_run_id
 from .. import settings
 from ..project.model import load_configured_project
 from ..project.mounts import MountCopies
-from ..project.override import Isolation, build_override, reject_external_volumes
+from ..project.override import write_override
+from ..project.permissions import Permissions, require_permissions
 from .helper import Helper, is_engine_local, prepare_helper
+from .isolator import Isolator, find_image_names
+from .redirection import Redirection
 from .scratch import SUFFIX, create_scratch, list_parents, name_scratch
+from .wrapper import Wrapper
 
 _EMPTY_DIRECTORY = "import shutil; shutil.rmtree('/scratch', ignore_errors=True)"
 
@@ -52,42 +56,65 @@ class Workspace:
         self.folder = folder
         self.run = new_run_id()
         self.project = load_configured_project(config, f"chaos-{get_short_run_id(self.run)}")
-        reject_external_volumes(self.project, settings.read_words(config, settings.ALLOWED_VOLUMES.name))
+        self._permissions = Permissions.from_settings(config, self.project.invocation.directory)
+        require_permissions(self.project, self.project.usable, self._permissions)
         self.scratch = name_scratch(list_parents()[0], self.run)
         """A private directory that the engine can mount. `create` may choose another place for it."""
         self.disks: dict[str, dict[str, ImageDisk]] = {}
         """The disk images of each service, by volume."""
+        self.refusals: list[str] = []
+        """Why some of the user's commands were not executed."""
+        self._isolator: Isolator | None = None
+        self._redirection: Redirection | None = None
+        self._wrapper: Wrapper | None = None
 
     @cached_property
     def helper(self) -> Helper:
         return prepare_helper(self.client, self.run, self.config[settings.HELPER_IMAGE.name])
 
-    def create(self) -> dict[str, Any]:
-        """Create the copies and the disks, and return the override that uses them."""
+    def create(self) -> None:
+        """Create the copies, the disks and the wrapper, and make `project` use them."""
         self.scratch = create_scratch(self.helper, self.run)
-        runs = [self.folder.resolve().parent] if self.folder else []
-        copies = MountCopies(self.project, self.scratch / "mounts", [self.scratch, *runs])
-        copies.create(self.config[settings.COPY_LIMIT.name])
         if self.config[settings.POWER.name]:
             self._create_disks()
-        with convert_docker_errors("list its containers"):
-            listed = self.client.api.containers(all=True)
-        isolation = Isolation(
-            run=self.run,
-            copies=copies,
-            taken_names={name.lstrip("/") for container in listed for name in container["Names"] or ()},
-            volume_directories={
-                name: disk.data for each in self.disks.values() for name, disk in each.items()
-            },
+        copies = MountCopies(
+            self.scratch / "mounts",
+            self.config[settings.COPY_LIMIT.name],
+            excluded=[self.scratch, *([self.folder.resolve().parent] if self.folder else [])],
+            allowed=[self.scratch, *self._permissions.mounts],
         )
-        return build_override(self.project, isolation)
+        invocation = self.project.invocation
+        directories = {
+            f"{invocation.name}_{name}": disk.data
+            for each in self.disks.values()
+            for name, disk in each.items()
+        }
+        self._isolator = Isolator(self.client, self.run, copies, self._permissions, directories)
+        override = self._isolator.isolate(self.project, self.project.usable)
+        self._redirection = Redirection(self.project, self._isolator, self.scratch)
+        self._wrapper = Wrapper(self.scratch / "wrapper", self._redirection.redirect, self.refusals.append)
+        path = self._wrapper.start(invocation.environment.get("PATH", os.defpath))
+        self._change_invocation(variables={**invocation.variables, "PATH": path})
+        self._add_file(override)
 
     def add_override(self, override: Mapping[str, Any]) -> None:
-        """Add a file to the project that all later commands of Docker Compose read."""
-        invocation = self.project.invocation
-        path = self.scratch / f"override-{len(invocation.files)}.json"
-        path.write_bytes(msgspec.json.encode(override))
-        invocation = msgspec.structs.replace(invocation, files=(*invocation.files, str(path)))
+        """Add to the services, for all later commands of Docker Compose."""
+        assert self._redirection is not None
+        self._redirection.additions.append(override)
+        self._add_file(override)
+
+    def expect_providers(self) -> None:
+        """Note that the providers are about to create what `remove` must release."""
+        assert self._isolator is not None
+        self._isolator.remember_providers(self.project, self.project.providers, self.project.invocation)
+
+    def _add_file(self, override: Mapping[str, Any]) -> None:
+        self._change_invocation(
+            files=(*self.project.invocation.files, write_override(self.scratch, override))
+        )
+
+    def _change_invocation(self, **changes: Any) -> None:
+        invocation = msgspec.structs.replace(self.project.invocation, **changes)
         self.project = msgspec.structs.replace(self.project, invocation=invocation)
 
     def _create_disks(self) -> None:
@@ -106,7 +133,13 @@ class Workspace:
         with contextlib.ExitStack() as steps:
             steps.callback(remove_scratch, self.scratch, self.run, self.config[settings.HELPER_IMAGE.name])
             steps.callback(_remove_images, self.client, self.run)
+            if self._isolator:
+                steps.callback(self._isolator.remove_anonymous_volumes)
             steps.callback(remove_docker_resources_of_run, self.client, self.run)
+            if self._isolator:
+                steps.callback(self._isolator.release_providers)
+            if self._wrapper:
+                steps.callback(self._wrapper.close)
 
 
 def _remove_images(client: Any, run: str) -> None:
@@ -115,7 +148,8 @@ def _remove_images(client: Any, run: str) -> None:
 
 
 def find_built_images(client: Any, label: str = LABEL) -> Iterator[Leftover]:
-    """Yield the images that runs have made for their helper, and for services that name no image."""
+    """Yield the images that runs have made for their helper and their services."""
+    yield from (name for name in find_image_names(client) if label in (LABEL, f"{LABEL}={name.run}"))
     with convert_docker_errors("list its images"):
         images = client.api.images(filters={"label": label})
     for image in images:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
@@ -14,6 +15,7 @@ import msgspec
 
 from ...adapters.single_file.compose_command import find_compose_command
 from ...api.errors import UserError
+from ...api.masking import mask_secrets_in_text
 
 TIMEOUT_S = 120
 MAX_ERROR_LINES = 12
@@ -21,7 +23,8 @@ _PROGRESS = re.compile(r"\s*(Container|Network|Volume|Image) \S+ +\w+\s*$|time=.
 
 
 @functools.cache
-def _find_program() -> tuple[str, ...]:
+def find_program() -> tuple[str, ...]:
+    """Return Docker Compose by its absolute path, because a run puts a wrapper on the PATH."""
     if shutil.which("docker") is None:
         raise UserError(
             "chaos compose needs Docker, which was not found: install Docker and its Compose plugin"
@@ -31,7 +34,7 @@ def _find_program() -> tuple[str, ...]:
         raise UserError(
             "chaos compose needs Docker Compose 2 or later, which was not found: install the Compose plugin"
         )
-    return tuple(command)
+    return (str(Path(shutil.which(command[0]) or command[0]).absolute()), *command[1:])
 
 
 class Invocation(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,8 +89,16 @@ class Invocation(msgspec.Struct, frozen=True, kw_only=True):
         merged = {**os.environ, **self.variables, **{name: text for name, text in selection.items() if text}}
         return {name: value for name, value in merged.items() if value is not None}
 
+    def read_files(self) -> str:
+        """Return the text of the Compose files that can be read, without those that they include."""
+        texts = []
+        for file in self.files:
+            with contextlib.suppress(OSError):
+                texts.append((self.directory / file).read_text(encoding="utf-8", errors="replace"))
+        return "\n".join(texts)
+
     def build_command(self, *words: str) -> list[str]:
-        return [*_find_program(), "--ansi", "never", *self.arguments, *words]
+        return [*find_program(), "--ansi", "never", *self.arguments, *words]
 
     def query(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run a command of Docker Compose that changes nothing."""
@@ -110,4 +121,4 @@ class Invocation(msgspec.Struct, frozen=True, kw_only=True):
 def extract_error(output: str) -> str:
     """Return the end of what Docker Compose printed, without its progress lines and warnings."""
     lines = [line.rstrip() for line in output.splitlines() if line.strip() and not _PROGRESS.match(line)]
-    return "\n    ".join(dict.fromkeys(lines[-MAX_ERROR_LINES:]))
+    return mask_secrets_in_text("\n    ".join(dict.fromkeys(lines[-MAX_ERROR_LINES:])))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -14,75 +14,111 @@ from .model import Project
 
 KERNEL_DIRECTORIES = tuple(map(Path, ("/dev", "/proc", "/sys", "/run", "/var/run", "/lib/modules")))
 """Mounts from these directories give access to the machine, and a copy would be useless."""
+DATA_DIRECTORIES = tuple(map(Path, ("/run/media", "/dev/shm")))
+"""The places below `KERNEL_DIRECTORIES` that hold ordinary files."""
+
+Mount = Mapping[str, Any]
 
 
-def _get_source(mount: Mapping[str, Any]) -> Path:
+def get_source(mount: Mount) -> Path:
     return Path(mount["source"].replace("$$", "$"))
 
 
-def _can_copy(source: Path) -> bool:
-    if source == Path("/") or any(source.is_relative_to(each) for each in KERNEL_DIRECTORIES):
+def can_copy(source: Path) -> bool:
+    def is_below(directories: Iterable[Path]) -> bool:
+        return any(path.is_relative_to(each) for each in directories for path in (source, source.resolve()))
+
+    if source.resolve() == Path("/") or (is_below(KERNEL_DIRECTORIES) and not is_below(DATA_DIRECTORIES)):
         return False
     return source.is_dir() or source.is_file() or not source.exists()
 
 
-def _list_bind_mounts(project: Project) -> list[Mapping[str, Any]]:
-    return [
-        mount for service in project.services.values() for mount in service.mounts if mount["type"] == "bind"
-    ]
+def list_bind_mounts(project: Project, services: Iterable[str]) -> list[Mount]:
+    definitions = (project.document["services"][name] for name in services)
+    return [mount for each in definitions for mount in each.get("volumes") or () if mount["type"] == "bind"]
 
 
-def list_uncopied(project: Project) -> list[Path]:
+def list_uncopied(mounts: Iterable[Mount]) -> list[Path]:
     """Return the writable bind mounts that cannot be copied, such as the Docker socket."""
-    sources = {_get_source(mount) for mount in _list_bind_mounts(project) if not mount.get("read_only")}
-    return sorted(source for source in sources if not _can_copy(source))
+    sources = {get_source(mount) for mount in mounts if not mount.get("read_only")}
+    return sorted(source for source in sources if not can_copy(source))
 
 
-def list_copied(project: Project) -> list[Path]:
+def list_copied(mounts: Iterable[Mount], allowed: Collection[Path] = ()) -> list[Path]:
     """Return the paths to copy. None is inside another, so that nested mounts still share their files."""
     sources = {
-        _get_source(mount).resolve()
-        for mount in _list_bind_mounts(project)
+        get_source(mount).resolve()
+        for mount in mounts
         # Docker would create a missing source in the user's directory.
-        if (not mount.get("read_only") or not _get_source(mount).exists()) and _can_copy(_get_source(mount))
+        if (not mount.get("read_only") or not get_source(mount).exists())
+        and can_copy(get_source(mount))
+        and not is_allowed(get_source(mount), allowed)
     }
     return sorted(source for source in sources if sources.isdisjoint(source.parents))
 
 
+def is_allowed(source: Path, allowed: Collection[Path]) -> bool:
+    """Return True if the services may write to the original. Permission for `/` covers only that mount."""
+    source = source.resolve()
+    return any(source == each or (each in source.parents and each != Path("/")) for each in allowed)
+
+
 class MountCopies:
-    """The copies of one run, below `directory`, without the paths in `excluded`."""
+    """The copies of one run, below `directory`, without the paths in `excluded`.
 
-    def __init__(self, project: Project, directory: Path, excluded: Collection[Path]) -> None:
-        self._copies = {
-            source: directory / str(number) / source.name
-            for number, source in enumerate(list_copied(project))
-        }
+    The paths in `allowed` are mounted as they are.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        limit_mb: int,
+        *,
+        excluded: Collection[Path] = (),
+        allowed: Collection[Path] = (),
+    ) -> None:
+        self._directory = directory
+        self._limit_mb = limit_mb
         self._excluded = {directory, *excluded}
+        self._allowed = {directory, *allowed}
+        self._copies: dict[Path, Path] = {}
+        self._size = 0
 
-    def create(self, limit_mb: int) -> None:
-        """Copy the files with their permissions. Raises `UserError` if they are too large or unreadable."""
-        size = 0
-        entries: dict[Path, list[Path]] = {source: [] for source in self._copies}
-        for source in self._copies:
+    def add(self, mounts: Iterable[Mount]) -> None:
+        """Copy what has no copy yet. Raises `UserError` if the files are too large or unreadable."""
+        size = self._size
+        entries: dict[Path, list[Path]] = {
+            source: []
+            for source in list_copied(mounts, self._allowed)
+            if not any(source.is_relative_to(each) for each in self._copies)
+        }
+        for source, paths in entries.items():
             try:
                 for path in self._walk(source):
                     size += path.lstat().st_size
-                    entries[source].append(path)
-                    if size > limit_mb * 1_000_000:
-                        why = f"the copies would exceed {limit_mb} MB (--set {settings.COPY_LIMIT.name})"
+                    paths.append(path)
+                    if size > self._limit_mb * 1_000_000:
+                        why = (
+                            f"the copies would exceed {self._limit_mb} MB (--set {settings.COPY_LIMIT.name})"
+                        )
                         raise _make_copy_error(source, why)
             except OSError as error:
                 raise _make_copy_error(source, str(error)) from None
-        for source, copy in self._copies.items():
+        for source, paths in entries.items():
+            copy = self._directory / str(len(self._copies)) / source.name
             try:
-                copy.parent.mkdir(parents=True)
-                _copy_entries(entries[source], source, copy)
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                _copy_entries(paths, source, copy)
             except OSError as error:
                 raise _make_copy_error(source, str(error)) from None
+            self._copies[source] = copy
+        self._size = size
 
-    def redirect(self, mount: Mapping[str, Any]) -> dict[str, Any] | None:
+    def redirect(self, mount: Mount) -> dict[str, Any] | None:
         """Return the mount that replaces a bind mount, or None if it stays as it is."""
-        source = _get_source(mount).resolve()
+        source = get_source(mount).resolve()
+        if is_allowed(source, self._allowed):
+            return None
         for original, copy in self._copies.items():
             if source.is_relative_to(original):
                 target = copy / source.relative_to(original)
@@ -121,5 +157,5 @@ def _copy_entries(paths: list[Path], source: Path, copy: Path) -> None:
 def _make_copy_error(source: Path, why: str) -> UserError:
     return UserError(
         f"cannot copy the writable bind mount {source} for this run: {why}: "
-        "mount it read-only (:ro), or use a named volume for data"
+        f"mount it read-only (:ro), use a named volume for data, or pass --allow-mount {source}"
     )

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import hashlib
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from ...api.errors import UserError
 from ...clusters.run_id import LABEL
 from .model import Project
 from .mounts import MountCopies
+
+RESET = msgspec.Raw(b"!reset []")
+"""Empties a list, which an override would otherwise extend. The file is JSON but for this tag of YAML."""
+_KEPT_PULL_POLICIES = ("missing", "if_not_present", "never", "build")
 
 
 class Isolation(msgspec.Struct, frozen=True, kw_only=True):
@@ -20,41 +24,12 @@ class Isolation(msgspec.Struct, frozen=True, kw_only=True):
     run: str
     """The run id, which labels everything that the run creates."""
     copies: MountCopies
-    taken_names: Collection[str]
+    taken_names: Collection[str] = ()
     """The names of the containers that exist already."""
-    volume_directories: Mapping[str, Path]
-    """The named volumes whose data is kept in a directory of this machine."""
-
-
-def reject_external_volumes(project: Project, allowed: Collection[str]) -> None:
-    """Raise `UserError` if a run could change a volume whose data exists outside the run."""
-    names = [name for name in dict.fromkeys(_list_external_volumes(project)) if name not in allowed]
-    if names:
-        options = " ".join(f"--allow-volume {name}" for name in names)
-        raise UserError(
-            "the project writes to external volumes, whose data the faults could damage: "
-            f"if it may be changed, pass {options}"
-        )
-
-
-def _list_external_volumes(project: Project) -> Iterator[str]:
-    """Yield the external volumes that are mounted for writing, and the containers that lend theirs."""
-    declared = project.document["volumes"]
-    for service in project.services.values():
-        for mount in service.mounts:
-            is_writable = mount["type"] == "volume" and not mount.get("read_only")
-            if is_writable and _is_external(declared.get(mount.get("source"), {})):
-                yield mount["source"]
-        for source in service.definition.get("volumes_from") or ():
-            if source.startswith("container:") and not source.endswith(":ro"):
-                yield source.split(":")[1]
-
-
-def _is_external(volume: Mapping[str, Any]) -> bool:
-    """Return True also for a volume that is a view of a directory or of a network share."""
-    options = volume.get("driver_opts") or {}
-    is_backed = "device" in options and options.get("type") != "tmpfs"
-    return bool(volume.get("external")) or is_backed or volume.get("driver", "local") != "local"
+    volume_directories: Mapping[str, Path] = {}
+    """The directories of this machine that hold the data of some volumes, by their names in the engine."""
+    images: Mapping[str, str] = {}
+    """The run's own name for the image of each service whose tag a build would move."""
 
 
 def build_override(project: Project, isolation: Isolation) -> dict[str, Any]:
@@ -71,17 +46,31 @@ def build_override(project: Project, isolation: Isolation) -> dict[str, Any]:
             for name, definition in project.document[section].items()
             if not definition.get("external")
         }
-    for name, directory in isolation.volume_directories.items():
-        override["volumes"][name]["driver_opts"] = {"type": "none", "o": "bind", "device": str(directory)}
+    for volume in override["volumes"].values():
+        if directory := isolation.volume_directories.get(volume["name"]):
+            volume["driver_opts"] = {"type": "none", "o": "bind", "device": str(directory)}
     return override
+
+
+def write_override(directory: Path, override: Mapping[str, Any]) -> str:
+    """Return the path of a file with this content. Other commands may be reading earlier files."""
+    content = msgspec.json.encode(override)
+    path = directory / f"override-{hashlib.sha256(content).hexdigest()[:16]}.yaml"
+    if not path.exists():
+        path.write_bytes(content)
+    return str(path)
 
 
 def _override_service(project: Project, name: str, isolation: Isolation) -> dict[str, Any]:
     definition = project.document["services"][name]
-    labels = {LABEL: isolation.run}
-    override: dict[str, Any] = {"labels": labels}
-    if "build" in definition and "image" not in definition:
-        override["build"] = {"labels": labels}
+    override: dict[str, Any] = {"labels": {LABEL: isolation.run}}
+    override |= _override_image(definition, isolation.run, isolation.images.get(name))
+
+    # Otherwise a later `docker compose run` would bring its dependencies back to the scale of the files.
+    if name in project.scale and "provider" not in definition:
+        override["scale"] = project.scale[name]
+        if "deploy" in definition:
+            override["deploy"] = {"replicas": project.scale[name]}
 
     binds = [mount for mount in definition.get("volumes") or () if mount["type"] == "bind"]
     if redirected := list(filter(None, map(isolation.copies.redirect, binds))):
@@ -91,7 +80,26 @@ def _override_service(project: Project, name: str, isolation: Isolation) -> dict
     own_name = definition.get("container_name")
     if own_name in isolation.taken_names:
         override["container_name"] = f"{project.invocation.name}-{name}"
-        networks = definition.get("networks") or {}
+        declared = project.document["networks"]
+        # On an external network, the alias would attract the clients of the user's own container.
+        networks = [key for key in definition.get("networks") or () if not declared[key].get("external")]
         if networks:
             override["networks"] = {network: {"aliases": [own_name]} for network in networks}
+    return override
+
+
+def _override_image(definition: Mapping[str, Any], run: str, own_name: str | None) -> dict[str, Any]:
+    """Keep builds and pulls from moving the user's tags."""
+    override: dict[str, Any] = {}
+    if build := definition.get("build"):
+        override["build"] = {"labels": {LABEL: run}}
+        override["build"] |= {key: RESET for key in ("tags", "cache_to") if build.get(key)}
+        if build.get("pull"):
+            override["build"]["pull"] = False
+    policy = definition.get("pull_policy", "missing")
+    if own_name:
+        override["image"] = own_name
+        override["pull_policy"] = "build" if policy == "build" else "never"
+    elif policy not in _KEPT_PULL_POLICIES:
+        override["pull_policy"] = "missing"
     return override

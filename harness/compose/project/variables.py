@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import json
-import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import msgspec
 
 from ...api import masking
 from ...api.errors import UserError
+from .. import settings
 from .invocation import Invocation
+from .private_values import load_values
 
 Variables = dict[str, str | None]
-"""Maps a name to its value, to `***` for a secret, or to None if the variable was not set."""
+"""Maps a name to its value, to `***` if that is private, or to None if the variable was not set."""
 
-_REFERENCE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
+REFERENCE = re.compile(r"(?<!\$)\$\{?([A-Za-z_]\w*)")
 _ASSIGNMENT = re.compile(r"^([A-Za-z_]\w*)=(.*(?:\n(?![A-Za-z_]\w*=|\Z).*)*)", re.MULTILINE)
 """A variable in the output of `docker compose config --environment`. Its value may have several lines."""
-_MACHINE_VARIABLES = frozenset(
-    {"HOME", "PATH", "PWD", "USER", "UID", "GID", "TMPDIR", "COMPOSE_PROJECT_NAME"}
-)
+MACHINE_VARIABLES = frozenset({"HOME", "PATH", "PWD", "USER", "UID", "GID", "TMPDIR", "COMPOSE_PROJECT_NAME"})
 """Variables that describe where a project runs, and not which variant of it."""
 
 
@@ -31,54 +33,77 @@ def read_environment(invocation: Invocation) -> dict[str, str]:
     return found | invocation.environment
 
 
-def record_variables(invocation: Invocation, environments: list[Mapping[str, str | None]]) -> Variables:
-    """Return the variables of a project, given the resolved `environment` of each of its services."""
-    names = _list_interpolated(invocation)
-    # A service that lists a variable without a value inherits it.
-    names |= {
-        name for each in environments for name, value in each.items() if os.environ.get(name, 0) == value
-    }
+def parse_variables(text: str) -> Variables:
+    try:
+        return msgspec.json.decode(text, type=Variables)
+    except msgspec.DecodeError:
+        raise UserError(
+            f'{settings.VARIABLES.name}: expected a JSON object of strings, such as {{"MODE": "fast"}}'
+        ) from None
+
+
+def record_variables(invocation: Invocation, document: Mapping[str, Any]) -> Variables:
+    """Return the values of the variables that a resolved project uses."""
+    names = list_interpolated(invocation)
     available = read_environment(invocation)
-    recorded: Variables = {}
-    for name in sorted(names - _MACHINE_VARIABLES):
-        value = available.get(name)
-        recorded[name] = masking.MASK if value and _is_secret(name, value) else value
-    return recorded
+    for service in document["services"].values():
+        # A service that lists a variable without a value inherits it.
+        names |= {
+            name
+            for name, value in list_service_variables(service)
+            if invocation.environment.get(name) == value
+        }
+    names |= {each["environment"] for each in document.get("secrets", {}).values() if "environment" in each}
+    return {name: available.get(name) for name in sorted(names - MACHINE_VARIABLES)}
 
 
-def _list_interpolated(invocation: Invocation) -> set[str]:
+def list_service_variables(definition: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the variables of a resolved service, of its build and of its hooks."""
+    hooks = [*(definition.get("post_start") or ()), *(definition.get("pre_stop") or ())]
+    tables = [each.get("environment") for each in (definition, *hooks)]
+    tables.append((definition.get("build") or {}).get("args"))
+    # `docker compose config` doubles every dollar sign.
+    return [
+        (name, value.replace("$$", "$")) for each in tables for name, value in (each or {}).items() if value
+    ]
+
+
+def list_interpolated(invocation: Invocation) -> set[str]:
     listed = invocation.query("config", "--variables", "--format", "json")
     try:
         return set(json.loads(listed.stdout))
     except (json.JSONDecodeError, TypeError):
         # Older versions lack the option, or print only a table.
-        texts = [(invocation.directory / file).read_text(errors="replace") for file in invocation.files]
-        return {name for text in texts for name in _REFERENCE.findall(text)}
+        return set(REFERENCE.findall(invocation.read_files()))
 
 
-def _is_secret(name: str, value: str) -> bool:
-    if masking.is_secret_name(name):
-        masking.register_secret_for_masking(value)
-        return True
-    masking.register_secrets_found_in_text(value)
-    return masking.mask_secrets_in_text(value) != value
+def hide_values(values: Variables, public: Collection[str]) -> tuple[Variables, dict[str, str]]:
+    """Return the variables as they may be printed and stored, and the values that this leaves out."""
+    private = {name: value for name, value in values.items() if value and name not in public}
+    return values | dict.fromkeys(private, masking.MASK), private
 
 
-def restore_variables(recorded: Variables, invocation: Invocation) -> Variables:
+def show_values(recorded: Variables) -> None:
+    """Stop masking the values that are recorded in clear."""
+    masking.register_public_variables(
+        {name: value for name, value in recorded.items() if value and value != masking.MASK}
+    )
+
+
+def restore_variables(recorded: Variables, private_id: str, invocation: Invocation) -> Variables:
     """Return the changes to the environment that restore the recorded variables.
 
-    Raises `UserError` if a masked variable is no longer set.
+    Raises `UserError` if a private value is neither in this machine's file `private_id` nor set.
     """
-    masked = [name for name, value in recorded.items() if value == masking.MASK]
     available = read_environment(invocation) if recorded else {}
-    for name in masked:
-        if name not in available:
-            raise UserError(
-                f"the project uses the variable {name}, which chaos did not store because it holds a secret: "
-                "set it and try again"
-            )
-        _is_secret(name, available[name])
+    known = available | load_values(private_id)
+    private = [name for name, value in recorded.items() if value == masking.MASK]
+    if missing := [name for name in private if name not in known]:
+        raise UserError(
+            f"the project uses variables whose values are not stored with the run: set {', '.join(missing)} "
+            "and try again"
+        )
+    show_values(recorded)
+    values = recorded | {name: known[name] for name in private}
     # A value that is still in an env file must stay out of the environment, which the tests inherit.
-    return {
-        name: value for name, value in recorded.items() if value not in (masking.MASK, available.get(name))
-    }
+    return {name: value for name, value in values.items() if value != available.get(name)}

@@ -167,10 +167,11 @@ async def _describe_services(cluster: ComposeCluster) -> str:
         log = await cluster.last_lines(node)
         lines.append(f"service '{node}' {illness}" + (f"; the last lines of its log:\n{log}" if log else ""))
     project = cluster.workspace.project
-    if (name := project.test_service) and project.services[name].definition.get("ports"):
+    name = "" if project.keeps_test_service else project.test_service
+    if name and project.services[name].definition.get("ports"):
         lines.append(
             f"service '{name}' was not started, because --run names it: if the tests need it as a server, "
-            f"pass `-- docker compose exec -T {name} COMMAND` instead"
+            f"add --scale {name}=1"
         )
     if folder := cluster.workspace.folder:
         lines.append(f"the services' logs are in {shorten_path(folder)}")

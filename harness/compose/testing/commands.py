@@ -90,7 +90,10 @@ class Commands:
 
     async def _run_test_service(self) -> CommandResult:
         invocation = self._cluster.workspace.project.invocation
-        options = ["--rm", "--no-deps", "-T", "--use-aliases"]
+        options = ["--rm", "--no-deps", "-T"]
+        # With the name of a service that runs, the tests would get some of that service's connections.
+        if not self._cluster.workspace.project.keeps_test_service:
+            options.append("--use-aliases")
         if self.model:
             options.append(f"--volume={self._history}:{HISTORY_IN_CONTAINER}:z")
             options.append(f"--env={HISTORY_VARIABLE}={HISTORY_IN_CONTAINER}")

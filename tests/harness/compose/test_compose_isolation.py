@@ -2,17 +2,30 @@
 
 import asyncio
 import os
+import shlex
+import socket
 import struct
 import sys
+from pathlib import Path
 
 import pytest
 from compose_fakes import make_project
+from msgspec.structs import replace
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.compose.cluster import agent
+from chaos_harness.harness.cli.compose_operands import split_operands
+from chaos_harness.harness.compose.cluster import agent, ports
 from chaos_harness.harness.compose.cluster.processes import MAX_OUTPUT_BYTES, Processes
-from chaos_harness.harness.compose.project.mounts import MountCopies, list_uncopied
-from chaos_harness.harness.compose.project.override import Isolation, build_override, reject_external_volumes
+from chaos_harness.harness.compose.project.command_line import parse_command_line, protect_images
+from chaos_harness.harness.compose.project.images import assign_images, name_image
+from chaos_harness.harness.compose.project.mounts import (
+    MountCopies,
+    can_copy,
+    list_bind_mounts,
+    list_uncopied,
+)
+from chaos_harness.harness.compose.project.override import RESET, Isolation, build_override
+from chaos_harness.harness.compose.project.permissions import Permissions, require_permissions
 from chaos_harness.harness.compose.settings import join_scripts, split_scripts
 
 
@@ -20,12 +33,20 @@ def bind(source, **fields):
     return {"type": "bind", "source": str(source), "target": f"/{source.name}", **fields}
 
 
-def isolate(project, directory, taken=()):
-    copies = MountCopies(project, directory, excluded=[])
-    copies.create(limit_mb=1)
-    return build_override(
-        project, Isolation(run="r", copies=copies, taken_names=taken, volume_directories={})
-    )
+def isolate(project, directory, taken=(), allowed=()):
+    copies = MountCopies(directory, limit_mb=1, allowed=allowed)
+    copies.add(list_bind_mounts(project, project.usable))
+    images = assign_images(project, "r", existing=[])
+    return build_override(project, Isolation(run="r", copies=copies, taken_names=taken, images=images))
+
+
+def require(project, **allowed):
+    require_permissions(project, project.usable, Permissions(**allowed))
+
+
+def deactivate(project):
+    """Return the project with all its services in an inactive profile."""
+    return replace(project, services={})
 
 
 def test_nested_mounts_share_one_copy_and_nothing_is_created_in_the_original(tmp_path):
@@ -58,7 +79,7 @@ def test_a_large_mount_is_rejected_before_it_is_copied(tmp_path):
 
 def test_a_pipe_is_reported_instead_of_copied(tmp_path):
     os.mkfifo(tmp_path / "pipe")
-    assert list_uncopied(make_project({"api": {"volumes": [bind(tmp_path / "pipe")]}})) == [tmp_path / "pipe"]
+    assert list_uncopied([bind(tmp_path / "pipe")]) == [tmp_path / "pipe"]
 
 
 def test_fixed_names_become_unique(tmp_path):
@@ -90,12 +111,148 @@ def test_fixed_names_become_unique(tmp_path):
 def test_data_outside_the_run_needs_permission(volume, read_only, is_rejected):
     mount = {"type": "volume", "source": "data", "target": "/data", "read_only": read_only}
     project = make_project({"db": {"volumes": [mount]}}, volumes={"data": volume})
-    reject_external_volumes(project, allowed=["data"])
+    require(project, volumes=["data"])
     if is_rejected:
         with pytest.raises(UserError, match="--allow-volume data"):
-            reject_external_volumes(project, allowed=[])
+            require(project)
     else:
-        reject_external_volumes(project, allowed=[])
+        require(project)
+
+
+def test_services_of_inactive_profiles_get_copies_and_need_permission(tmp_path):
+    mounts = [bind(tmp_path / "files"), {"type": "volume", "source": "data", "target": "/data"}]
+    project = deactivate(make_project({"seed": {"volumes": mounts}}, volumes={"data": {"external": True}}))
+    [mount] = isolate(project, tmp_path / "copies")["services"]["seed"]["volumes"]
+    assert mount["source"] == str(tmp_path / "copies/0/files")
+    with pytest.raises(UserError, match=r"--allow-volume data, or .* --scale seed=0"):
+        require(project)
+    require(replace(project, left_out=["seed"]))
+
+
+@pytest.mark.parametrize(
+    ("service", "option", "permission"),
+    [
+        ({"networks": {"proxy": None}}, "--allow-network proxy", {"networks": ["proxy"]}),
+        ({"network_mode": "container:vpn"}, "--allow-network vpn", {"networks": ["vpn"]}),
+        ({"provider": {"type": "cloud"}}, "--allow-provider api", {"providers": ["api"]}),
+        ({"volumes": [bind(Path("/dev"))]}, "--allow-mount /dev", {"mounts": [Path("/dev")]}),
+    ],
+)
+def test_what_cannot_be_isolated_needs_its_option(service, option, permission):
+    project = make_project({"api": service}, networks={"proxy": {"external": True}})
+    with pytest.raises(UserError, match=option):
+        require(project)
+    require(project, **permission)
+
+
+def test_a_taken_name_is_no_alias_on_an_external_network(tmp_path):
+    service = {"container_name": "my-db", "networks": {"own": None, "proxy": None}}
+    project = make_project({"db": service}, networks={"own": {}, "proxy": {"external": True}})
+    override = isolate(project, tmp_path, taken={"my-db"})
+    assert override["services"]["db"]["networks"] == {"own": {"aliases": ["my-db"]}}
+
+
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [("/run/media/me/disk/shop", True), ("/dev/shm/shop", True), ("/run/shop", False), ("/", False)],
+)
+def test_a_removable_disk_is_copied(path, expected):
+    assert can_copy(Path(path)) is expected
+
+
+def test_an_allowed_mount_stays_the_original_even_inside_a_copy(tmp_path):
+    project = make_project({"api": {"volumes": [bind(tmp_path / "app"), bind(tmp_path / "app/out")]}})
+    override = isolate(project, tmp_path / "copies", allowed=[tmp_path / "app/out"])
+    assert [mount["target"] for mount in override["services"]["api"]["volumes"]] == ["/app"]
+
+
+def test_no_build_or_pull_moves_a_tag(tmp_path):
+    services = {
+        "api": {"image": "shop", "build": {"tags": ["shop:dev"], "cache_to": ["type=local,dest=c"]}},
+        "worker": {"image": "docker.io/library/shop:latest"},
+        "db": {"image": "postgres", "pull_policy": "always"},
+    }
+    override = isolate(make_project(services), tmp_path)["services"]
+    assert override["api"]["image"] == override["worker"]["image"] == name_image("shop", "r")
+    assert (override["api"]["build"]["tags"], override["api"]["build"]["cache_to"]) == (RESET, RESET)
+    assert ("image" in override["db"], override["db"]["pull_policy"]) == (False, "missing")
+
+
+def parse(text):
+    program, *words = shlex.split(text)
+    return parse_command_line(program, words)
+
+
+@pytest.mark.parametrize(
+    ("command", "selection", "rest"),
+    [
+        ("docker compose -fa.yml -p=x exec -T db ls -f", "--file a.yml --project-name x", "exec -T db ls -f"),
+        ("docker -l info compose --workdir=d --ansi never ps", "--project-directory d", "--ansi=never ps"),
+        ("docker-compose --all-resources down -v --rmi all", "", "down -v"),
+        ("docker compose --profile p up db --pull always -dV", "--profile p", "up --pull=missing -d -V db"),
+        ("docker compose run -it -eA=b api ls --pull always", "", "run -i -t -e=A=b api ls --pull always"),
+        ("docker compose build --pull api", "", "build api"),
+        ("docker compose pull --policy always", "", "pull --policy=missing --ignore-buildable"),
+    ],
+)
+def test_a_command_line_is_split_and_keeps_the_images(command, selection, rest):
+    line = protect_images(parse(command))
+    assert (shlex.join(line.selection), shlex.join(line.list_words())) == (selection, rest)
+
+
+@pytest.mark.parametrize(
+    "command", ["docker ps", "docker -c compose ps", "docker compose version", "docker-compose"]
+)
+def test_a_command_without_a_project_is_left_alone(command):
+    assert parse(command) is None
+
+
+@pytest.mark.parametrize("command", ["push", "commit api shop:dev", "build --push"])
+def test_a_command_that_publishes_an_image_is_refused(command):
+    with pytest.raises(UserError, match="outside the run"):
+        protect_images(parse(f"docker compose {command}"))
+
+
+def test_a_listener_on_loopback_is_found_although_the_port_is_published_on_all_addresses(monkeypatch):
+    monkeypatch.setattr(ports, "RELEASE_TIMEOUT_S", 0)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        number = server.getsockname()[1]
+        project = make_project({"db": {"ports": [{"published": str(number), "protocol": "tcp"}]}})
+        with pytest.raises(UserError, match=f"'db' publishes {number}"):
+            ports.require_free_ports(project)
+    ports.require_free_ports(project)
+
+
+@pytest.mark.parametrize(
+    ("words", "runs_in_service", "services", "command"),
+    [
+        ("db api -- pytest -q", False, "db api", "pytest -q"),
+        ("db", False, "db", ""),
+        ("db api", True, "db api", ""),
+        ("-- db api", False, "", "db api"),
+        ("pytest -q", False, "", "pytest -q"),
+        ("npm test -- --bail", False, "", "npm test -- --bail"),
+        ("sh -c true", False, "", "sh -c true"),
+        ("sh", False, "", "sh"),
+        ("db", True, "", "db"),
+    ],
+)
+def test_service_names_are_told_from_the_test_command(words, runs_in_service, services, command):
+    found = split_operands(words.split(), ["db", "api", "sh"], runs_in_service=runs_in_service)
+    assert found == (tuple(services.split()), tuple(command.split()))
+
+
+@pytest.mark.parametrize(
+    ("words", "message"), [("db apii -- true", "api"), ("db --only kill", "options before")]
+)
+def test_a_mistake_after_a_service_name_is_explained(words, message):
+    with pytest.raises(UserError, match=message):
+        split_operands(words.split(), ["db", "api"], runs_in_service=False)
+
+
+def test_a_container_that_a_command_has_started_has_a_service():
+    project = make_project({"mailer": {"scale": 0}})
+    assert [project.find_service(node).name for node in ("mailer", "seed-1")] == ["mailer", "seed"]
 
 
 def test_a_service_with_a_reserved_name_is_numbered():
