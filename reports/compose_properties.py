@@ -9,13 +9,16 @@ from typing import NamedTuple
 
 from ..harness.antithesis.records import Kind
 from ..harness.api.formatting import format_count, format_seconds, shorten_path
-from ..harness.compose.antithesis.results import PropertyRow, RunTimeline
+from ..harness.compose.antithesis.results import PropertyRow, RunTimeline, list_active
+from ..harness.compose.testing.records import FAULT_MARKER
 
 MAX_FAILURES = 10
 MAX_LISTED = 15
 FAULTS_SHOWN = 3
 DETAIL_LINES = 10
 SCENARIOS_SHOWN = 3
+LOG_LINES = 5
+REPLAYS = 5
 MAX_BARS = 500
 """The number of successful commands that one lane of a timeline shows."""
 _VERBS = {"failed": "failed", "not reached": "were not reached", "passed": "were reached"}
@@ -40,10 +43,9 @@ class Chart(NamedTuple):
     lanes: list[Lane]
 
 
-def format_properties(rows: Sequence[PropertyRow]) -> list[list[str]]:
-    """Return the paragraphs for the terminal. The report and `--json` have a row for every property."""
-    failed = [row for row in rows if row.status == "failed"]
-    return [*(list(_format_failure(row)) for row in failed[:MAX_FAILURES]), list(_format_overview(rows))]
+def format_failures(rows: Sequence[PropertyRow]) -> list[list[str]]:
+    """Return a paragraph for each of the first failed properties, for the terminal."""
+    return [list(_format_failure(row)) for row in rows if row.status == "failed"][:MAX_FAILURES]
 
 
 def describe_result(row: PropertyRow) -> str:
@@ -64,11 +66,20 @@ def list_evidence(row: PropertyRow) -> Iterator[tuple[str, str]]:
     assert row.failure
     yield "where", ", ".join(filter(None, [row.failure.source, row.failure.location]))
     yield "when", f"at {format_seconds(row.failure.time_ns)}; it {describe_result(row)}"
-    if earlier := len(row.faults[:-FAULTS_SHOWN]):
+    if row.author:
+        yield "command", f"`{row.author}`"
+    elif row.running:
+        yield "running", ", ".join(f"`{label}`" for label in row.running)
+    active = list_active(row.faults, row.failure.time_ns)
+    ended = sorted((each for each in row.faults if each not in active), key=lambda each: -each.ended_ns)
+    for title, faults in (("during", active), ("after", ended[:FAULTS_SHOWN])):
+        for each in faults:
+            yield title, f"{each.label} ({format_seconds(each.began_ns)} to {format_seconds(each.ended_ns)})"
+    if earlier := len(ended[FAULTS_SHOWN:]):
         yield "after", format_count(earlier, "earlier fault")
-    for fault in row.faults[-FAULTS_SHOWN:]:
-        yield "after", f"{fault.label} ({format_seconds(fault.began_ns)} to {format_seconds(fault.ended_ns)})"
-    yield "replay", shlex.join(["chaos", "replay", shorten_path(row.run)])
+    if row.replays:
+        yield "hit rate", f"{row.failed_replays} of {format_count(row.replays, 'repetition')} of these faults"
+    yield "replay", shlex.join(["chaos", "replay", "--repeat", str(REPLAYS), shorten_path(row.run)])
     if not row.is_accepted:
         yield "accept", f"--accept {row.signature}"
 
@@ -105,9 +116,14 @@ def _format_failure(row: PropertyRow) -> Iterator[str]:
     # The first line of a command's details is its exit code.
     yield from (f"     | {line[:400]}" for line in [*lines[:1], *lines[1:][-DETAIL_LINES:]])
     yield from (f"   {title:8} {text}" for title, text in list_evidence(row))
+    for node, log in row.logs.items():
+        if shown := [line for line in log if FAULT_MARKER not in line][-LOG_LINES:]:
+            yield f"   log of {node}:"
+            yield from (f"     | {line[:200]}" for line in shown)
 
 
-def _format_overview(rows: Sequence[PropertyRow]) -> Iterator[str]:
+def format_overview(rows: Sequence[PropertyRow]) -> Iterator[str]:
+    """Yield lines for the terminal. The report and `--json` have a row for every property."""
     if not rows:
         return
     counts = ", ".join(f"{count} {status}" for status, count in Counter(row.status for row in rows).items())

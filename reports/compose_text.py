@@ -14,7 +14,7 @@ from ..harness.compose.point_faults import ACTIONS, label_request
 from ..harness.compose.scenarios import FAULT_TYPES, Target
 from ..harness.compose.summary import FindingGroup, PointRow, ScenarioRow, Summary, list_names
 from ..harness.compose.testing.records import FAULT_MARKER
-from .compose_properties import format_properties
+from .compose_properties import format_failures, format_overview
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 OUTPUT_LINES = 15
@@ -33,8 +33,9 @@ class Matrix(NamedTuple):
 def format_summary(summary: Summary) -> str:
     verdict = click.style(summary.verdict, fg=COLOURS[summary.verdict], bold=True)
     blocks = [
+        *format_failures(summary.properties),
         *(list(_format_finding(number, each)) for number, each in enumerate(summary.findings, start=1)),
-        *format_properties(summary.properties),
+        list(format_overview(summary.properties)),
         "\n".join(_format_matrices(summary)).rstrip().splitlines(),
         list(_format_notes(summary)),
         [f"report  {shorten_path(summary.report)} ({summary.seconds:.0f} s)"] if summary.report else [],

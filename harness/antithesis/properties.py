@@ -21,6 +21,8 @@ MAX_FAILURES_KEPT: Final = 20
 MAX_NOTES: Final = 20
 _NO_CGO: Final = "Go application under test compiled with CGO enabled"
 """From 0.8, the Go SDK fails this assertion of its own in every program that is built without cgo."""
+_COVERAGE: Final = "init_coverage_module() invoked"
+"""The SDKs report this about themselves. It says nothing about the project."""
 _LOSSES: Final = {
     "too-long": "a record of {source} is longer than 16 MiB and was not read",
     "overwritten": "processes of {source} shared an output file, so records may have been overwritten",
@@ -97,6 +99,8 @@ class Observations(msgspec.Struct, kw_only=True):
                 self.add_remark(f"{source} wrote lines that are not JSON objects")
             case Assertion(message=message) if message == _NO_CGO:
                 self.add_remark(f"{source} is built without cgo, so the seed does not fix its random values")
+            case Assertion(message=message, failed=False) if message == _COVERAGE:
+                return
             case Assertion():
                 self.add_assertion(record, source=source, time_ns=time_ns)
             case SetupComplete() if self.setup_ns is None:

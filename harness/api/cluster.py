@@ -243,12 +243,6 @@ class Cluster(Protocol):
         """
         raise NotImplementedError("this backend does not support per-node configuration")
 
-    async def observe_leaders(self) -> None:
-        """Emit events about the current leaders, if the nodes do not report them by themselves. Called just
-        before a fault selects its targets by leadership.
-        """
-        return
-
     def bypass_client_proxies(self) -> None:
         """Let clients connect to the nodes directly where that is faster. Called before the clients open, and
         only if no scheduled fault is aimed at links.

@@ -7,11 +7,15 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import msgspec
+
+from ...reports.hooks import write_unless_valid
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import UNKNOWN, SuiteTestResult
-from ..campaign.ci.suite import Suite, split_command
+from ..campaign.ci.run import UNKNOWN, SuiteRunner, SuiteTestResult
+from ..campaign.ci.suite import Suite, Test, split_command
 from ..campaign.engine import Engine
+from ..campaign.process_pool import ProcessPool
 from ..run.planning.config_parsing import convert_config_data_to_type
 from .ci_audits import OUTCOMES
 
@@ -25,6 +29,7 @@ def load_suite_projects(suite: Suite, path: Path) -> list[tuple[str, Subject]]:
         return []
     # Imported here, because most suites have no Compose project.
     from ..compose.request import Request, Subject
+    from ..compose.series import Series
 
     projects: dict[str, Subject] = {}
     for number, given in enumerate(suite.compose):
@@ -40,6 +45,8 @@ def load_suite_projects(suite: Suite, path: Path) -> list[tuple[str, Subject]]:
                 entry["command"] = split_command(entry["command"], at)
             projects[name] = Subject(convert_config_data_to_type(entry, Request, at), path.parent)
             projects[name].validate()
+            if projects[name].request.is_series:
+                Series(projects[name])
         except UserError as error:
             raise UserError(f"{path}: {error}") from None
     return list(projects.items())
@@ -62,7 +69,10 @@ def run_suite_projects(
             yield _skip(name, "interrupted" if engine.interrupted else "not run, because the budget is spent")
             continue
         try:
-            yield _run_project(name, subject, root, engine, quiet=quiet)
+            if subject.request.is_series:
+                yield from _run_series(name, subject, root, engine, quiet=quiet)
+            else:
+                yield _run_project(name, subject, root, engine, quiet=quiet)
         except UserError as error:
             errors.append(UserError(f"{name}: {error}"))
             yield _skip(name, str(error))
@@ -72,6 +82,33 @@ def _skip(name: str, reason: str) -> SuiteTestResult:
     return SuiteTestResult(
         name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
     )
+
+
+def _run_series(
+    name: str, subject: Subject, root: Path, engine: Engine, *, quiet: bool
+) -> list[SuiteTestResult]:
+    """Run an entry with a nemesis or a schedule. With `vary`, each cell of the table is a test."""
+    from ..compose.series import Series
+    from .compose_series import observe_project
+
+    series = Series(subject)
+    observe_project(series, root, quiet=quiet)
+    start = Test(name=name, seeds=subject.request.seeds)
+    tests = [
+        msgspec.structs.replace(
+            test,
+            name=f"{name} ({', '.join(filter(None, [row, nemesis]))})",
+            settings={**test.settings, **changes},
+        )
+        for row, changes in series.variants.items()
+        for nemesis in series.nemeses or [""]
+        for test in [series.build(start, nemesis)]
+    ] or [series.build(start)]
+    with ProcessPool(1, of_command=True) as pool:
+        own = Engine(pool, root=root, after=write_unless_valid, budget=engine.budget)
+        results = SuiteRunner(Suite(tests=tuple(tests)), tuple(tests), own).run()
+    engine.interrupted = own.interrupted
+    return results
 
 
 def _run_project(name: str, subject: Subject, root: Path, engine: Engine, *, quiet: bool) -> SuiteTestResult:

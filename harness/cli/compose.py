@@ -51,6 +51,7 @@ SUMMARY_FILE = "summary.json"
         "Tests": "--run --workload --check --setup --model --tolerant --parallel",
         "Clusters": "--peers --leader",
         "Scenarios": "--exempt --only --skip --outage --hold --max-points --isolate --seed --dry-run",
+        "Nemeses": "--nemesis --schedule --time-limit --seeds --vary",
         "Duration": "--budget --fail-fast --jobs --shard --resume",
         "Timeouts": "--start-timeout --test-timeout --recovery-timeout --set",
         "Expected results": "--accept --strict",
@@ -165,6 +166,28 @@ SUMMARY_FILE = "summary.json"
     help="Shell command that prints the name of the peer that leads. It runs before each fault.",
 )
 @click.option(
+    "--nemesis",
+    "nemeses",
+    multiple=True,
+    metavar="NAME[+NAME]",
+    help="Inject the faults of these nemeses, such as partition+kill, instead of the checklist. With --vary, "
+    "commas separate the columns. `checklist` gives templates the checklist.",
+)
+@click.option("--schedule", default="", metavar="FILE", help="Inject the faults in this JSON file.")
+@click.option(
+    "--time-limit",
+    default="",
+    metavar="TIME",
+    help="How long the tests are repeated under a nemesis.  [default: 1m, or the length of the schedule]",
+)
+@click.option("--seeds", type=int, default=1, metavar="N", help="Number of runs, with consecutive seeds.")
+@click.option(
+    "--vary",
+    multiple=True,
+    metavar="VARIABLE=A,B,C",
+    help="Compare values of a variable of the Compose files, and print a table as `chaos sweep` does.",
+)
+@click.option(
     "--exempt", multiple=True, metavar="SERVICE", help="Inject no fault into this service or into its links."
 )
 @click.option(
@@ -275,6 +298,8 @@ def command(
     """
     request = Request(settings=parse_key_value_settings(settings), **given)
     subject = Subject(_separate_services(request), Path())
+    if request.is_series:
+        return _run_series(subject, out, dry_run=dry_run, junit=junit, as_json=as_json)
     if dry_run:
         return _print_plan(subject, as_json=as_json)
     subject.validate()
@@ -296,6 +321,20 @@ def _separate_services(request: Request) -> Request:
         known = list_service_names(request.build_invocation(Path()))
     services, command = split_operands(request.command, known, runs_in_service=bool(request.run))
     return msgspec.structs.replace(request, services=services, command=command)
+
+
+def _run_series(subject: Subject, out: Path, *, dry_run: bool, junit: Path | None, as_json: bool) -> int:
+    # Imported here, because the checklist needs no worker processes and starts faster without them.
+    from ..compose.series import Series
+    from .compose_series import print_schedule, run_series
+
+    if junit is not None:
+        raise UserError("--junit reports a checklist: run a nemesis from chaos.toml with `chaos ci --junit`")
+    series = Series(subject)
+    if dry_run:
+        return print_schedule(series)
+    subject.validate()
+    return run_series(series, out, as_json=as_json)
 
 
 def run_checklist(

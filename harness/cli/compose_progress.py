@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import Counter
 
 import click
 
@@ -23,6 +24,7 @@ class ChecklistProgress:
         self._quiet = quiet
         self._began_s = time.monotonic()
         self._steps: dict[Order, str] = {}
+        self._notices: Counter[Order] = Counter()
         self._lock = threading.RLock()
 
     def announce(self, text: str) -> None:
@@ -41,6 +43,9 @@ class ChecklistProgress:
         count = f"{done}/{len(planned)}  " if planned else ""
         step = ": ".join(filter(None, [order.text, live.scenario]))
         with self._lock:
+            for notice in live.notices[self._notices[order] :]:
+                self.announce(notice)
+            self._notices[order] = len(live.notices)
             if live.scenario and step != self._steps.get(order) and not self._progress.on:
                 self._steps[order] = step
                 self.announce(count + step)

@@ -5,23 +5,38 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
+
+import msgspec
 
 from ..api.errors import UserError
-from ..api.front_end import FrontEnd
+from ..api.front_end import FrontEnd, Resolution
 from ..api.spec import Spec
+from ..run.planning.config_parsing import convert_config_data_to_type
 from . import settings as own
 
 
 class ComposeFrontEnd(FrontEnd):
-    """An entry of chaos.toml is a whole checklist instead of one run, so `chaos ci` reads it itself."""
+    """An entry of chaos.toml begins by observing the project, so `chaos ci` reads it itself."""
 
     command = own.NAME
     suite_key = ""
     reproduces_by_replay = True
 
-    def to_spec(self, entry: Mapping[str, Any], start: Any, *, at: str, folder: Path) -> NoReturn:
-        raise UserError(f"{at}: a Compose project needs a [[compose]] entry")
+    def to_spec(self, entry: Mapping[str, Any], start: Any, *, at: str, folder: Path) -> Resolution[Any]:
+        """Return the test of an entry with a nemesis or a schedule. Only its own `peers` are known."""
+        from .request import Request, Subject
+        from .series import Series
+
+        given = {key: value for key, value in entry.items() if key != "name"}
+        request = convert_config_data_to_type(given, Request, at)
+        if not request.is_series or request.vary:
+            raise UserError(f"{at}: a checklist or a sweep is not one test: use a [[compose]] entry")
+        test = Series(Subject(request, folder)).build(start)
+        return Resolution(msgspec.structs.replace(test, seeds=request.seeds))
+
+    def get_program(self, settings: Mapping[str, Any]) -> str:
+        return Path(str(settings.get(own.DIRECTORY.name, ""))).name
 
     def to_command(self, spec: Spec) -> None:
         return None

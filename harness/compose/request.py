@@ -14,6 +14,7 @@ import msgspec
 from ..antithesis.scheduler import MAX_RUNNING
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.masking import MASK
+from ..api.schedule import Schedule
 from ..api.spec import Spec
 from ..run.planning.config_parsing import parse_duration_ms, parse_shard
 from ..run.planning.plan import resolve_plan
@@ -25,8 +26,27 @@ from .project.model import TESTS, Project, load_project, parse_scale
 from .project.permissions import Permissions, require_permissions
 from .project.private_values import store_values
 from .project.variables import Variables, hide_values, parse_variables, record_variables, show_values
-from .scenarios import FAULT_TYPES, LEADER, OUTAGE_MS, Scenario, build_schedule, is_selected
+from .scenarios import CPU, FAULT_TYPES, LEADER, OUTAGE_MS, Scenario, build_schedule, is_selected
 
+CHECKLIST = "checklist"
+"""The name of the checklist for `--nemesis`."""
+AFTER_SCHEDULE_MS = 2_000
+"""How long the load goes on after the last timed fault, unless there is a time limit."""
+_OF_SERIES = ("time_limit", "seeds", "vary")
+_OF_CHECKLIST = (
+    "only",
+    "skip",
+    "budget",
+    "outage",
+    "hold",
+    "max_points",
+    "jobs",
+    "shard",
+    "resume",
+    "isolate",
+    "fail_fast",
+    "strict",
+)
 MAX_POINTS = 100
 HOLD_MS = 2_500
 MAX_COPIES = 64
@@ -58,6 +78,11 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     parallel: int = 1
     peers: tuple[str, ...] = ()
     leader: str = ""
+    nemeses: tuple[str, ...] | str = msgspec.field(default=(), name="nemesis")
+    schedule: str = ""
+    time_limit: str | float = ""
+    seeds: int = 1
+    vary: tuple[str, ...] | str = ()
     exempt: tuple[str, ...] = ()
     only: tuple[str, ...] = ()
     skip: tuple[str, ...] = ()
@@ -93,6 +118,11 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
             variables={name: value for name, value in given.items() if value != MASK},
         )
 
+    @property
+    def is_series(self) -> bool:
+        """True if a nemesis or a schedule takes the place of the checklist."""
+        return bool(self.schedule) or list_values(self.nemeses) not in ([], [CHECKLIST])
+
 
 class Subject:
     """A request and its resolved project. Raises `UserError` if they do not fit together."""
@@ -116,6 +146,7 @@ class Subject:
         points = [f"{each}@*" for each in request.accept if each.count("@") == 1 and not each.endswith("*")]
         self.accepted = (*request.accept, *points)
         self._validate_numbers()
+        self._validate_mode()
         self._validate_names()
         services = self.project.started
         self.variables, self._private_values = self._record_variables()
@@ -166,6 +197,7 @@ class Subject:
             given[settings.VARIABLES_ID.name] = self._private_id
         if any(scenario.needs_power for scenario in scenarios):
             given[settings.POWER.name] = True
+        schedule = build_schedule(scenarios) if scenarios else None
         return Spec(
             system=settings.NAME,
             workload=settings.NAME,
@@ -174,7 +206,8 @@ class Subject:
             concurrency=self.request.parallel if self.request.has_tests else MAX_RUNNING + 1,
             seed=self.request.seed,
             settings=given,
-            schedule=build_schedule(scenarios) if scenarios else None,
+            schedule=schedule,
+            time_limit_ms=get_time_limit_ms(schedule),
             accept=self.accepted,
         )
 
@@ -206,6 +239,21 @@ class Subject:
         show_values(shown)
         return shown, private
 
+    def _validate_mode(self) -> None:
+        request = self.request
+        for name in _OF_CHECKLIST if request.is_series else _OF_SERIES:
+            if getattr(request, name) != getattr(Request(), name):
+                option = f"--{name.replace('_', '-')}"
+                raise UserError(
+                    f"{option} belongs to the checklist, which --nemesis and --schedule replace: remove it"
+                    if request.is_series
+                    else f"{option} needs faults that strike at fixed times: add --nemesis or --schedule"
+                )
+        if request.schedule and request.nemeses:
+            raise UserError("--schedule lists all the faults: remove --nemesis")
+        if request.seeds < 1:
+            raise UserError(f"--seeds {request.seeds}: expected 1 or more")
+
     def _validate_names(self) -> None:
         services = self.project.services
         names = list(dict.fromkeys(name for each in services.values() for name in (each.name, *each.nodes)))
@@ -217,7 +265,7 @@ class Subject:
                 raise make_unknown_name_error("service for --workload", name, services)
             if self.request.has_tests:
                 raise UserError(f"--workload {name} takes the place of the tests: pass only one of them")
-        known = [*FAULT_TYPES, *names, TESTS, LEADER]
+        known = [*FAULT_TYPES, CPU, *names, TESTS, LEADER]
         for option, patterns in (("--only", self.request.only), ("--skip", self.request.skip)):
             for part in (part for pattern in patterns for part in _list_named_parts(pattern)):
                 if not any(is_selected(name, [part]) for name in known):
@@ -265,6 +313,12 @@ class Subject:
             settings.WORKLOADS.name: shlex.join(
                 node for name in request.workloads for node in self.project.services[name].nodes
             ),
+            settings.REPLICAS.name: " ".join(
+                f"{node}={each.name}"
+                for each in self.project.started
+                for node in each.nodes
+                if node != each.name
+            ),
             settings.PEERS.name: self._resolve_peers(),
             settings.LEADER.name: settings.join_scripts(filter(None, [request.leader])),
             settings.MODEL.name: request.model,
@@ -281,6 +335,18 @@ class Subject:
                 given[name] = parse_duration_ms(str(text), option)
         variables = {settings.VARIABLES.name: json.dumps(self.variables)}
         return {name: value for name, value in given.items() if value} | dict(request.settings) | variables
+
+
+def list_values(given: Sequence[str] | str) -> list[str]:
+    """Return the values of an option that can be repeated. In chaos.toml it may also be one string."""
+    return [given] if isinstance(given, str) else list(given)
+
+
+def get_time_limit_ms(schedule: Schedule | None) -> int:
+    """Return the time limit that lets all timed faults of a schedule end, or else the default one."""
+    timed = [each for each in schedule.faults if not each.scenario] if schedule else []
+    ends_ms = (each.at_ms + (each.duration_ms or 0) + AFTER_SCHEDULE_MS for each in timed)
+    return max(ends_ms, default=Spec().time_limit_ms)
 
 
 def _parse_time_ms(given: str | float, option: str, default_ms: int) -> int:

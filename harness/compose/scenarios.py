@@ -37,6 +37,10 @@ MANY_HITS_S = 30
 """How long it waits for that many."""
 MAX_CHAIN = 8
 PARTITION = "partition"
+CPU = "cpu"
+CATCH_UP = "catch-up"
+CATCH_UP_MS = 20_000
+"""A timed partition of one peer that lasts this long counts as `catch-up`."""
 LEADER = "leader"
 """The selector, and the target of a scenario, for whichever peer `--leader` names at that moment."""
 
@@ -155,6 +159,13 @@ FAULT_TYPES: Mapping[str, FaultType] = {
 }
 """In the order in which they are tried, so that a short budget covers the most damaging ones."""
 _BY_KIND = {each.kind: each for each in reversed(list(FAULT_TYPES.values()))}
+_TIMED_TYPES = {
+    CPU: "{target} was throttled",
+    "slow": "the network of {target} was slow",
+    "flaky": "the network of {target} lost packets",
+    PARTITION: "the network was partitioned around {target}",
+}
+"""The phrases for the faults that only a nemesis or a schedule injects."""
 
 
 class Target(msgspec.Struct, frozen=True, order=True):
@@ -225,8 +236,27 @@ def name_cause(cause: str, scenario: str) -> str:
 
 def get_fault_type(fault: Fault) -> FaultType:
     """Return the type of a timed fault. Several types inject the same kind, so its scenario decides."""
-    named = FAULT_TYPES.get(fault.scenario.name.partition(":")[0]) if fault.scenario else None
+    name = (fault.scenario.name if fault.scenario else name_timed_fault(fault)).partition(":")[0]
+    if not fault.scenario and name not in FAULT_TYPES:
+        phrase = _TIMED_TYPES.get(name, f"{{target}} got the fault `{name}`")
+        return FaultType(kind=fault.kind, phrase=phrase, strikes=())
+    named = FAULT_TYPES.get(name)
     return named if named and named.kind == fault.kind else _BY_KIND[fault.kind]
+
+
+def name_timed_fault(fault: Fault) -> str:
+    """Return the name of the scenario that a fault of a nemesis or a schedule amounts to."""
+    name = next((name for name, each in FAULT_TYPES.items() if each.kind == fault.kind), fault.kind)
+    if fault.kind == PARTITION:
+        if not fault.params.get("to"):
+            name = PARTITION
+        elif fault.params.get("direction", "both") != "both":
+            name = "one-way"
+        elif "+" in fault.selector:
+            name = "split"
+        elif (fault.duration_ms or 0) >= CATCH_UP_MS:
+            name = CATCH_UP
+    return name_scenario(name, get_target(fault))
 
 
 def describe_faults(faults: Iterable[Fault]) -> str:
@@ -376,8 +406,7 @@ def build_schedule(scenarios: Iterable[Scenario]) -> Schedule:
     faults = []
     for number, scenario in enumerate(scenarios):
         for fault in scenario.faults:
-            assert fault.scenario
-            step = msgspec.structs.replace(fault.scenario, number=number)
+            step = fault.scenario and msgspec.structs.replace(fault.scenario, number=number)
             faults.append(msgspec.structs.replace(fault, scenario=step))
     return Schedule(tuple(faults))
 

@@ -53,6 +53,13 @@ PEERS = _project(
     "compose.peers", "", "Groups of peers as A,B,C separated by spaces, or none (default: inferred)"
 )
 LEADER = _project("compose.leader.command", "", "The command that prints the leader's name, as sh -c COMMAND")
+REPLICAS = _project(
+    "compose.replicas", "", "The service of each replica, as NODE=SERVICE separated by spaces"
+)
+SPARED = _project("compose.spared", "", "The nodes that make the load, which no nemesis kills or pauses")
+DURABLE = _project(
+    "compose.durable", "", "The nodes with a volume of their own, whose power a nemesis may cut"
+)
 NO_PEERS = "none"
 REQUESTS = _project(
     "compose.requests", True, "Decode the requests on the links. Faults at requests and delays need this"
@@ -66,6 +73,9 @@ REQUEST_NAMES = _project(
 PROJECT_SETTINGS = (
     PEERS,
     LEADER,
+    REPLICAS,
+    SPARED,
+    DURABLE,
     DIRECTORY,
     ARGUMENTS,
     SCALE,
@@ -108,8 +118,12 @@ REPEATS = _tests(
 CONTROL = _tests("compose.control", False, "Follow the schedule, but inject none of its faults")
 SUSPECT = _tests("compose.suspect", "", "The service to restart first if the project does not recover")
 BUDGET = _tests("compose.budget.ms", 0, "Time after which no scenario starts (0: no limit)", minimum=0)
+BY_SEED = -1
 TIMELINE = _tests(
-    "compose.timeline", 0, "Selects the commands of the templates, and the SDKs' random values", minimum=0
+    "compose.timeline",
+    0,
+    "Selects the commands of the templates (-1: by the seed), and the SDKs' random values",
+    minimum=BY_SEED,
 )
 KNOWN_FAILURES = _tests(
     "compose.known.failures", "", "Signatures of the properties whose failure does not end a run"

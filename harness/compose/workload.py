@@ -56,12 +56,13 @@ class ComposeWorkload(Workload):
         from .antithesis.watch import Watch
         from .scenarios import list_supported_kinds
         from .testing.pacer import ComposePacer
+        from .testing.timed import validate_timed_faults
 
+        validate_timed_faults(run.schedule.faults)
         for position, fault in enumerate(run.schedule.faults):
-            if not fault.scenario or fault.kind not in list_supported_kinds():
+            if fault.scenario and fault.kind not in list_supported_kinds():
                 raise UserError(
-                    f"fault {position} ({fault.kind}) is not part of a scenario: use `chaos compose`, "
-                    "or the schedule of one of its runs"
+                    f"fault {position} ({fault.kind}) cannot be in a scenario: remove `scenario` everywhere"
                 )
         cluster = cast("CapturedCluster", run.test.cluster)
         watch = Watch(run, cluster)

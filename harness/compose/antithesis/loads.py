@@ -14,6 +14,7 @@ from ..testing.baseline import list_links, require_checks, require_health
 from ..testing.load import Context, Load, TestLoad
 from ..testing.records import Baseline, Finding
 from ..testing.rounds import Round
+from ..testing.timed import TimedRound
 from .capture import CapturedCluster
 from .discovery import list_template_files
 from .timeline import POLL_S, TimelineRunner
@@ -63,6 +64,8 @@ class _ContinuousLoad(Load):
                 if self.is_over:
                     current.stop(self.end_reason)
                     self._watch.gate.close()
+                elif self._watch.has_failed_under_faults and isinstance(current, TimedRound):
+                    current.stop("a property had failed")
                 await asyncio.wait([striking], timeout=POLL_S)
             striking.result()
         finally:
@@ -133,8 +136,11 @@ class TemplateLoad(_ContinuousLoad):
         timelines = plan_timelines(commands)
         watch.results.timelines = len(timelines)
         watch.results.template_nodes = sorted({node for each in commands for node in each.containers})
+        number = context.config[settings.TIMELINE.name]
+        if number == settings.BY_SEED:
+            number = int(cluster.capture.derive_seed("timeline"), 16)
         self._scheduler = Scheduler(
-            timelines[context.config[settings.TIMELINE.name] % len(timelines)],
+            timelines[number % len(timelines)],
             seed=int(cluster.capture.derive_seed("scheduler"), 16),
             timeout_ms=context.config[settings.TEST_TIMEOUT.name],
             grace_ms=OBSERVATION_S * 1000,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 import msgspec
 
@@ -14,6 +14,8 @@ from ...api.formatting import format_count
 
 FILE = "properties.json"
 FORMAT_VERSION = 1
+ARRIVAL_NS = 200_000_000
+"""How long after the end of a command its last record may arrive."""
 
 
 class Span(msgspec.Struct, kw_only=True):
@@ -26,6 +28,8 @@ class Span(msgspec.Struct, kw_only=True):
     """How a command ended: `passed`, `failed` or `killed`."""
     scenario: str = ""
     """The scenario that a fault belongs to."""
+    node: str = ""
+    """The service in which a command ran."""
 
 
 class Window(msgspec.Struct, kw_only=True):
@@ -44,13 +48,41 @@ class RunProperties(msgspec.Struct, kw_only=True):
     windows: list[Window] = []
     faults: list[Span] = []
     commands: list[Span] = []
+    driving: Span | None = None
+    """The phase of the timeline in which drivers started."""
     timelines: int = 0
     """How many timelines are needed to use every command of the templates."""
     template_nodes: list[str] = []
+    logs: dict[str, dict[str, list[str]]] = {}
+    """For each of the first failed properties, the services' logs before its first failure."""
     version: int = FORMAT_VERSION
 
     def list_faults_before(self, failure: Failure) -> list[Span]:
         return [fault for fault in self.faults if fault.began_ns <= failure.time_ns]
+
+    def list_commands_at(self, failure: Failure) -> list[Span]:
+        """Return the commands that were running when an assertion was made."""
+        return [
+            each for each in self.commands if each.began_ns <= failure.time_ns <= each.ended_ns + ARRIVAL_NS
+        ]
+
+    def find_author(self, failure: Failure) -> Span | None:
+        """Return the command that made an assertion, if its file or the lack of any other one shows that."""
+        local = [each for each in self.list_commands_at(failure) if each.node == failure.source]
+        file = PurePosixPath(failure.location.partition(":")[0]).name
+        named = [each for each in local if PurePosixPath(each.label).name == file] or local
+        return named[-1] if len({each.label for each in named}) == 1 else None
+
+    def measure_fault_share(self) -> tuple[int, int]:
+        """Return for how many nanoseconds a fault was active while the drivers ran, and how long they ran."""
+        if self.driving is None:
+            return 0, 0
+        covered_ns, until_ns = 0, self.driving.began_ns
+        for fault in sorted(self.faults, key=lambda each: each.began_ns):
+            end_ns = min(fault.ended_ns, self.driving.ended_ns)
+            covered_ns += max(0, end_ns - max(until_ns, fault.began_ns))
+            until_ns = max(until_ns, end_ns)
+        return covered_ns, self.driving.ended_ns - self.driving.began_ns
 
 
 class PropertyRow(msgspec.Struct, kw_only=True):
@@ -73,6 +105,14 @@ class PropertyRow(msgspec.Struct, kw_only=True):
     faults: list[Span] = []
     """The faults that began before the failure."""
     run: str = ""
+    author: str = ""
+    """The command that made the assertion, if that is known."""
+    running: list[str] = []
+    """The commands that were running."""
+    logs: dict[str, list[str]] = {}
+    replays: int = 0
+    """How often the faults of that run were repeated on a fresh project."""
+    failed_replays: int = 0
 
     @property
     def sentence(self) -> str:
@@ -80,7 +120,10 @@ class PropertyRow(msgspec.Struct, kw_only=True):
         if self.fails_without_faults:
             return f"{what} fails even without faults"
         control = ", but not in a run without faults" if self.has_control else ""
-        return f"{what} failed {describe_faults_before(self.faults)}{control}"
+        assert self.failure
+        again = f", and again in {self.failed_replays} of {format_count(self.replays, 'repetition')}"
+        when = describe_faults_before(self.faults, self.failure.time_ns)
+        return f"{what} failed {when}{again if self.replays else ''}{control}"
 
 
 class RunTimeline(msgspec.Struct, kw_only=True):
@@ -92,13 +135,19 @@ class RunTimeline(msgspec.Struct, kw_only=True):
     failures: list[Span]
 
 
-def describe_faults_before(faults: Sequence[Span]) -> str:
-    """Name the last fault before a failure, and count the others, because any of them may be the cause."""
-    labels = list(dict.fromkeys(each.label for each in reversed(faults)))
-    if not labels:
+def list_active(faults: Sequence[Span], time_ns: int) -> list[Span]:
+    return [each for each in faults if each.began_ns <= time_ns <= each.ended_ns]
+
+
+def describe_faults_before(faults: Sequence[Span], time_ns: int) -> str:
+    """Name the faults that were active at a failure, or else the last one. Any other may be the cause too."""
+    if not faults:
         return "without any fault"
-    others = format_count(len(labels) - 1, "other kind of fault", "other kinds of fault")
-    return f"after {labels[0]}" + (f" (following {others})" if labels[1:] else "")
+    active = list_active(faults, time_ns)
+    labels = dict.fromkeys(each.label for each in active or faults[-1:])
+    others = sum(each.label not in labels for each in faults)
+    following = f" (following {format_count(others, 'other fault')})" if others else ""
+    return f"{'while' if active else 'after'} {' and '.join(labels)}{following}"
 
 
 def get_failure_kind(found: Property) -> str:

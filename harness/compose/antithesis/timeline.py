@@ -11,6 +11,7 @@ import msgspec
 from ...antithesis.records import Assertion, Kind
 from ...antithesis.scheduler import Kill, Phase, Scheduler, Start
 from ...antithesis.templates import Command, Prefix
+from ...api.fault_kind import get_fault_kind
 from ...api.workload import Completion, fail, info, ok
 from ..cluster.processes import CommandResult
 from ..testing.operations import Operations
@@ -61,6 +62,8 @@ class TimelineRunner:
                     else:
                         self._kills[order.id] = order
                 self._watch.gate.is_open = scheduler.phase is Phase.DRIVING
+                if self._watch.gate.is_open:
+                    self._extend_driving()
                 await asyncio.sleep(POLL_S)
         finally:
             for id in tasks:
@@ -74,6 +77,12 @@ class TimelineRunner:
             self._watch.observations.add_gap(
                 f"`{scheduler.timeline.last.label}` did not run: {scheduler.skipped_last}"
             )
+
+    def _extend_driving(self) -> None:
+        results = self._watch.results
+        now_ns = self._cluster.now_ns()
+        results.driving = results.driving or Span(label=Phase.DRIVING, began_ns=now_ns, ended_ns=now_ns)
+        results.driving.ended_ns = now_ns
 
     def declare(self, command: Command) -> None:
         """Make a command a property, so that it is listed even if it never finishes."""
@@ -113,7 +122,11 @@ class TimelineRunner:
 
         outcome = "killed" if ending.interruption else "passed" if result.passed else "failed"
         span = Span(
-            label=start.command.label, began_ns=began_ns, ended_ns=self._cluster.now_ns(), outcome=outcome
+            label=start.command.label,
+            began_ns=began_ns,
+            ended_ns=self._cluster.now_ns(),
+            outcome=outcome,
+            node=self._cluster.workspace.project.find_service(start.container).name,
         )
         self._watch.results.commands.append(span)
         return outcome == "passed"
@@ -159,7 +172,11 @@ class TimelineRunner:
         return (
             containers.by_node[node].status != "running"
             or any(each.node == node and each.time >= since_ns for each in containers.exits)
-            or any(each.fault.selector == node and "client" not in each.fault.params for each in faults)
+            or any(
+                node in self._watch.list_targets(each)
+                for each in faults
+                if get_fault_kind(each.fault.kind).leaves in ("stopped", "stalled")
+            )
         )
 
 

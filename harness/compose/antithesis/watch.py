@@ -6,17 +6,22 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable
 
-from ...antithesis.gate import FaultGate
+from ...antithesis.gate import FaultGate, FaultSpan
 from ...antithesis.properties import Property
 from ...antithesis.records import Kind
 from ...api.failures import Failure, is_accepted
 from ...api.formatting import format_seconds
+from ...api.masking import mask_secrets_in_text
 from ...api.pacer import PacedRun
+from ...api.results import Blame
 from ...api.scenarios import WARM_UP
 from ...run.stored import store
 from .. import settings
-from ..scenarios import describe_faults, split_name
+from ..cluster.instance import LogLine
+from ..scenarios import describe_faults, name_timed_fault, split_name
+from ..testing.logs import excerpt_log
 from ..testing.records import Baseline
+from ..testing.timed import list_targets, resolve_fault
 from .capture import CapturedCluster
 from .results import (
     FILE,
@@ -29,6 +34,10 @@ from .results import (
 )
 
 POLL_S = 0.05
+MAX_NOTICES = 10
+"""How many failed properties are announced at once, and stored with the logs."""
+LOG_BEFORE_NS = 15_000_000_000
+LOG_AFTER_NS = 500_000_000
 GAP = "assertions-unread"
 """The code of the problem that a failed assertion may have been missed."""
 
@@ -49,6 +58,13 @@ class Watch:
         )
         self.has_new_failure = False
         """True once a property has failed during a scenario, unless that is known to need no fault."""
+        self.has_failed_under_faults = False
+        """Becomes True as soon as such a failure arrives, instead of at the end of its scenario."""
+        self.notices: list[str] = []
+        self._failed: set[str] = set()
+
+    def list_targets(self, span: FaultSpan) -> list[str]:
+        return list_targets(self._run.ops, span.position)
 
     @contextlib.asynccontextmanager
     async def follow_run(self) -> AsyncIterator[None]:
@@ -58,6 +74,7 @@ class Watch:
             if not self._run.schedule.faults:
                 await self._capture.find_silent_sdks(self._cluster.containers.by_node.values())
             await self._capture.sync(final=True)
+            await self._read_logs()
             if server.done():
                 server.result()
         finally:
@@ -96,19 +113,56 @@ class Watch:
                 for request in list(channel.stop_requests):
                     await self.gate.heal(request.seconds)
                     channel.confirm(request)
+            self._announce_failures()
             await asyncio.sleep(POLL_S)
 
-    def _store(self) -> None:
+    def _announce_failures(self) -> None:
+        for name, found in self.observations.properties.items():
+            if not found.failures or name in self._failed:
+                continue
+            self._failed.add(name)
+            if not is_accepted(get_signature(found), [*self._known, *self._run.accepted]):
+                self._update_faults()
+                self.has_failed_under_faults |= bool(self.results.list_faults_before(found.evidence[0]))
+                if len(self.notices) < MAX_NOTICES:
+                    self.notices.append(mask_secrets_in_text(self._describe(found).summary))
+
+    def _update_faults(self) -> None:
         now_ns = self._cluster.now_ns()
         self.results.faults = [
             Span(
-                label=describe_faults([each.fault]),
-                scenario=each.fault.scenario.name if each.fault.scenario else "",
+                label=describe_faults([fault]),
+                scenario=fault.scenario.name if fault.scenario else name_timed_fault(fault),
                 began_ns=each.began_ns,
                 ended_ns=each.ended_ns or now_ns,
             )
             for each in self.gate.spans
+            for fault in (
+                [each.fault]
+                if each.fault.scenario
+                else resolve_fault(each.fault, self.list_targets(each)) or [each.fault]
+            )
         ]
+
+    async def _read_logs(self) -> None:
+        """Store the logs before each first failure, beginning with the service that reported it."""
+        self._update_faults()
+        project = self._cluster.workspace.project
+        failed = [each for each in self.observations.properties.values() if each.failures]
+        for found in failed[:MAX_NOTICES]:
+            first = found.evidence[0]
+            since_ns = max(0, first.time_ns - LOG_BEFORE_NS)
+            faults = self.results.list_faults_before(first)
+            markers = [LogLine(each.began_ns, each.label) for each in faults if each.ended_ns >= since_ns]
+            logs = self.results.logs[found.name] = {}
+            nodes = self._cluster.containers.by_node
+            for node in sorted(nodes, key=lambda node: project.find_service(node).name != first.source):
+                lines = await self._cluster.read_log_since(node, since_ns)
+                if lines := [line for line in lines if line.time <= first.time_ns + LOG_AFTER_NS]:
+                    logs[node] = excerpt_log(lines, markers)
+
+    def _store(self) -> None:
+        self._update_faults()
         observations = self.observations
         self._run.failures.extend(
             self._describe(each) for each in observations.properties.values() if each.failures
@@ -127,16 +181,30 @@ class Watch:
             else f"the {found.kind} assertion '{found.message}'"
         )
         where = f"{first.source} ({first.location})" if first.location else first.source
-        when = describe_faults_before(self.results.list_faults_before(first))
+        when = describe_faults_before(self.results.list_faults_before(first), first.time_ns)
         return Failure(
             kind=get_failure_kind(found),
-            node="",
+            node=first.source if first.source in self._cluster.containers.by_node else "",
+            blame=Blame.PROJECT,
+            ops=self._find_ops(found),
             time=first.time_ns,
             summary=f"{what} failed in {where} at {format_seconds(first.time_ns)}, {when}",
             error=first.details,
             cause=found.slug,
             scenario=self._find_scenario(found),
         )
+
+    def _find_ops(self, found: Property) -> tuple[int, ...]:
+        """Return the operation of the command that failed or that made the assertion, if that is known."""
+        first = found.evidence[0]
+        if found.kind is Kind.COMMAND:
+            failed = (op for op in reversed(self._run.ops) if op.type == "fail" and not op.is_fault)
+            return tuple(op.index for op in failed if op.time <= first.time_ns)[:1]
+        if (author := self.results.find_author(first)) is None:
+            return ()
+        started = (op for op in self._run.ops if op.type == "invoke" and op.time >= author.began_ns)
+        own = (op for op in started if isinstance(op.value, dict) and op.value.get("command") == author.label)
+        return tuple(op.index for op in own)[:1]
 
     def _find_scenario(self, found: Property) -> str:
         """Return the scenario that a failed property counts against, or nothing if several are suspects."""
@@ -146,6 +214,8 @@ class Watch:
         windows = self.results.windows
         if len(windows) > 1 and not any(found.name in each.failed for each in windows):
             return ""
+        if not self.gate.spans[0].fault.scenario:
+            return windows[0].scenario if windows else ""
         # A failure during a scenario that has not struck yet belongs to the one before it.
         last = faults[-1].scenario
         is_in_round = any(last != each.scenario and last in split_name(each.scenario) for each in windows)

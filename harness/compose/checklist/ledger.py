@@ -8,10 +8,12 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any
 
-from ...antithesis.properties import Property, merge_properties, score_rarity
+from ...antithesis.properties import Failure, Property, merge_properties, score_rarity
+from ...antithesis.records import Kind
 from ...api.failures import is_accepted
 from .. import settings
 from ..antithesis.results import PropertyRow, RunProperties, RunTimeline, Span, get_signature
+from ..project.model import TESTS
 from ..request import Request
 from ..scenarios import Scenario, split_name
 from ..summary import Summary
@@ -26,7 +28,7 @@ class Ledger:
     def __init__(self, request: Request, accepted: Sequence[str] = ()) -> None:
         self._request = request
         self._accept = accepted
-        self._announced: set[str] = set()
+        self._repetitions: dict[Path, list[Path]] = {}
         self._runs: dict[Path, RunProperties] = {}
         self._controlled: set[str] = set()
         self.removed: set[Path] = set()
@@ -80,16 +82,22 @@ class Ledger:
         """Note that a run has been repeated without its faults."""
         self._controlled.update(each.name for each in self._list_suspicious(folder))
 
-    def announce_failures(self, folder: Path) -> list[str]:
-        """Return a sentence for each property that has failed for the first time, after a fault of a run."""
-        found = [each for each in self._list_suspicious(folder) if each.name not in self._announced]
-        self._announced.update(each.name for each in found)
-        return [self._build_row(each).sentence for each in found]
+    def add_repetition(self, original: Path, folder: Path) -> None:
+        """Note that a run has been repeated with its faults."""
+        self._repetitions.setdefault(original, []).append(folder)
+
+    def list_new_failures(self, folder: Path) -> list[Failure]:
+        """Return the first failure of each property in a run, unless it is accepted or needs no fault."""
+        return [each.evidence[0] for each in self._list_suspicious(folder) if not self._is_accepted(each)]
+
+    def list_failed_signatures(self) -> list[str]:
+        properties = merge_properties(map(self._list_properties, self._runs.values()))
+        return [get_signature(each) for each in properties if each.failures]
 
     def summarize(self, summary: Summary) -> None:
         summary.properties = self._list_rows()
         summary.timelines = self._list_timelines()
-        summary.notes += self._list_remarks()
+        summary.notes += [*self._list_remarks(), *self._suggest_exemptions(summary)]
         request = self._request
         if silence := self._explain_silence():
             summary.problems.insert(0, silence)
@@ -157,6 +165,22 @@ class Ledger:
     def _list_remarks(self) -> list[str]:
         return list(dict.fromkeys(each for run in self._runs.values() for each in run.observations.remarks))
 
+    def _suggest_exemptions(self, summary: Summary) -> list[str]:
+        """Return a note for each service that makes assertions, and that only other services connect to."""
+        sources = {name for run in self._runs.values() for name in run.observations.records}
+        notes = []
+        for service in summary.services:
+            clients = {link.client for link in summary.links if link.server in service.nodes}
+            is_leaf = not any(link.client in service.nodes for link in summary.links)
+            is_faulted = any(row.involves(service) for row in summary.scenarios)
+            is_internal = len(clients) > 1 and clients.isdisjoint({TESTS, *self.template_nodes})
+            if service.name in sources and is_leaf and is_internal and is_faulted:
+                notes.append(
+                    f"if `{service.name}` only checks what the other services report to it, pass "
+                    f"--exempt {service.name}, because its faults can make it miss a failure"
+                )
+        return notes
+
     def _explain_silence(self) -> str:
         """Return why the verdict cannot be `valid` if the project has an SDK but no run got a record."""
         observed = [run.observations for run in self._runs.values()]
@@ -179,6 +203,11 @@ class Ledger:
             if each.failures and not run.list_faults_before(each.evidence[0])
         ]
 
+    def _has_failed(self, folder: Path, wanted: Property) -> bool:
+        run = self._runs.get(folder)
+        found = run.observations.properties.get(wanted.name) if run else None
+        return bool(found and found.failures)
+
     def _build_row(self, total: Property) -> PropertyRow:
         row = PropertyRow(
             kind=total.kind, message=total.message, status=total.status, location=total.location
@@ -199,6 +228,15 @@ class Ledger:
                 row.failure = found.evidence[0]
                 row.faults = faults
                 row.run = str(folder)
+                row.logs = run.logs.get(total.name, {})
+                if total.kind is not Kind.COMMAND:
+                    author = run.find_author(row.failure)
+                    row.author = author.label if author else ""
+                    row.running = sorted({each.label for each in run.list_commands_at(row.failure)})
+        for original, folders in self._repetitions.items():
+            if self._has_failed(original, total) and not row.replays:
+                row.replays = len(folders)
+                row.failed_replays = sum(self._has_failed(each, total) for each in folders)
         if row.failure:
             row.fails_without_faults = not row.faults
             row.has_control = total.name in self._controlled

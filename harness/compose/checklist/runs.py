@@ -25,6 +25,8 @@ class Purpose(StrEnum):
     TEST = "test"
     REPEAT = "repeat"
     CONTROL = "control"
+    TIMELINE = "timeline"
+    PROPERTY_REPEAT = "property-repeat"
     PROPERTY_CONTROL = "property-control"
     FLAKINESS = "flakiness"
 

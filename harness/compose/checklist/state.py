@@ -39,6 +39,7 @@ from .outline import outline_project
 from .planning import Plan
 from .runs import Order, Purpose, Run
 from .tally import Tally
+from .timelines import BUDGET_S, OF_TIMELINES, Timelines, wants_nemesis
 from .windows import find_window
 
 MAX_CONFIRMATIONS = 3
@@ -95,6 +96,8 @@ class Checklist:
         self._tally = Tally(self.summary, subject.accepted, self.announcements.append)
         self._baseline = Baseline()
         self._plan: Plan | None = None
+        self._timelines: Timelines | None = None
+        """Takes the place of the backlog if the templates get a nemesis."""
         self._backlog = Backlog((), 0, may_share=False)
         self._startup_s = 0.0
         """How long a fresh project takes to start and to pass its tests."""
@@ -189,6 +192,8 @@ class Checklist:
             self.interrupt()
         elif self.phase is Phase.OBSERVING:
             self._finish_observation(run)
+        elif self._timelines and order.scenarios and order.purpose in OF_TIMELINES:
+            self._finish_timeline(order, run)
         elif order.purpose in (Purpose.REPEAT, Purpose.CONTROL):
             self._finish_confirmation(order, run)
             if run.verdict is Verdict.VALID and not run.failure and not run.accepted:
@@ -197,7 +202,6 @@ class Checklist:
                 self.removable.append(run.folder)
         elif order in self._controlled and run.records:
             self._ledger.add_control(self._controlled[order])
-        self.announcements += self._ledger.announce_failures(run.folder)
 
     def fail(self, error: UserError) -> None:
         """End the checklist because a run could not be executed. Raises the error if nothing is known yet."""
@@ -227,6 +231,7 @@ class Checklist:
         for group in summary.findings:
             group.window = find_window(group, summary)
         summary.notes += [*(self._plan.list_notes() if self._plan else ()), *self._tally.list_notes()]
+        summary.notes += self._timelines.list_notes() if self._timelines else ()
         summary.seconds = round(now_s, 1)
         self._ledger.summarize(summary)
         summary.conclude(strict=self._request.strict)
@@ -257,6 +262,9 @@ class Checklist:
         baseline = self._baseline
         request = self._request
         self._plan = Plan(self._subject, self.summary, baseline, self._obstacles, self._ledger.template_nodes)
+        if self._ledger.timelines and wants_nemesis(self._subject, self._plan.scenarios):
+            self._start_timelines(self._plan.scenarios)
+            return
         # These need a result that names a single scenario at once.
         needs_names = request.tolerant or request.accept or baseline.has_assertions or not request.has_tests
         self._backlog = Backlog(
@@ -275,6 +283,26 @@ class Checklist:
         )
         if baseline.has_idle_tests:
             self.announcements.append(f"the verdict cannot be `valid`, because {IDLE_TESTS}")
+
+    def _start_timelines(self, planned: Sequence[Scenario]) -> None:
+        self._timelines = Timelines(self._subject, self.summary, planned, self._ledger)
+        if self._subject.budget_s is None:
+            self._budget_s = min(self._budget_s, BUDGET_S)
+        self.phase = Phase.TESTING
+        self.announcements.append(
+            f"the templates get overlapping faults until {self._budget_s:.0f} s, which --budget can change"
+        )
+
+    def _finish_timeline(self, order: Order, run: Run) -> None:
+        assert self._timelines
+        self._timelines.finish(order, run)
+        if not run.records:
+            self.phase = Phase.FLAKINESS  # Another run would end in the same way.
+        for record in run.records if order.purpose is Purpose.TIMELINE else ():
+            self._tally.add_notes(record.notes, order.text)
+            self.done.update(each.name for each in record.tried)
+            groups = [self._tally.add_finding(finding, record, run) for finding in record.findings]
+            self._add_confirmation(groups, order.scenarios)
 
     def _learn(self, scenario: Scenario, record: ScenarioRecord) -> None:
         """Adapt the plan to a scenario that has not failed."""
@@ -295,6 +323,11 @@ class Checklist:
 
     def _open_run(self, now_s: float) -> Order | None:
         """Return a further run for the waiting scenarios, if they are worth the start of a project."""
+        if self._timelines and self.phase is Phase.TESTING and not self._running:
+            left_s = self._budget_s - now_s
+            return self._timelines.create_order(
+                left_s, self._startup_s, is_failing_fast=self._is_failing_fast()
+            )
         fitting = self._backlog.list_fitting(self._budget_s - now_s - self._startup_s)
         if self.phase not in (Phase.TESTING, Phase.EXTRAS) or not fitting or self._is_failing_fast():
             return None
@@ -399,7 +432,7 @@ class Checklist:
             and not (each.point or each.is_long or each.needs_power)
             and each.faults[0].selector != LEADER
         ]
-        if self._subject.budget_s is None or not brief or self._is_failing_fast():
+        if self._subject.budget_s is None or self._timelines or not brief or self._is_failing_fast():
             return False
         if self.phase is not Phase.EXTRAS:
             self.phase = Phase.EXTRAS

@@ -181,6 +181,7 @@ class ComposeCluster(Instance):
         return Evidence(is_set, "" if is_set else f"the engine did not change the CPU limit of {node}")
 
     async def observe_leaders(self) -> None:
+        """Emit who leads now. The injector calls this before a fault selects its targets by leadership."""
         await self._ask_for_leader()
 
     async def require_leader(self, timeout_s: float) -> None:
@@ -199,7 +200,7 @@ class ComposeCluster(Instance):
         if not scripts:
             return ""
         result = await self.processes.run(["sh", "-c", scripts[0]], leader.TIMEOUT_S)
-        aliases = {}
+        aliases: dict[str, str] = {}
         for node in self.members:
             container = self.containers.by_node[node]
             names = [container.details["Name"].lstrip("/"), container.details["Config"]["Hostname"]]

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from ...api.anomalies import get_anomaly_descriptions
 from ...api.checker import CheckContext, Checker
-from ...api.failures import FAILED_ASSERTION, FAILED_CHECK, FAILED_COMMAND, FAILED_TEST
+from ...api.failures import (
+    CRASH,
+    FAILED_ASSERTION,
+    FAILED_CHECK,
+    FAILED_COMMAND,
+    FAILED_RECOVERY,
+    FAILED_TEST,
+)
 from ...api.history.history import History
 from ...api.results import Anomaly, Result, TimelineEntry, Verdict
 from .. import settings
@@ -17,7 +24,11 @@ class ComposeChecker(Checker):
     """Failed checks, failed recoveries and crashes are stored as failures, like those of any other system."""
 
     description = "the tests and checks of a Compose project pass again after each fault"
-    anomalies = get_anomaly_descriptions(FAILED_CHECK, FAILED_TEST, FAILED_ASSERTION, FAILED_COMMAND)
+    anomalies = {
+        **get_anomaly_descriptions(FAILED_CHECK, FAILED_TEST, FAILED_ASSERTION, FAILED_COMMAND),
+        FAILED_RECOVERY: "after the faults, a service stayed down or unhealthy, or the tests kept failing",
+        CRASH: "a service died of a signal that indicates a program error, such as SIGSEGV",
+    }
     checks_coverage = True
 
     def check(self, history: History, context: CheckContext) -> Result:

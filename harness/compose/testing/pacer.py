@@ -28,7 +28,9 @@ from .operations import Operations
 from .peers import observe_peers
 from .records import Baseline, Finding, ScenarioRecord
 from .rounds import Faults, Round
+from .striker import ScheduledFault
 from .survey import Survey
+from .timed import TimedGuide, TimedRound
 from .verification import Verifier
 
 NEVER_NS = 1 << 62
@@ -39,6 +41,7 @@ class Observer(Protocol):
 
     gate: FaultGate
     has_new_failure: bool
+    notices: list[str]
 
     def follow_run(self) -> contextlib.AbstractAsyncContextManager[None]: ...
     async def observe(self, baseline: Baseline) -> None: ...
@@ -71,7 +74,12 @@ class ComposePacer(RunPacer):
         self._choose_load = choose_load
         self._verifier = Verifier(cluster, commands, config["recovery.timeout.ms"] / 1000)
         self._verifier.retry_s = min(retry_s or math.inf, self._verifier.timeout_s)
-        self._guide = guide or ScheduleGuide(run.schedule.faults, self._has_time)
+        faults = run.schedule.faults
+        self.notices = observer.notices
+        self.injects_all_faults = not all(fault.scenario for fault in faults)
+        self._guide = guide or (
+            TimedGuide(faults) if self.injects_all_faults else ScheduleGuide(faults, self._has_time)
+        )
         self._faults = Faults(cluster, observer.gate, run.ops, is_control=config[settings.CONTROL.name])
         self._context = Context(
             config=config,
@@ -115,7 +123,7 @@ class ComposePacer(RunPacer):
         guide.observe(baseline)
         steps = guide.take()
         while steps:
-            current = Round(steps, self._faults, baseline)
+            current = self._create_round(steps, baseline)
             self.status = current.record.name
             async with self._observer.follow_scenario(lambda: current.record.name):  # noqa: B023
                 findings = await self._run_round(current, load)
@@ -130,6 +138,11 @@ class ComposePacer(RunPacer):
                 findings = await self._finish(load, current)
             if findings or not is_overtaken:
                 await self._record(current, findings)
+
+    def _create_round(self, steps: Sequence[ScheduledFault], baseline: Baseline) -> Round:
+        if not self.injects_all_faults:
+            return Round(steps, self._faults, baseline)
+        return TimedRound(steps, self._faults, baseline, self._run.ops, self._run.test.time_limit_ms / 1000)
 
     def _has_time(self, test_s: float) -> bool:
         return self._cluster.now_ns() + test_s * 1e9 <= self._context.deadline_ns
@@ -188,7 +201,9 @@ class ComposePacer(RunPacer):
         for finding in findings:
             finding = self._add_hint(finding, current)
             now_ns = self._cluster.now_ns()
-            self._run.failures.append(record.report(finding, now_ns, is_control=self._faults.is_control))
+            self._run.failures.append(
+                record.report(finding, now_ns, is_control=self._faults.is_control, ops=self._run.ops)
+            )
         if findings:
             record.recovery_seconds = None
             record.logs = await self._read_logs(current)

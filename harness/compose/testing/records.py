@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Literal, TypeVar
 
 import msgspec
 
 from ...api.failures import CHECKERS, FAILED_RECOVERY, Failure
 from ...api.history.history import History
+from ...api.history.ops import Op
+from ...api.results import Blame
 from ...api.scenarios import Execution
 from .. import settings
 from ..requests.points import Point
@@ -193,6 +195,8 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     trace: list[Message] = []
     """The requests around that fault, and then the same without it, if the scenario failed."""
     normal_trace: list[Message] = []
+    tried: list[ScenarioRecord] = []
+    """For the faults of a nemesis, the scenarios that they amount to."""
     members: list[ScenarioRecord] = []
     """The strikes and the recovery time of each scenario of a round."""
 
@@ -203,19 +207,21 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     def describe(self, finding: Finding) -> str:
         return describe_failure(self.description, finding.symptom, is_exact=bool(self.suspect))
 
-    def report(self, finding: Finding, time_ns: int, *, is_control: bool) -> Failure:
+    def report(self, finding: Finding, time_ns: int, *, is_control: bool, ops: Sequence[Op] = ()) -> Failure:
         """Add a finding with its signature, and return the failure that decides the run's verdict."""
         is_of_history = not finding.can_be_accepted
         failure = Failure(
             kind=finding.anomaly,
-            node="",
+            node=finding.service,
+            blame=Blame.PROJECT,
+            ops=find_failed_op(ops, finding),
             time=time_ns,
             summary=f"without any fault, {finding.symptom}" if is_control else self.describe(finding),
             error=finding.detail,
             cause=name_cause(finding.cause, self.name),
             ended_run=True,
             scenario=self.name,
-            checker=settings.NAME if is_of_history else "",
+            checker=settings.NAME,
             steps=tuple(finding.output.splitlines()) if is_of_history else (),
         )
         finding = msgspec.structs.replace(finding, signature=failure.signature)
@@ -236,6 +242,14 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
             )
             for each in (self.members if self.members and not self.finding else [self])
         ]
+
+
+def find_failed_op(ops: Sequence[Op], finding: Finding) -> tuple[int, ...]:
+    """Return the index of the test or check whose output a finding quotes, if there is one."""
+    for op in reversed(ops):
+        if op.type == "fail" and op.f in (TEST, CHECK) and op.value.get("output") == finding.output:
+            return (op.index,)
+    return ()
 
 
 def read_records(history: History, f: str, kind: type[T]) -> list[T]:

@@ -19,7 +19,10 @@ from ..project.model import TESTS
 from ..scenarios import MANY_HITS, Target, describe_faults, join_names
 from .records import Baseline, ScenarioRecord
 from .striker import Order, ScheduledFault, Striker, list_links
+from .timetable import Timetable
 from .trap import Trap
+
+AnyStriker = Striker | Trap | Timetable
 
 POLL_S = 0.02
 RECURRENCES = 2
@@ -82,7 +85,7 @@ class Part:
         self.point = get_point(steps[-1].fault)
         """The request at which it strikes. Any faults before it make the project send that request."""
         timed = [step for step in steps if step.fault.kind != KIND]
-        self.strikers: list[Striker | Trap] = [Striker(timed, baseline)] if timed else []
+        self.strikers: list[AnyStriker] = [Striker(timed, baseline)] if timed else []
         self.strikers += [Trap(step) for step in steps if step.fault.kind == KIND]
         self.targets = list(dict.fromkeys(step.target for step in steps))
         self.links = [link for target in self.targets for link in list_links(target, baseline)]
@@ -169,7 +172,7 @@ class Round:
         return any(striker.is_striking for striker in self._strikers)
 
     @property
-    def _strikers(self) -> list[Striker | Trap]:
+    def _strikers(self) -> list[AnyStriker]:
         return [striker for part in self.parts for striker in part.strikers]
 
     def list_suspects(self) -> list[str]:
@@ -258,7 +261,7 @@ class Round:
         self._tasks.append(asyncio.ensure_future(self._time_resumption(part)))
         self._complete_record(part)
 
-    async def _drive(self, striker: Striker | Trap) -> None:
+    async def _drive(self, striker: AnyStriker) -> None:
         now_ns = self._cluster.now_ns
         # The striker's clock stands still during a pause, and the traffic of a pause is that of the checks.
         origin_ns = seen_ns = now_ns()

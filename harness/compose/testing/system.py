@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import random
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
 from ...api.cluster import Cluster
 from ...api.errors import UserError
+from ...api.schedule import Schedule
 from ...api.system import System
-from ...api.topology import NodeInfo, Topology
+from ...api.topology import PROGRAM, RELAY, NodeInfo, Topology
 from .. import settings
 from ..cluster.leader import LeaderView
+from .aim import aim_nemesis
 
-ROLE = "service"
+_RESERVED_ROLES = (PROGRAM, RELAY)
 
 
 class ComposeSystem(System):
-    """Docker Compose starts the nodes, and the user's tests are their only clients."""
+    """Each service is a role. Docker Compose starts the nodes, and the user's tests are their clients."""
 
     description = "the services of your Compose project (see `chaos compose`)"
     capabilities = frozenset({settings.NAME})
@@ -26,7 +29,22 @@ class ComposeSystem(System):
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         names = settings.read_words(config, settings.NODES.name)
-        return tuple(NodeInfo(name, ROLE, number, port=0) for number, name in enumerate(names, start=1))
+        services = dict(each.split("=", 1) for each in config[settings.REPLICAS.name].split() if "=" in each)
+        roles = [services.get(name, name) for name in names]
+        return tuple(
+            NodeInfo(name, f"{role}-service" if role in _RESERVED_ROLES else role, number, port=0)
+            for number, (name, role) in enumerate(zip(names, roles, strict=True), start=1)
+        )
+
+    def aim_nemesis(
+        self,
+        generate: Callable[[Topology], Schedule],
+        kinds: frozenset[str],
+        topology: Topology,
+        config: Mapping[str, Any],
+        rng: random.Random,
+    ) -> Schedule:
+        return aim_nemesis(generate, kinds, topology, config, rng)
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return dict.fromkeys(("leader", "followers"), ("peers",)) if config[settings.LEADER.name] else {}

@@ -1,0 +1,65 @@
+"""Runs `chaos compose --nemesis` and `--schedule` through the engines of `chaos test` and `chaos sweep`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+import msgspec
+
+from ...reports.compose_text import strip_control
+from ...reports.hooks import write_unless_valid
+from ..api.errors import UserError
+from ..api.results import Verdict
+from ..api.spec import Spec
+from ..campaign.engine import Engine
+from ..campaign.executors import LOCAL
+from ..campaign.exit_codes import VALID
+from ..campaign.process_pool import ProcessPool
+from ..campaign.sweep.folder import create_sweep_directory
+from ..campaign.sweep.matrix import Matrix, Row
+from ..compose.checklist.execution import find_obstacles
+from ..compose.checklist.runs import read_run
+from ..compose.series import Series
+from ..run.execution.execute import execute_spec
+from ..run.planning.plan import resolve_plan
+from ..run.stored import store
+from .progress import Progress
+from .sweep import run_and_print_sweep
+from .test import run_many_seeds, run_single_seed
+
+
+def run_series(series: Series, out: Path, *, as_json: bool) -> int:
+    """Observe the project, run every seed and variant, print the result and return the exit code."""
+    observe_project(series, out, quiet=as_json)
+    seeds = series.subject.request.seeds
+    if series.variants:
+        rows = tuple(Row(name=name, settings=dict(changes)) for name, changes in series.variants.items())
+        start = Matrix(name="compose", nemeses=series.nemeses or ("schedule",), rows=rows, seeds=seeds)
+        folder = create_sweep_directory(out.resolve(), series.build(start, Spec().nemesis))
+        return run_and_print_sweep(folder, LOCAL, 1, as_json)
+    spec = series.build(Spec())
+    if seeds == 1:
+        return run_single_seed(spec, out, (), (), as_json)
+    engine = Engine(ProcessPool(1, of_command=True), root=out, after=write_unless_valid)
+    return run_many_seeds(spec, seeds, engine, (), (), as_json)
+
+
+def observe_project(series: Series, out: Path, *, quiet: bool) -> None:
+    """Run the project once without faults. Raises `UserError` if it does not work."""
+    if series.needs_power and (obstacle := find_obstacles().get("power")):
+        raise UserError(f"the volumes cannot lose power, because {obstacle}: use another nemesis")
+    with Progress(quiet=quiet, activity="observing the project without faults"):
+        run = read_run(execute_spec(series.build_observation(), root=out))
+    if run.is_interrupted:
+        raise KeyboardInterrupt
+    for sentence in series.learn(run):
+        click.echo(f"note  {strip_control(sentence)}", err=True)
+    if run.verdict is Verdict.VALID:
+        store.remove_run_directory(run.folder)
+
+
+def print_schedule(series: Series) -> int:
+    """Print the faults of the first seed, as a file for `--schedule`."""
+    click.echo(msgspec.json.format(msgspec.json.encode(resolve_plan(series.build(Spec())).schedule)))
+    return VALID
