@@ -214,7 +214,7 @@ class Watch:
         windows = self.results.windows
         if len(windows) > 1 and not any(found.name in each.failed for each in windows):
             return ""
-        if not self.gate.spans[0].fault.scenario:
+        if any(not each.fault.scenario for each in self.gate.spans):
             return windows[0].scenario if windows else ""
         # A failure during a scenario that has not struck yet belongs to the one before it.
         last = faults[-1].scenario

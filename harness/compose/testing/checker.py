@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from ...api.anomalies import get_anomaly_descriptions
 from ...api.checker import CheckContext, Checker
 from ...api.failures import (
@@ -24,7 +26,7 @@ class ComposeChecker(Checker):
     """Failed checks, failed recoveries and crashes are stored as failures, like those of any other system."""
 
     description = "the tests and checks of a Compose project pass again after each fault"
-    anomalies = {
+    anomalies: Mapping[str, str] = {
         **get_anomaly_descriptions(FAILED_CHECK, FAILED_TEST, FAILED_ASSERTION, FAILED_COMMAND),
         FAILED_RECOVERY: "after the faults, a service stayed down or unhealthy, or the tests kept failing",
         CRASH: "a service died of a signal that indicates a program error, such as SIGSEGV",

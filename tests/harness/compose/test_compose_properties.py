@@ -42,7 +42,7 @@ def find_scenario(windows, known=""):
     watch = Watch(run, SimpleNamespace(capture=SimpleNamespace(observations=observations), now_ns=None))
     watch.results.faults = [KILL]
     watch.results.windows = windows
-    return watch._describe(observations.properties[BALANCE]).scenario
+    return watch._find_scenario(observations.properties[BALANCE])
 
 
 def conclude(ledger, *, strict=False):
@@ -62,7 +62,7 @@ def test_one_failure_is_invalid_until_it_is_accepted(add):
 
     summary = conclude(ledger)
     assert summary.verdict == "invalid"
-    assert summary.headline.endswith("failed after `db` was killed, but not in a run without faults")
+    assert summary.headline.endswith("failed while `db` was killed, but not in a run without faults")
     assert all(fact in format_summary(summary) for fact in ("bank, bank.go:7", '{"balance": -5}'))
 
     accepting = Ledger(Request(), [summary.properties[0].signature])

@@ -74,9 +74,12 @@ def test_template_runs_under_faults_and_an_assertion_fails(project):
             "helper_unused": "false",
         }
     )
-    summary, rows = run("--only", "kill", "--fail-fast", "--junit", "results.xml")
+    summary, rows = run("--only", "kill", "--budget", "1s", "--junit", "results.xml")
 
-    assert summary["headline"] == f"the assertion '{RESTARTED}' failed after `server` was killed"
+    # The fault lasts until the engine reports the start, and the assertion races with that.
+    assert summary["headline"] in [
+        f"the assertion '{RESTARTED}' failed {when} `server` was killed" for when in ("while", "after")
+    ]
     assert [(row["name"], row["status"]) for row in summary["scenarios"]] == [("kill:server", "failed")]
     assert {message: row["status"] for message, row in rows.items()} == {
         RESTARTED: "failed",
@@ -101,7 +104,7 @@ def test_failure_without_faults_does_not_hide_another_and_replay_repeats_it(proj
             "finally_bad": "echo why; exit 3",
         }
     )
-    summary, rows = run("--only", "kill")
+    summary, rows = run("--only", "kill", "--nemesis", "checklist")
 
     assert summary["verdict"] == "invalid"
     assert rows["main/finally_bad"]["fails_without_faults"]
@@ -125,7 +128,7 @@ def test_no_fault_is_in_effect_after_a_request_to_stop(project):
             "finally_met": "[ -e /met ] && " + report(assertion("Reachable")) + "; true",
         }
     )
-    summary, rows = run("--only", "pause:server", "--strict")
+    summary, rows = run("--only", "pause:server", "--strict", "--budget", "1s")
 
     assert (summary["verdict"], rows["balance is positive"]["status"]) == ("valid", "passed")
     timeline = summary["timelines"][-1]
