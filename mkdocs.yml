@@ -39,6 +39,7 @@ nav:
       - Glossary: glossary.md
   - Test an application:
       - Compose projects: guides/compose.md
+      - Nemeses for Compose projects: guides/compose-nemeses.md
       - Antithesis assertions and templates: guides/antithesis.md
       - Kafka applications: guides/applications.md
       - Contracts and sinks: guides/contracts.md
