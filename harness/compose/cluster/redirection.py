@@ -110,7 +110,10 @@ class Redirection:
                 f"Docker Compose cannot resolve {', '.join(sorted(names))} in advance: "
                 "create the env files of all profiles, or upgrade Docker Compose"
             )
-        scale = self._project.scale if invocation.name == self._project.invocation.name else {}
+        given = self._project.scale if invocation.name == self._project.invocation.name else {}
+        # A service that was left out stays down as a dependency, but not if the command asks for it.
+        asked = [*line.services, *line.scaled]
+        scale = {name: count for name, count in given.items() if count or name not in asked}
         # It is too late to leave a service out, so an error must not suggest that.
         return replace(resolved.project, scale=scale, left_out=list(resolved.project.document["services"]))
 
@@ -170,11 +173,7 @@ def _list_started(line: CommandLine, project: Project) -> list[str]:
     needed = project.add_dependencies(named or project.services)
     # A provider has no replicas, so only a container can be left out by its scale.
     definitions = project.document["services"]
-    return [
-        name
-        for name in needed
-        if project.scale.get(name) != 0 or name in named or "provider" in definitions[name]
-    ]
+    return [name for name in needed if project.scale.get(name) != 0 or "provider" in definitions[name]]
 
 
 def _restrict(override: Mapping[str, Any], project: Project) -> dict[str, Any]:

@@ -11,10 +11,10 @@ from ...api.errors import UserError
 WITHOUT_PROJECT = frozenset({"", "help", "ls", "version"})
 ON_CONTAINERS = frozenset(
     {"attach", "cp", "events", "exec", "export", "images", "logs", "port", "ps", "stats", "top", "volumes"}
-    | {"kill", "pause", "restart", "rm", "start", "stop", "unpause", "wait"}
+    | {"kill", "pause", "restart", "rm", "start", "stop", "unpause"}
 )
 """The subcommands that create nothing, and find their containers by the project's name."""
-STARTING_NOTHING = frozenset({"build", "config", "convert", "down", "pull"})
+STARTING_NOTHING = frozenset({"build", "config", "convert", "down", "pull", "wait"})
 """The subcommands that need the override, but create no container."""
 
 _REFUSED = frozenset({"commit", "publish", "push"})
@@ -67,6 +67,11 @@ class CommandLine(msgspec.Struct, frozen=True, kw_only=True):
         """The services that a subcommand which starts containers names."""
         named = self.operands[:1] if self.subcommand == "run" else self.operands
         return [word.partition("=")[0] for word in named if not word.startswith("-")]
+
+    @property
+    def scaled(self) -> list[str]:
+        """The services of the option `--scale`."""
+        return [value.partition("=")[0] for name, value in self.options if name == "--scale" and value]
 
     def list_words(self) -> list[str]:
         """Return the command line after the options that select the project."""

@@ -104,6 +104,10 @@ def restore_variables(recorded: Variables, private_id: str, invocation: Invocati
             "and try again"
         )
     show_values(recorded)
+    written = invocation.read_files()
+    for name in private:
+        if known[name] not in written:  # It may be used only by a file that these files include.
+            masking.register_private_value(name, known[name], is_secret=masking.is_secret_name(name))
     values = recorded | {name: known[name] for name in private}
     # A value that is still in an env file must stay out of the environment, which the tests inherit.
     return {name: value for name, value in values.items() if value != available.get(name)}

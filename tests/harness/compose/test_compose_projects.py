@@ -128,6 +128,7 @@ def test_a_lost_response_exposes_a_duplicate_and_the_run_replays(ledger, monkeyp
     assert replayed.exit_code == 1, replayed.output
     assert "ledger.py check" in replayed.stderr
     monkeypatch.delenv("LEDGER_PASSWORD")
+    monkeypatch.setenv("XDG_STATE_HOME", str(Path("another-machine").absolute()))
     assert "LEDGER_PASSWORD" in invoke("replay", group["run"]).stderr
 
 
