@@ -16,7 +16,7 @@ MEANINGS = {
     "configuration": "these settings permit it",
     "workload": "the application's own design causes it",
     "harness": "the test itself is at fault",
-    "project": "one of its services, which need not be the one that got the fault",
+    "project": "a service of the project, which need not be the one that got the fault",
 }
 
 NO_LIMIT = 2**63 - 1

@@ -146,6 +146,8 @@ def explain_cells(rows: Sequence[ScenarioRow]) -> str:
         sentences.append("Each word says what the client did after a fault that did no harm.")
     if any(row.recovery_seconds is not None and not row.reaction for row in passed):
         sentences.append("Each time is from the end of the fault until the project worked again.")
+    if any(row.status == "failed" and row.target and row.target.client for row in rows):
+        sentences.append("An arrow points from a client to its server, so responses travel against it.")
     if any(row.tests_failed for row in passed):
         sentences.append("With *, the tests failed during the fault.")
     return " ".join(sentences)

@@ -36,6 +36,8 @@ def suggest_next_step(
             else ""
         )
     if verdict == "valid":
+        if str(result.get("repro")).startswith("chaos replay "):
+            return "One run samples few timings. Add `--repeat 5` to the command below."
         if spec.get("nemesis") == "none" and not (spec.get("schedule") or {}).get("faults"):
             return "This run had no faults. Add `--nemesis any` to the command below."
         return "One run samples few schedules. Add `--seeds 20` to the command below."

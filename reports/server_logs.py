@@ -38,6 +38,8 @@ def select_log_excerpts(lines: Sequence[LogLine], witnesses: Iterable[Witness]) 
     excerpts = {}
     for witness in witnesses if lines else ():
         moments = [time for op in witness.ops for time in (op.start, op.end) if time is not None]
+        # The story of a failure that no operation shows ends with its moment.
+        moments = moments or [step.time for step in witness.story[-1:]]
         if (excerpt := select_lines_near(lines, moments)).lines:
             excerpts[witness.number] = excerpt
     return excerpts

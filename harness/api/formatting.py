@@ -45,8 +45,10 @@ def join_names_as_english_list(found: Sequence[str]) -> str:
 def describe_node_selector(selector: str) -> str:
     """Format a node selector expression as an English phrase, such as `b1 and the controllers`."""
     parts = [part.strip() for part in selector.split("+")]
+    # Any other word is the name of a node.
+    nouns = ("leader", "controller", "coordinator", "isr", "owner", "minority", "majority")
     return join_names_as_english_list(
-        [f"the {part}" if part.isalpha() and part != "all" else part for part in parts]
+        [f"the {part}" if part in nouns or (part.isalpha() and part[-1] == "s") else part for part in parts]
     )
 
 

@@ -92,7 +92,11 @@ def command(
         )
     limit = Budget(options.parse_duration_ms(budget or ("30m" if real else "5m"), "--budget") / 1000, runs)
     with (
-        Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress,
+        Progress(
+            quiet=as_json,
+            activity="repeating the run, to see whether it fails again",
+            budget_s=limit.remaining_seconds,
+        ) as progress,
         ProcessPool(1 if alone else cores, RUNS_PER_PROCESS, of_command=True) as workers,
     ):
 

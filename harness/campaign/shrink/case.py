@@ -36,8 +36,12 @@ class Size(msgspec.Struct, frozen=True, order=True, kw_only=True):
     """The number of non-default settings, bugs, rates, fault parameters and conditions."""
     digits: int
     """The total number of significant digits in all times."""
+    is_of_commands: bool = False
+    """True if the operations are the user's commands, so that only the faults can be reduced."""
 
     def __str__(self) -> str:
+        if self.is_of_commands:
+            return self.short_description
         return (
             f"{_format_count_with_noun(self.faults, 'fault')}, "
             f"{_format_count_with_noun(self.operations, 'operation')}, "
@@ -48,6 +52,8 @@ class Size(msgspec.Struct, frozen=True, order=True, kw_only=True):
     @property
     def short_description(self) -> str:
         """The size of the failing case as short text, for the progress line."""
+        if self.is_of_commands:
+            return _format_count_with_noun(self.faults, "fault")
         return (
             f"{_format_count_with_noun(self.faults, 'fault')}, "
             f"{_format_count_with_noun(self.operations, 'operation')}, {self.time_ms / 1000:g} s"
@@ -76,6 +82,7 @@ class Case(msgspec.Struct, frozen=True):
         faults = () if spec.schedule is None else spec.schedule.faults
         times = [spec.time_limit_ms, *(f.at_ms for f in faults), *(f.duration_ms or 0 for f in faults)]
         return Size(
+            is_of_commands=registry.load("workloads", spec.workload).runs_commands,
             faults=len(faults),
             subjects=sum(len(names) for names in targetable_locations(spec).values()),
             chances=sum(0 < probability < 1 for probability in probability_settings(spec).values()),

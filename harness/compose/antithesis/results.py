@@ -14,6 +14,8 @@ from ...api.formatting import format_count
 
 FILE = "properties.json"
 FORMAT_VERSION = 1
+AFTERMATH_NS = 2_000_000_000
+"""A request that met a fault often times out only after its end."""
 ARRIVAL_NS = 200_000_000
 """How long after the end of a command its last record may arrive."""
 
@@ -139,15 +141,23 @@ def list_active(faults: Sequence[Span], time_ns: int) -> list[Span]:
     return [each for each in faults if each.began_ns <= time_ns <= each.ended_ns]
 
 
+def list_recent(faults: Sequence[Span], time_ns: int) -> list[Span]:
+    """Return the faults that had just ended at some time."""
+    return [each for each in faults if time_ns - AFTERMATH_NS <= each.ended_ns < time_ns]
+
+
 def describe_faults_before(faults: Sequence[Span], time_ns: int) -> str:
-    """Name the faults that were active at a failure, or else the last one. Any other may be the cause too."""
+    """Name the faults at or just before a failure, or else the last one. Any other may be the cause too."""
     if not faults:
         return "without any fault"
     active = list_active(faults, time_ns)
-    labels = dict.fromkeys(each.label for each in active or faults[-1:])
-    others = sum(each.label not in labels for each in faults)
+    ended = list_recent(faults, time_ns) or ([] if active else faults[-1:])
+    during = dict.fromkeys(each.label for each in active)
+    after = dict.fromkeys(each.label for each in ended if each.label not in during)
+    others = sum(each.label not in during | after for each in faults)
+    clauses = [f"{word} {' and '.join(each)}" for word, each in (("while", during), ("after", after)) if each]
     following = f" (following {format_count(others, 'other fault')})" if others else ""
-    return f"{'while' if active else 'after'} {' and '.join(labels)}{following}"
+    return ", ".join(clauses) + following
 
 
 def get_failure_kind(found: Property) -> str:

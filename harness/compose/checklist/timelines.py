@@ -12,7 +12,7 @@ import msgspec
 from ...api.formatting import format_count
 from ...api.schedule import Fault
 from .. import settings
-from ..antithesis.results import list_active
+from ..antithesis.results import list_active, list_recent
 from ..request import Subject
 from ..scenarios import CATCH_UP, CPU, FAULT_TYPES, Scenario, Target, is_selected, name_scenario
 from ..summary import Summary
@@ -31,6 +31,7 @@ AFTER_FAILURE_MS = 10_000
 OF_TIMELINES = (Purpose.TIMELINE, Purpose.PROPERTY_REPEAT, Purpose.PROPERTY_CONTROL)
 CORES = (0.02, 0.1)
 UNPLANNED = "templates get a nemesis, unless you pass --nemesis checklist"
+SUSPECTS = "the table marks each fault at or just before a failure: `chaos shrink` finds those that cause it"
 IN_FAILED_TIMELINE = "a timeline failed, and any of its faults may be the cause"
 
 
@@ -113,9 +114,11 @@ class Timelines:
     def list_notes(self) -> list[str]:
         if not self._driving_ns:
             return []
+        failed = [row for row in self._summary.scenarios if row.status == "failed"]
         return [
+            *([SUSPECTS] if len(failed) > 1 else []),
             f"in {format_count(self._count, 'timeline')}, overlapping faults were active for "
-            f"{self._active_ns / self._driving_ns:.0%} of the drivers' {self._driving_ns / 1e9:.0f} s"
+            f"{self._active_ns / self._driving_ns:.0%} of the drivers' {self._driving_ns / 1e9:.0f} s",
         ]
 
     def _drop_rows(self, scenarios: Sequence[Scenario]) -> None:
@@ -131,7 +134,8 @@ class Timelines:
         blamed = set()
         for failure in failures:
             before = run.properties.list_faults_before(failure)
-            blamed |= {each.scenario for each in list_active(before, failure.time_ns) or before[-1:]}
+            near = [*list_active(before, failure.time_ns), *list_recent(before, failure.time_ns)]
+            blamed |= {each.scenario for each in near or before[-1:]}
         if record.finding and len(record.tried) == 1:
             blamed.add(record.tried[0].name)
         rows = {row.name: row for row in self._summary.scenarios if row.status != "unavailable"}

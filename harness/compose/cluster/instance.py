@@ -7,7 +7,10 @@ import contextlib
 import time
 from collections.abc import Callable, Collection
 from datetime import datetime
+from pathlib import Path
 from typing import Any, NamedTuple, Protocol
+
+import msgspec
 
 from ...api.errors import UserError
 from ...api.masking import mask_secrets_in_text
@@ -15,6 +18,7 @@ from ...api.node import NodeEvent
 from ...api.topology import Topology
 from ...clusters.client_tasks import TaskHost
 from ...clusters.run_id import RUN_ID_VARIABLE
+from ...files.server_logs import LOG_TIMES, LogGrowth
 from .containers import Containers, Exit
 from .network import Network
 from .processes import Processes
@@ -24,6 +28,7 @@ from .workspace import Workspace
 POLL_S = 0.25
 MAX_STARTS = 8
 MAX_LOG_LINES = 20_000
+LOG_STEP_NS = 50_000_000
 LINES_SHOWN = 10
 LINES_SEARCHED = 2_000
 
@@ -121,11 +126,20 @@ class Instance:
             for node in self.containers.by_node if self.workspace.folder else ():
                 assert self.workspace.folder is not None
                 if log := self.containers.read_log(node, tail=MAX_LOG_LINES):
-                    (self.workspace.folder / f"{node}.log").write_text(
-                        mask_secrets_in_text(log), encoding="utf-8"
-                    )
+                    self._store_log(self.workspace.folder, node, mask_secrets_in_text(log))
         finally:
             self.workspace.remove()
+
+    def _store_log(self, folder: Path, node: str, log: str) -> None:
+        """Write a log, and the times of its lines, by which the report finds those around a failure."""
+        (folder / f"{node}.log").write_text(log, encoding="utf-8")
+        growth = {
+            parsed.time // LOG_STEP_NS: LogGrowth(parsed.time, node, number)
+            for number, line in enumerate(log.split("\n"), start=1)
+            for parsed in self._parse_log(line)
+        }
+        with (folder / LOG_TIMES).open("ab") as file:
+            file.write(msgspec.json.Encoder().encode_lines(growth.values()))
 
     async def settle(self) -> list[str]:
         """End the startup, and return the nodes that have turned out to be one-shot."""

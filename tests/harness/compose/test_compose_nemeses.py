@@ -209,6 +209,7 @@ def test_a_failure_names_the_active_faults_and_its_command():
         for label, began, ended in (("a", 0, 1), ("b", 2, 6), ("c", 3, 5))
     ]
     assert describe_faults_before(faults, 4 * second) == "while b and c (following 1 other fault)"
+    assert describe_faults_before(faults, 6 * second) == "while b, after c (following 1 other fault)"
     commands = [Span(label=f"main/{name}", began_ns=0, ended_ns=second, node="client") for name in "xy"]
     driving = Span(label="", began_ns=0, ended_ns=10 * second)
     run = RunProperties(observations=Observations(), faults=faults, commands=commands, driving=driving)
@@ -216,6 +217,18 @@ def test_a_failure_names_the_active_faults_and_its_command():
     assert run.find_author(Failure(source="client", time_ns=1, location="/t/main/x:3 in f")) is commands[0]
     assert run.find_author(Failure(source="client", time_ns=1, location="helper.py:3")) is None
     assert run.find_author(Failure(source="db", time_ns=1, location="x:3")) is None
+
+
+def test_a_service_that_only_collects_assertions_is_suggested_for_exemption():
+    subject, summary, _ = plan_templates()
+    ledger = Ledger(subject.request)
+    observations = Observations(records={"api": 1, "db": 1})
+    ledger.add_run(Path(), RunProperties(observations=observations, template_nodes=["client"]))
+    summary.links += [ObservedLink(node, "api", ("90/tcp",)) for node in PEERS]
+    ledger.summarize(summary)
+    assert [note.split("pass ")[1].split(",")[0] for note in summary.notes if "--exempt" in note] == [
+        "--exempt api"
+    ]
 
 
 @pytest.mark.real
