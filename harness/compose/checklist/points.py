@@ -88,12 +88,15 @@ class PointPlan:
         baseline = self._baseline
         if baseline.tap_obstacle:
             yield f"all links keep their timed faults, because {baseline.tap_obstacle}"
-        for link in () if baseline.tap_obstacle else baseline.decoded:
-            if link.obstacles and (link.client, link.server) in self._links:
-                yield (
-                    f"the link from {quote_node(link.client)} to `{link.server}` keeps its timed faults, "
-                    f"because a connection was not understood: {' or '.join(link.obstacles)}"
-                )
+        obstacles = {(each.client, each.server): each.obstacles for each in baseline.decoded}
+        for (client, server), link in () if baseline.tap_obstacle else sorted(self._links.items()):
+            if reasons := obstacles.get((client, server)):
+                why = f"a connection was not understood: {' or '.join(reasons)}"
+            elif (client, server) in obstacles and all(port.endswith("/tcp") for port in link.ports):
+                continue
+            else:
+                why = "its requests were not seen"
+            yield f"the link from {quote_node(client)} to `{server}` keeps its timed faults, because {why}"
         if self._omitted:
             labels = list_names([f"`{label_request(each)}`" for each in self._omitted])
             yield (

@@ -175,17 +175,22 @@ class ComposePacer(RunPacer):
         """Add to the records of a round what its requests show."""
         ended_ns = self._verifier.diagnosed_ns or self._cluster.now_ns()
         current.record.wait_seconds = round(self._verifier.longest_wait_s, 2)
+        survey = self._context.survey
         starts_ns = [part.began_ns for part in current.parts]
         for part, next_ns in zip(current.parts, [*starts_ns[1:], ended_ns], strict=True):
             record = part.record
             record.shortfall = part.explain_unexercised(baseline) or record.shortfall
-            step = part.steps[-1]
+            # The timed scenarios of a round strike at once, so a new request could be due to any of them.
+            if part.point or len(current.parts) == 1:
+                record.revealed = await survey.find_revealed(part.began_ns, next_ns)
             if part.point:
+                step = part.steps[-1]
                 record.action = step.fault.params["action"]
                 record.suspect = current.record.suspect = get_suspect(record.action, part.point)
-                await self._context.survey.describe(record, step, part.began_ns, next_ns)
-            elif len(current.parts) == 1:
-                await self._context.survey.describe(record, None, part.began_ns, ended_ns)
+                survey.describe(record, step.position, [current.began_ns, *current.test_ends_ns, ended_ns])
+                # No timed fault takes the place of this one any more.
+                if obstacle := self._cluster.tap.obstacle:
+                    self._run.report(f"no fault can be injected at a request, because {obstacle}", "no-tap")
 
     async def _finish(self, load: Load, last: Round) -> list[Finding]:
         """End the load. What fails now counts against the last scenario."""

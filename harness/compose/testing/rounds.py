@@ -133,6 +133,7 @@ class Round:
         self.record = self.parts[0].record
         """The result. It is that of all parts once `strike` has returned."""
         self.began_ns = faults.cluster.now_ns()
+        self.test_ends_ns: list[int] = []
         self._faults = faults
         self._cluster = faults.cluster
         self._baseline = baseline
@@ -201,6 +202,7 @@ class Round:
 
     def count_test_run(self) -> None:
         """Record that a run of the tests has ended. A chain then gets no further point."""
+        self.test_ends_ns.append(self._cluster.now_ns())
         self._waiting.clear()
         for part in self.parts:
             part.count_test_run()

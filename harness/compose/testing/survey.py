@@ -8,11 +8,10 @@ from collections.abc import Collection, Sequence
 from ..cluster.cluster import ComposeCluster
 from ..cluster.network import Link
 from ..cluster.tap import Record
-from ..point_faults import get_point, name_services
+from ..point_faults import name_services
 from ..requests.points import Point
 from . import traces
-from .records import Baseline, ScenarioRecord
-from .striker import ScheduledFault
+from .records import Baseline, ScenarioRecord, SeenPoint
 
 IDLE_S = 1.5
 """How long the project is observed before the tests start, to recognize its idle polls."""
@@ -27,7 +26,6 @@ class Survey:
         """The requests of one run of the tests without faults."""
         self._polls: set[Point] = set()
         self._known: set[Point] = set()
-        self._successors: dict[Point, str] = {}
 
     async def observe_idle(self) -> None:
         self._idle_ns = self._cluster.now_ns()
@@ -41,7 +39,6 @@ class Survey:
         idle = traces.select(tap.log, self._idle_ns, self._idle_ns + int(IDLE_S * 1e9))
         self._normal = traces.select(tap.log, began_ns, ended_ns)
         baseline.points = traces.find_points(idle, self._normal, (ended_ns - began_ns) / 1e9 / IDLE_S)
-        self._successors = {each.point: each.successor for each in baseline.points}
         baseline.decoded = traces.list_decoded_links(tap.opaque)
         baseline.tap_obstacle = tap.obstacle
         if tap.omitted:
@@ -64,21 +61,25 @@ class Survey:
             return list(links)
         return [link for link in links if name_services(project, *link) not in polling]
 
-    async def describe(
-        self, record: ScenarioRecord, step: ScheduledFault | None, began_ns: int, ended_ns: int
-    ) -> None:
-        """Add to a record what its fault revealed. `step` is its fault at a request, if it has one."""
-        tap = self._tap
-        await tap.sync()
-        records = traces.select(tap.log, began_ns, ended_ns)
-        strike = step and tap.hit(step.position)
-        if self._normal:
-            record.revealed = traces.find_revealed(records, self._known)
-        if not step or not strike:
+    async def find_revealed(self, began_ns: int, ended_ns: int) -> list[SeenPoint]:
+        """Return the requests between two times that were never seen without faults."""
+        await self._tap.sync()
+        records = traces.select(self._tap.log, began_ns, ended_ns)
+        return traces.find_revealed(records, self._known) if self._normal else []
+
+    def describe(self, record: ScenarioRecord, position: int, times_ns: Sequence[int]) -> None:
+        """Add to a record the requests around the fault at a schedule position, if it has struck.
+
+        `times_ns` are the start of its round, the end of each run of the tests, and the end of the round.
+        """
+        strike = self._tap.hit(position)
+        if strike is None:
             return
-        successor = self._successors.get(strike.point, "")
-        record.reaction = traces.find_reaction(step.fault.params["action"], strike, records, successor)
+        # What the client does in the next run of the tests is new work.
+        test_end_ns = min((each for each in times_ns if each > strike.time_ns), default=strike.time_ns)
+        later = traces.select(self._tap.log, strike.time_ns, test_end_ns)
+        record.reaction = traces.find_reaction(record.action, strike, later, self._normal, self._polls)
+        records = traces.select(self._tap.log, times_ns[0], test_end_ns)
         record.trace = traces.excerpt_trace(records, strike, self._polls)
-        point = get_point(step.fault)
-        if normal := next((each for each in self._normal if each.point == point), None):
+        if normal := next((each for each in self._normal if each.point == strike.point), None):
             record.normal_trace = traces.excerpt_trace(self._normal, normal, self._polls)

@@ -69,10 +69,12 @@ def find_revealed(records: Iterable[Record], known: Collection[Point]) -> list[S
     return find_points((), exchanges, 1)
 
 
-def find_reaction(action: str, strike: Record, later: Iterable[Record], successor: str) -> Reaction:
-    """Return what the client did next, given the log from the strike on and the point that usually follows.
+def find_reaction(
+    action: str, strike: Record, later: Iterable[Record], usual: Sequence[Record], polls: Collection[Point]
+) -> Reaction:
+    """Return what the client did next, given the log from the strike on and that of a run without faults.
 
-    Shapes have no values, so the same request for the next piece of work looks like a retry.
+    Shapes have no values, so only the order and the number of the requests tell a retry from new work.
     """
     point = strike.point
     # After a kill, any replica may take the work over.
@@ -86,13 +88,26 @@ def find_reaction(action: str, strike: Record, later: Iterable[Record], successo
     ]
     if all(each.point.server != point.server for each in own):
         return "fell silent"
-    before_successor = itertools.takewhile(lambda each: each.point.name != successor, own)
-    retry = next((each for each in before_successor if each.point.shape == point.shape), None)
     if action in ("hold", "kill-server"):
-        # The response does arrive, so only a second connection is a sign of a retry.
-        has_left = action == "hold" and retry is not None and retry.connection != strike.connection
-        return "retried" if has_left else "went on"
-    return "retried" if retry else "gave up"
+        return "went on"
+    own = [each for each in own if each.point not in polls]
+    repeats = [each for each in own if _is_alike(each.point, point)]
+    expected = [each.point for each in usual if each.point.client == point.client and each.point not in polls]
+    if repeats and len(repeats) >= sum(_is_alike(each, point) for each in expected):
+        return "retried"
+    # The client has moved on once it sends what usually follows, unless that restarts its transaction.
+    pairs = itertools.pairwise(expected)
+    successors = [after for before, after in pairs if before == point and not _is_alike(after, point)][:1]
+    if not successors or successors[0].shape.label in point.shape.transaction:
+        return "gave up"
+    following = next(
+        (each.point for each in own if each.point in successors or _is_alike(each.point, point)), None
+    )
+    return "retried" if following and _is_alike(following, point) else "gave up"
+
+
+def _is_alike(one: Point, other: Point) -> bool:
+    return (one.server, one.shape) == (other.server, other.shape)
 
 
 def excerpt_trace(records: Sequence[Record], focus: Record, polls: Collection[Point]) -> list[Message]:

@@ -36,9 +36,9 @@ WORK = [POP, INSERT, COMMIT, READ]
 LINKS = [("tests", "db"), ("worker", "db"), ("worker", "redis")]
 
 
-def log(*points, client="worker", connection=0):
+def log(*points):
     return [
-        Record("exchange", time_ns * 10 + 5, time_ns * 10, client, point.server, connection, point)
+        Record("exchange", time_ns * 10 + 5, time_ns * 10, point.client, point.server, 0, point)
         for time_ns, point in enumerate(points, start=1)
     ]
 
@@ -80,18 +80,20 @@ def test_an_idle_poll_is_no_point_unless_the_tests_make_it_more_frequent():
 
 
 @pytest.mark.parametrize(
-    ("action", "later", "connection", "expected"),
+    ("action", "point", "later", "expected"),
     [
-        ("lose-response", [POLL, INSERT, COMMIT, READ], 1, "retried"),
-        ("lose-response", [READ, INSERT, COMMIT], 1, "gave up"),
-        ("lose-response", [POLL, READ], 1, "fell silent"),
-        ("hold", [INSERT, COMMIT], 0, "went on"),
-        ("hold", [INSERT, COMMIT], 1, "retried"),
+        ("lose-response", COMMIT, [POLL, INSERT, COMMIT, READ, *WORK], "retried"),
+        ("lose-response", COMMIT, [READ, *WORK], "gave up"),
+        ("lose-response", COMMIT, [POLL, READ], "fell silent"),
+        ("reset", INSERT, [INSERT], "retried"),
+        ("kill-client", INSERT, [*WORK, *WORK], "retried"),
+        ("kill-client", READ, [POLL, POLL], "gave up"),
+        ("hold", COMMIT, [READ, *WORK], "went on"),
     ],
 )
-def test_what_a_client_did_next(action, later, connection, expected):
-    strike = Record("strike", 1, 1, "worker", "db", 0, COMMIT, 0)
-    assert traces.find_reaction(action, strike, log(*later, connection=connection), READ.name) == expected
+def test_what_a_client_did_next(action, point, later, expected):
+    strike = Record("strike", 1, 1, "worker", point.server, 0, point, 0)
+    assert traces.find_reaction(action, strike, log(*later), log(*WORK, POLL, *WORK), {POLL}) == expected
 
 
 def test_a_trace_shows_the_struck_request_once():

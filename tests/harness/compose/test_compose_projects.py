@@ -409,3 +409,11 @@ def test_a_round_that_fails_is_traced_to_one_link(ledger, monkeypatch):
         "reset:tests:api": "passed",
     }
     assert summary["headline"].startswith("after the connections from `api` to `store` were reset, the tests")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("seed", range(10))
+def test_a_flaky_test_is_not_blamed_on_a_fault(ledger, monkeypatch, seed):
+    monkeypatch.setenv("VARIANT", "flaky")
+    _, summary = ledger.run("--only", "reset", "--only", "kill", "--seed", str(seed))
+    assert summary["verdict"] != "invalid"
