@@ -26,7 +26,16 @@ from .project.model import TESTS, Project, load_project, parse_scale
 from .project.permissions import Permissions, require_permissions
 from .project.private_values import store_values
 from .project.variables import Variables, hide_values, parse_variables, record_variables, show_values
-from .scenarios import CPU, FAULT_TYPES, LEADER, OUTAGE_MS, Scenario, build_schedule, is_selected
+from .scenarios import (
+    CPU,
+    FAULT_TYPES,
+    LEADER,
+    OUTAGE_MS,
+    Scenario,
+    build_schedule,
+    is_selected,
+    list_basic_types,
+)
 
 CHECKLIST = "checklist"
 """The name of the checklist for `--nemesis`."""
@@ -185,8 +194,11 @@ class Subject:
         general = ":".join([fault_type, *(services.get(node, node) for node in nodes)])
         names = [scenario] if point else [timed, general]
         is_wanted = not self.request.only or any(is_selected(name, self.request.only) for name in names)
-        # Skipping a timed scenario skips its points too, because they inject the same fault.
-        return is_wanted and not any(is_selected(name, self.request.skip) for name in (*names, timed))
+        # Skipping a fault also skips its points and its longer forms, because a project may not tolerate it.
+        basic = [
+            name + each.removeprefix(fault_type) for name in list_basic_types(fault_type) for each in names
+        ]
+        return is_wanted and not any(is_selected(name, self.request.skip) for name in (*names, timed, *basic))
 
     def build_spec(
         self, scenarios: Sequence[Scenario] = (), changes: Mapping[str, Any] | None = None

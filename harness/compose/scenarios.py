@@ -244,6 +244,13 @@ def get_fault_type(fault: Fault) -> FaultType:
     return named if named and named.kind == fault.kind else _BY_KIND[fault.kind]
 
 
+def list_basic_types(fault_type: str) -> list[str]:
+    """Return the types of which a severe one is a longer form, such as `kill` for `outage`."""
+    own = FAULT_TYPES.get(fault_type)
+    kinds = {strike.kind or own.kind for strike in own.strikes} if own and own.is_severe else ()
+    return [name for name, each in FAULT_TYPES.items() if each.kind in kinds and _BY_KIND[each.kind] is each]
+
+
 def name_timed_fault(fault: Fault) -> str:
     """Return the name of the scenario that a fault of a nemesis or a schedule amounts to."""
     name = next((name for name, each in FAULT_TYPES.items() if each.kind == fault.kind), fault.kind)

@@ -252,12 +252,17 @@ class Summary(msgspec.Struct, kw_only=True):
             doubts.append("no scenario was tested")
         elif spared:
             doubts.append(f"no fault was tested on {list_names(spared)}, which the tests use")
-        elif strict and self.count("not-tested"):
+        elif strict and self._has_untested():
             doubts.append("--strict requires every scenario to be tested")
         if strict and any(row.status == "not reached" for row in self.properties):
             doubts.append("--strict requires every property to be reached")
         self.verdict = Verdict.UNKNOWN if doubts else Verdict.VALID
         self.headline = "; ".join([*doubts[:1], self._describe_recovery()])
+
+    def _has_untested(self) -> bool:
+        # Whether a fault reveals a request is partly chance, so that request need not recur.
+        revealed = {each.name for each in self.points if each.revealed_by}
+        return any(row.status == "not-tested" and row.point not in revealed for row in self.scenarios)
 
     def _got_fault(self, service: ServiceRow) -> bool:
         return any(row.is_tested and row.involves(service) for row in self.scenarios)

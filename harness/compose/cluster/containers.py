@@ -91,6 +91,14 @@ class Container:
     def has_restart_policy(self) -> bool:
         return self.details["HostConfig"]["RestartPolicy"]["Name"] not in ("", "no")
 
+    def is_restarted_after(self, code: int) -> bool:
+        """Return True if the restart policy covers the exit that has just been reported."""
+        policy = self.details["HostConfig"]["RestartPolicy"]
+        if policy["Name"] != "on-failure":
+            return self.has_restart_policy
+        # The engine counts the attempts, and decides about a restart before it reports the exit.
+        return code != 0 and not (policy.get("MaximumRetryCount") and self.status == "exited")
+
     @property
     def network_mode(self) -> str:
         return str(self.details["HostConfig"]["NetworkMode"])
@@ -279,8 +287,7 @@ class Containers:
             self._emit(container.node, "container-started")
         elif event["Action"] == "die":
             code = int(event["Actor"]["Attributes"].get("exitCode", 0))
-            # The engine decides about a restart before it reports the exit.
-            stays_down = container.status == "exited" or not container.has_restart_policy
+            stays_down = not container.is_restarted_after(code)
             ended = Exit(container.node, time_ns, code, container.was_signalled, stays_down)
             self.exits.append(ended)
             self._emit(container.node, "container-exited", code=code)

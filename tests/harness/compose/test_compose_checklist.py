@@ -231,6 +231,11 @@ def test_servers_share_an_outage_only_if_they_have_nothing_in_common():
     assert summary.headline.startswith("after `db` was down for 90 s, the check failed in 1 of 1 runs")
 
 
+def test_skipping_a_fault_skips_its_longer_forms():
+    summary, _ = run(skip=("kill:db",))
+    assert list_names(summary, "kill", "outage", "silence") == ["kill:api", "silence:db"]
+
+
 def test_each_peer_is_partitioned_and_all_links_between_peers_count():
     group = ["a", "b", "c", "d", "e"]
     model = {"services": group, "peers": [group], "links": connect("tests:a", "a:b", "a:c")}

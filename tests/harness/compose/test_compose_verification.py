@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 import pytest
 from compose_fakes import make_project
 
-from chaos_harness.harness.compose.cluster.containers import Containers, Exit
+from chaos_harness.harness.compose.cluster.containers import Container, Containers, Exit
 from chaos_harness.harness.compose.cluster.processes import CommandResult
 from chaos_harness.harness.compose.testing import verification
 from chaos_harness.harness.compose.testing.records import ScenarioRecord
@@ -79,3 +79,20 @@ def test_a_broken_event_stream_is_an_error():
 
     with pytest.raises(OSError, match=r"exits would be missed \(ConnectionResetError"):
         asyncio.run(follow())
+
+
+@pytest.mark.parametrize(
+    ("policy", "retries", "code", "status", "expected"),
+    [
+        ("no", 0, 1, "exited", False),
+        ("unless-stopped", 0, 0, "restarting", True),
+        ("on-failure", 0, 1, "restarting", True),
+        ("on-failure", 0, 0, "exited", False),
+        ("on-failure", 3, 1, "restarting", True),
+        ("on-failure", 3, 1, "exited", False),
+    ],
+)
+def test_the_exits_that_a_restart_policy_covers(policy, retries, code, status, expected):
+    policy = {"Name": policy, "MaximumRetryCount": retries}
+    details = {"HostConfig": {"RestartPolicy": policy}, "State": {"Status": status}}
+    assert Container("worker", details).is_restarted_after(code) is expected
