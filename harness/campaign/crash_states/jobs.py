@@ -146,19 +146,20 @@ class _Reduction:
         """Yield whether each further run that there is time for shows the anomaly."""
         for _ in range(REPEATS):
             if self._may_continue():
-                is_hit = self._shows_anomaly(faults)
+                is_hit = self._shows_anomaly(faults, is_repeat=True)
                 if is_hit or not self._is_cut_short:
                     yield is_hit
 
     def _may_continue(self) -> bool:
         return self._has_time() and self._best in self._ledger.result.found
 
-    def _shows_anomaly(self, kept: tuple[Fault, ...]) -> bool:
+    def _shows_anomaly(self, kept: tuple[Fault, ...], *, is_repeat: bool = False) -> bool:
         # A pause takes the place of a fault, so that the store receives as many writes.
         padded = [each if each in kept else build_pause(each.at_ms, each.start_when) for each in self._faults]
         outcome = self._execute(Schedule((*padded, self._last)))
         folders = {self._best.folder, str(outcome.folder)}
-        if finding := _get_finding(outcome, self._first.finding.identity):
+        finding = _get_finding(outcome, self._first.finding.identity)
+        if finding and not is_repeat:
             smaller = Found(_find_cause(outcome, finding), finding, str(outcome.folder))
             _write_steps(smaller, kept, runs=1, hits=1, is_minimal=False)
             self._ledger.replace(self._best, smaller)

@@ -87,6 +87,17 @@ def test_reduction_ends_its_run_when_its_time_is_up(build_spec, tmp_path, monkey
     assert (reproduction.runs, reproduction.is_minimal) == (0, False)
 
 
+@pytest.mark.campaign
+def test_reduced_finding_is_repeated_for_its_hit_rate(build_spec, tmp_path, monkeypatch):
+    monkeypatch.setattr(error_runs, "WRITES_BEFORE", (5,))
+    target = Target("write", "snapshot.new", in_restart=True)
+    planned = error_runs.plan_error_run(build_spec("installs-partial-snapshot"), Usage(target, 1, 60))
+    [found] = jobs.run_job(Job("", 0, planned, tmp_path / "runs", math.inf, (), target=target)).found
+    reproduction = read_reproduction(Path(found.folder))
+    assert (reproduction.hits, reproduction.runs) == (jobs.REPEATS, jobs.REPEATS)
+    assert list(map(str, tmp_path.glob("runs/2*"))) == [found.folder]
+
+
 @pytest.mark.real
 def test_correct_store_survives_a_disk_that_fills_and_shows_further_targets(
     build_spec, tmp_path, monkeypatch
