@@ -65,7 +65,8 @@ class Series:
         durable = [
             node
             for node in subject.nodes
-            if subject.project.list_own_volumes(subject.project.find_service(node))
+            # Without disk images, `any` must not choose a loss of power.
+            if self.needs_power and subject.project.list_own_volumes(subject.project.find_service(node))
         ]
         changes: dict[str, Any] = {
             settings.DURABLE.name: shlex.join(durable),
@@ -140,17 +141,22 @@ class Series:
             for row in rows
         }
 
+    def _list_names(self) -> list[str]:
+        return [name for each in self.nemeses for name in parse_nemesis_names(each) if name != ANY]
+
     def _list_kinds(self) -> dict[str, frozenset[str]]:
         """Return the kinds of fault that each nemesis or the schedule needs, by the option that names it."""
         if self.schedule is not None:
             return {f"--schedule {self.subject.request.schedule}": self.schedule.kinds}
-        names = [name for each in self.nemeses for name in parse_nemesis_names(each) if name != ANY]
-        loaded = {name: registry.load("nemeses", name) for name in names}
+        loaded = {name: registry.load("nemeses", name) for name in self._list_names()}
         return {f"--nemesis {name}": each.needs - each.optional for name, each in loaded.items()}
 
     def _reject_unsupported(self) -> None:
         if CHECKLIST in "+".join(self.nemeses).split("+"):
             raise UserError(f"--nemesis {CHECKLIST} tries one fault at a time: pass no other nemesis with it")
+        for name in self._list_names() if not self.subject.request.leader else ():
+            if registry.load("nemeses", name).needs_leaders:
+                raise UserError(f"--nemesis {name} aims at the leader: pass --leader COMMAND, which names it")
         for option, kinds in self._list_kinds().items():
             for kind in sorted(kinds & fault_kinds().keys()):
                 if not get_fault_kind(kind).get_required_capabilities({}) <= CAPABILITIES:

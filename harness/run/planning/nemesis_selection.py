@@ -154,8 +154,8 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         return needs_disk_layer(self.system, kinds, self.spec.backend)
 
     def _is_nemesis_applicable(self, name: str, seed: int) -> bool:
-        schedule = self.generate_schedule(name, seed)
         try:
+            schedule = self.generate_schedule(name, seed)
             self.validate_schedule(schedule, name)
         except UserError:
             return False

@@ -72,6 +72,10 @@ def test_the_leader_is_selected_when_the_fault_begins():
     assert faults and all(fault.selector.startswith("leader") for fault in faults)
 
 
+def test_any_chooses_only_what_the_project_can_get():
+    assert all("power" not in plan("any", seed=seed).schedule.kinds for seed in range(3))
+
+
 def test_variants_override_a_variable():
     series = Series(make_subject(command=("test",), nemeses="kill,pause+cpu", vary="MODE=a,b"))
     assert series.nemeses == ("kill", "pause+cpu")
@@ -85,6 +89,7 @@ def test_variants_override_a_variable():
     ("options", "message"),
     [
         ({"nemeses": ("clock",)}, "cannot get `clock` faults, because the containers share"),
+        ({"nemeses": ("leader-kill",)}, "pass --leader"),
         ({"nemeses": ("power",)}, "none has a named volume"),
         ({"nemeses": ("kill+checklist",)}, "pass no other nemesis"),
         ({"nemeses": ("kill",), "only": ("kill",)}, "--only belongs to the checklist"),
