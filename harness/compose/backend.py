@@ -27,6 +27,10 @@ class ComposeBackend(Backend):
 
         return check_requirements(helper_image)
 
+    def get_capabilities_for(self, system: Any) -> frozenset[str]:
+        """Return nothing for any other system, so that no message suggests this backend for it."""
+        return self.capabilities if settings.NAME in system.capabilities else frozenset()
+
     def find_leftovers(self) -> list[Any]:
         """Return the images and directories of runs. The `docker` backend finds their other resources."""
         from ..clusters.docker.engine import connect
