@@ -77,6 +77,7 @@ nav:
       - Measurements: benchmarks/RESULTS.md
   - Reference:
       - What works with each command: reference/features.md
+      - Engines for Compose: reference/compose-engines.md
       - Commands: reference/commands.md
       - What chaos compose changes: reference/compose-isolation.md
       - Workloads and settings: reference/settings.md
