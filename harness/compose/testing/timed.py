@@ -72,7 +72,9 @@ class _TimedPart(Part):
 
     def __init__(self, steps: Sequence[ScheduledFault], baseline: Baseline, limit_s: float) -> None:
         super().__init__(steps, baseline)
-        self.strikers = [Timetable(steps, limit_s)]
+        # A load that goes on by itself has no gaps.
+        aim_s = 0 if baseline.is_partial else RECENT_S + baseline.test_seconds
+        self.strikers = [Timetable(steps, limit_s, aim_s)]
         self.targets = []
         self.links = []
 
@@ -163,9 +165,6 @@ class TimedRound(Round):
         for member in members.values():
             member.shortfall = "" if member.effective else NO_TRAFFIC
         record.tried = list(members.values())
-        # Then a finding has the signature that it has in the checklist.
-        if len(names := {name_timed_fault(step.fault) for step in part.steps}) == 1 and names == set(members):
-            record.name = names.pop()
 
     def _describe(self) -> str:
         phrases = [describe_faults([step.fault]) for step in self._resolved]

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Collection, Sequence
 
 from ..cluster.network import Link
+from ..project.model import TESTS
 from .striker import Order, ScheduledFault
 
 MAX_LATENESS_S = 2.0
@@ -16,12 +17,13 @@ MAX_LATENESS_S = 2.0
 class Timetable:
     """The state of faults that have fixed times and may overlap. It has the interface of `Striker`.
 
-    A fault lasts for its duration from when it took effect. All faults end at `limit_s`.
+    A fault lasts for its duration from when it took effect. All faults end at `limit_s`. If no other is
+    active, a fault waits for up to `aim_s` for traffic, so that it does not fall between two test runs.
     """
 
     is_ready = True
 
-    def __init__(self, steps: Sequence[ScheduledFault], limit_s: float) -> None:
+    def __init__(self, steps: Sequence[ScheduledFault], limit_s: float, aim_s: float = 0) -> None:
         self.active: list[ScheduledFault] = []
         self.injected: list[int] = []
         self.effective = 0
@@ -29,6 +31,7 @@ class Timetable:
         self._waiting = deque(sorted(steps, key=lambda step: step.fault.at_ms))
         self._ends_s: dict[int, float] = {}
         self._limit_s = limit_s
+        self._aim_s = aim_s
         self._delay_s = 0.0
         self._is_over = False
         self._is_held = False
@@ -49,7 +52,10 @@ class Timetable:
         if ending and (self._is_over or self._ends_s[ending.position] <= now_s):
             return Order("end", ending)
         if is_due and not (self._is_over or is_held):
-            return Order("begin", self._waiting.popleft())
+            step = self._waiting[0]
+            is_busy = any(TESTS in link or step.target.node in link for link in traffic)
+            if is_busy or self.active or now_s >= self._get_start_s(step) + self._aim_s:
+                return Order("begin", self._waiting.popleft())
         return None
 
     def finish(self, order: Order, result: bool, now_s: float) -> None:

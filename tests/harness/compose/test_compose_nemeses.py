@@ -20,6 +20,7 @@ from chaos_harness.harness.compose.checklist.overlap import MAX_ACTIVE, get_end_
 from chaos_harness.harness.compose.checklist.planning import Plan
 from chaos_harness.harness.compose.checklist.runs import Run
 from chaos_harness.harness.compose.checklist.timelines import Timelines, wants_nemesis
+from chaos_harness.harness.compose.cluster.network import Link
 from chaos_harness.harness.compose.cluster.throttle import build_cpu_limit
 from chaos_harness.harness.compose.scenarios import name_timed_fault
 from chaos_harness.harness.compose.series import Series
@@ -131,16 +132,22 @@ def play(timetable, *, until_s, step_s=0.5, is_held=lambda now_s: False):
     return events
 
 
-def make_timetable(*times_ms, limit_s):
+def make_timetable(*times_ms, limit_s, aim_s=0):
     faults = [Fault(at_ms=at, kind="pause", selector="db", duration_ms=length) for at, length in times_ms]
     pacing = ScenarioStep(name="nemesis", number=0)
-    return Timetable([ScheduledFault(n, fault, pacing) for n, fault in enumerate(faults)], limit_s)
+    return Timetable([ScheduledFault(n, fault, pacing) for n, fault in enumerate(faults)], limit_s, aim_s)
 
 
 def test_timed_faults_overlap_and_end_at_the_time_limit():
     timetable = make_timetable((1_000, 2_000), (2_000, None), (9_000, 100), limit_s=5)
     assert play(timetable, until_s=12) == [(1, "begin", 0), (2, "begin", 1), (3, "end", 0), (5, "end", 1)]
     assert timetable.is_done
+
+
+def test_a_timed_fault_waits_a_while_for_traffic():
+    timetable = make_timetable((1_000, 500), limit_s=9, aim_s=2)
+    assert timetable.advance(1.5, ()) is None and timetable.advance(1.6, [Link("tests", "api")])
+    assert play(make_timetable((1_000, 500), limit_s=9, aim_s=2), until_s=9)[0] == (3, "begin", 0)
 
 
 def test_a_held_fault_postpones_the_later_ones():
