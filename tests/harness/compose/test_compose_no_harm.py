@@ -9,8 +9,16 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.harness.adapters.single_file.compose_command import find_compose_command
+from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from chaos_harness.harness.compose.checklist import confirmation
+from chaos_harness.harness.compose.cluster.isolator import Isolator
+from chaos_harness.harness.compose.cluster.redirection import Redirection
+from chaos_harness.harness.compose.project.command_line import parse_command_line
+from chaos_harness.harness.compose.project.invocation import Invocation
+from chaos_harness.harness.compose.project.model import load_project
+from chaos_harness.harness.compose.project.mounts import MountCopies
+from chaos_harness.harness.compose.project.permissions import Permissions
 from tests.command_line import CHAOS, invoke
 
 pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.timeout(600)]
@@ -297,3 +305,16 @@ def test_a_provider_needs_permission_and_is_released(name, tmp_path, monkeypatch
         if "metadata" not in words:
             last[words[1]] = words[2]
     assert set(last.values()) == {"down"}
+
+
+@pytest.mark.parametrize("words", ["run seed", "--profile tools up -d --scale seed=1", "scale seed=1"])
+def test_a_command_that_starts_a_service_that_was_left_out_needs_the_permission(
+    engine, name, tmp_path, words
+):
+    seed = service(profiles=["tools"], networks=["proxy"])
+    write_project(services={"web": service(), "seed": seed}, networks={"proxy": {"external": True}})
+    project = load_project(Invocation(directory=Path.cwd(), name=f"chaos-{name}"), {"seed": 0})
+    isolator = Isolator(engine, "run", MountCopies(tmp_path / "copies", 1), Permissions(), {})
+    line = parse_command_line("docker-compose", words.split())
+    with pytest.raises(UserError, match=r"pass --allow-network proxy$"):
+        Redirection(project, isolator, tmp_path).redirect(line, Path.cwd(), project.invocation.environment)
