@@ -86,6 +86,7 @@ nav:
       - Crashes and stalls: reference/failure-detection.md
       - How the searches work: reference/searches.md
       - Request shapes: reference/request-shapes.md
+      - The search of crash states: reference/crash-states.md
       - Notes on the servers: reference/servers.md
       - Causes and examples of chaos app: reference/applications.md
       - Related client guarantees: reference/client-guarantees.md
