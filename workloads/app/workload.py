@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
+from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.capabilities import Log, Producer, TopicPartition
 from ...harness.api.client_activity import EXIT_MARK, ClientActivity
 from ...harness.api.errors import UserError
@@ -133,7 +133,7 @@ class AppWorkload(Workload):
         validate_contract(config)
         if is_http_input(config):
             validate_http_input(config)
-        both = set(endpoints.get_input_topics(config)) & set(endpoints.get_output_topics(config))
+        both = set(get_input_topics(config)) & set(endpoints.get_output_topics(config))
         if both:
             raise UserError(
                 f"{', '.join(sorted(both))} is both an input and an output: use a different output topic"
@@ -165,7 +165,7 @@ class AppWorkload(Workload):
                     "--output: the query returns rows before the application has started, and chaos does not "
                     "delete rows outside its own schema: empty the table, or remove schemas= from the URL"
                 )
-        inputs = endpoints.get_input_topics(test.config)
+        inputs = get_input_topics(test.config)
         outputs = endpoints.get_output_topics(test.config)
         await prepare_run(test)
         await create_topics(test, dict.fromkeys((*inputs, *outputs), int(test.config["app.partitions"])))
@@ -383,9 +383,7 @@ def _read_all_handler(place: ExternalOutputReader, match: str) -> Handler:
 
 def _list_input_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
     return [
-        p
-        for topic in endpoints.get_input_topics(config)
-        for p in list_partitions(topic, int(config["app.partitions"]))
+        p for topic in get_input_topics(config) for p in list_partitions(topic, int(config["app.partitions"]))
     ]
 
 
