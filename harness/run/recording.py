@@ -72,12 +72,12 @@ class RunProgress(msgspec.Struct):
     ops: dict[str, int] = msgspec.field(default_factory=lambda: {"ok": 0, "fail": 0, "info": 0})
     scenario: str = ""
     """The position and state of the current scenario of a checklist."""
-    notices: Sequence[str] = ()
-    """What has been found so far, one sentence each."""
     waiting_for: str = ""
     deadline_ns: int | None = None
     """The time at which the current phase or wait ends at the latest."""
     simulated: bool = False
+    notices: Sequence[str] = ()
+    """What has been found so far, one sentence each."""
 
 
 class Recording(msgspec.Struct):
