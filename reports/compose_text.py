@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import click
+import msgspec
 
 from ..harness.api.formatting import format_count, shorten_path
 from ..harness.compose.point_faults import ACTIONS, label_request
@@ -127,9 +128,15 @@ def label_point(row: PointRow) -> str:
     return label_request(row.point) + (f" ({', '.join(filter(None, remarks))})" if any(remarks) else "")
 
 
+def _omit_untried_points(summary: Summary) -> Summary:
+    """Leave the rows without any result to the report, because an early end can leave dozens."""
+    tried = {row.point for row in summary.scenarios if row.is_tested}
+    return msgspec.structs.replace(summary, points=[each for each in summary.points if each.name in tried])
+
+
 def _format_matrices(summary: Summary) -> Iterator[str]:
     rows = summary.scenarios
-    for matrix in build_matrices(summary):
+    for matrix in build_matrices(_omit_untried_points(summary)):
         table = [
             [name, *(format_cell(row) if row else "" for row in cells)] for name, cells in matrix.rows.items()
         ]
@@ -164,7 +171,9 @@ def _format_finding(number: int, group: FindingGroup) -> Iterator[str]:
         first = next((number for number, line in enumerate(lines) if FAULT_MARKER in line), 0)
         # The lines after a fault are the expected errors, and the last ones show how the service was left.
         head = lines[first : first + LOG_LINES]
-        tail = lines[first + LOG_LINES :][-LOG_LINES:] if is_suspect(node, group) else []
+        tail = (
+            lines[first + LOG_LINES :][-LOG_LINES:] if is_suspect(node, group) and not finding.is_exit else []
+        )
         if not all(FAULT_MARKER in line for line in head):
             is_cut = tail and len(lines) > first + 2 * LOG_LINES
             yield from _quote(f"log of {node}", [*head, *(["…"] if is_cut else []), *tail])

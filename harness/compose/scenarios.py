@@ -15,6 +15,7 @@ import random
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
+from functools import cached_property
 from typing import Any, Literal
 
 import msgspec
@@ -178,7 +179,7 @@ class Target(msgspec.Struct, frozen=True, order=True):
         return f"{self.client} → {self.node}" if self.client else self.node
 
 
-class Scenario(msgspec.Struct, frozen=True):
+class Scenario(msgspec.Struct, frozen=True, dict=True):
     """`fault_type` and `target` are the cell of the matrix. Scenarios that a budget adds have none."""
 
     name: str
@@ -192,7 +193,7 @@ class Scenario(msgspec.Struct, frozen=True):
     affected: frozenset[str] = frozenset()
     """For an outage, the server and its clients."""
 
-    @property
+    @cached_property
     def point(self) -> Point | None:
         return get_point(self.faults[-1]) if self.faults and not self.members else None
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -84,13 +85,18 @@ class PointRow(msgspec.Struct, kw_only=True):
     """A request that has scenarios."""
 
     name: str
-    point: Point
+    request: dict[str, Any]
+    """The point, as the parameters of a fault."""
     count: int
     """How often it occurred in one run of the tests."""
     successor: str = ""
     """The point that its client sent next."""
     revealed_by: str = ""
     """The scenario after which it was first seen, if it does not occur without faults."""
+
+    @property
+    def point(self) -> Point:
+        return Point.from_params(self.request)
 
 
 class Window(msgspec.Struct, kw_only=True):
@@ -162,7 +168,8 @@ class FindingGroup(msgspec.Struct, kw_only=True):
         self.run = str(run)
         self.suspect = finding.service or record.suspect
         self.action = record.action
-        self.reaction = record.reaction
+        # After an exit, the requests are those of the process that chaos has started.
+        self.reaction = "" if finding.is_exit else record.reaction
         self.trace = record.trace
         self.normal_trace = record.normal_trace
 
@@ -283,7 +290,8 @@ class Summary(msgspec.Struct, kw_only=True):
         for name in FAULT_TYPES:
             rows = [row for row in self.scenarios if name in row.covered_types]
             if not any(row.is_tested for row in rows):
-                untested.setdefault(rows[0].reason if rows else self.unplanned.get(name, ""), []).append(name)
+                reasons = [row.reason for row in rows] or [self.unplanned.get(name, "")]
+                untested.setdefault(statistics.mode(reasons), []).append(name)
         yield from (
             f"not tested: {', '.join(names)}, because {why}" for why, names in untested.items() if why
         )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from ..requests.points import Point
 from ..scenarios import MAX_CHAIN, Scenario, can_share, join_scenarios
@@ -49,6 +49,13 @@ class Backlog:
         scenarios = list(scenarios)
         self.scenarios[:0] = scenarios
         self._alone.update(each.name for each in scenarios if alone)
+
+    def insert(self, scenarios: Iterable[Scenario], get_rank: Callable[[Scenario], tuple[bool, int]]) -> None:
+        """Add each scenario after the last one whose rank is not higher."""
+        for scenario in scenarios:
+            ranks = map(get_rank, self.scenarios)
+            index = max((i for i, rank in enumerate(ranks, start=1) if rank <= get_rank(scenario)), default=0)
+            self.scenarios.insert(index, scenario)
 
     def drop(self, point: Point) -> list[Scenario]:
         """Remove and return the scenarios of a point."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import zlib
 from collections.abc import Collection, Mapping, Sequence
+from enum import IntEnum, auto
 
 import msgspec
 
@@ -18,8 +19,26 @@ from ..testing.records import Baseline, ObservedLink, SeenPoint
 from .outline import plan_rows
 from .points import PointPlan, create_row
 
+_NO_TARGET = {
+    "all": "no link was observed",
+    "servers": "no service connects to another",
+    "pools": "no service connects to another",
+    "consumers": "every service accepts connections",
+    "peers": "no services form a cluster (--peers)",
+}
+"""Why a type of fault has no scenario, by its targets."""
 
-class Plan:
+
+class Rank(IntEnum):
+    EARLY = auto()
+    """The partitions. With a budget also the other brief timed faults, which are few but all different."""
+    WRITE = auto()
+    BRIEF = auto()
+    READ = auto()
+    LONG = auto()
+
+
+class ScenarioPlan:
     """The scenarios of a project, each with a row in `summary`. Raises `UserError` if none is selected.
 
     `obstacles` says why some types of fault are unavailable, and `templates` are the nodes with templates.
@@ -32,7 +51,10 @@ class Plan:
         baseline: Baseline,
         obstacles: Mapping[str, str],
         templates: Collection[str],
+        *,
+        has_budget: bool = False,
     ) -> None:
+        self._has_budget = has_budget
         self._subject = subject
         self._summary = summary
         self._baseline = baseline
@@ -136,7 +158,10 @@ class Plan:
             )
         }
         selected = {name for row in rows for name in row.covered_types}
-        reasons = dict.fromkeys(FAULT_TYPES, "the project has no target for them")
+        reasons = {name: _NO_TARGET[each.targets] for name, each in FAULT_TYPES.items()}
+        reasons["power"] = "no service has a named volume of its own"
+        if self._baseline.peers:
+            reasons["split"] = "no group has more than three peers"
         if request.only or request.skip:
             reasons |= dict.fromkeys(applicable, "--only or --skip left them out")
         return reasons | dict.fromkeys(selected, "they belong to other shards" if request.shard else "")
@@ -159,20 +184,25 @@ class Plan:
             has_scenario = any(row.involves(service) for row in planned)
             service.is_exercised = has_scenario and not exercised.isdisjoint(service.nodes)
 
-    def _sort(self, scenarios: Sequence[Scenario]) -> list[Scenario]:
-        """Start with one fault for each exercised service, so that a short budget reaches them all.
+    def get_rank(self, scenario: Scenario) -> tuple[bool, int]:
+        """Return a key by which the scenarios that find the most for their time come first.
 
-        The partitions, the writes, the brief timed faults, the reads and the long faults follow.
-        The faults of the services
-        that the tests do not exercise come last, because they can only show that one does not start again.
+        The faults of the services that the tests do not exercise come last, because they can only show that
+        one does not start again.
         """
+        if point := scenario.point:
+            rank = Rank.WRITE if point.shape.is_write else Rank.READ
+        elif scenario.is_long:
+            rank = Rank.LONG
+        elif scenario.faults[0].kind == PARTITION or self._has_budget:
+            rank = Rank.EARLY
+        else:
+            rank = Rank.BRIEF
+        return self._is_unexercised(scenario.target), rank
 
-        def get_rank(scenario: Scenario) -> tuple[bool, bool, bool, bool]:
-            is_read = scenario.point is not None and not scenario.point.shape.is_write
-            is_partition = scenario.faults[0].kind == PARTITION and not scenario.is_long
-            return self._is_unexercised(scenario.target), not is_partition, scenario.is_long, is_read
-
-        ranked = sorted(scenarios, key=get_rank)
+    def _sort(self, scenarios: Sequence[Scenario]) -> list[Scenario]:
+        """Start with one fault for each exercised service, so that a short budget reaches them all."""
+        ranked = sorted(scenarios, key=self.get_rank)
         rows = {row.name: row for row in self._summary.scenarios}
         first: list[Scenario] = []
         waiting = [service for service in self._summary.services if service.is_exercised]

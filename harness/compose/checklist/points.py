@@ -86,6 +86,9 @@ class PointPlan:
     def list_notes(self) -> Iterator[str]:
         """Yield which requests get no faults of their own."""
         baseline = self._baseline
+        if not self._subject.request.has_tests:
+            yield "all faults are timed, because the faults at single requests need tests"
+            return
         if baseline.tap_obstacle:
             yield f"all links keep their timed faults, because {baseline.tap_obstacle}"
         obstacles = {(each.client, each.server): each.obstacles for each in baseline.decoded}
@@ -131,7 +134,7 @@ class PointPlan:
             return []
         self._summary.points.append(
             PointRow(
-                point=point,
+                request=point.to_params(),
                 name=point.name,
                 count=seen.count,
                 successor=seen.successor,

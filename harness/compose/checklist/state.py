@@ -36,7 +36,7 @@ from .backlog import Backlog
 from .confirmation import Confirmation
 from .ledger import Ledger
 from .outline import outline_project
-from .planning import Plan
+from .planning import ScenarioPlan
 from .runs import Order, Purpose, Run
 from .tally import Tally
 from .timelines import BUDGET_S, OF_TIMELINES, Timelines, wants_nemesis
@@ -95,7 +95,7 @@ class Checklist:
         self._ledger = Ledger(self._request, subject.accepted)
         self._tally = Tally(self.summary, subject.accepted, self.announcements.append)
         self._baseline = Baseline()
-        self._plan: Plan | None = None
+        self._plan: ScenarioPlan | None = None
         self._timelines: Timelines | None = None
         """Takes the place of the backlog if the templates get a nemesis."""
         self._backlog = Backlog((), 0, may_share=False)
@@ -261,7 +261,14 @@ class Checklist:
     def _start_testing(self) -> None:
         baseline = self._baseline
         request = self._request
-        self._plan = Plan(self._subject, self.summary, baseline, self._obstacles, self._ledger.template_nodes)
+        self._plan = ScenarioPlan(
+            self._subject,
+            self.summary,
+            baseline,
+            self._obstacles,
+            self._ledger.template_nodes,
+            has_budget=self._budget_s < math.inf,
+        )
         if self._ledger.timelines and wants_nemesis(self._subject, self._plan.scenarios):
             self._start_timelines(self._plan.scenarios)
             return
@@ -319,7 +326,7 @@ class Checklist:
             and record.effective
             and not (is_nested or scenario.is_long or scenario.needs_power)
         ):
-            self._backlog.scenarios += self._plan.reveal(record.revealed, scenario)
+            self._backlog.insert(self._plan.reveal(record.revealed, scenario), self._plan.get_rank)
 
     def _open_run(self, now_s: float) -> Order | None:
         """Return a further run for the waiting scenarios, if they are worth the start of a project."""

@@ -31,7 +31,8 @@ class Point(msgspec.Struct, frozen=True):
         shape = self.shape
         fields = [self.client, self.server, shape.statement, shape.label, shape.transaction, self.result]
         digest = hashlib.sha256(json.dumps(fields).encode()).hexdigest()[:DIGEST_LENGTH]
-        slug = "-".join(re.findall(r"[A-Za-z0-9_]+", shape.label))[:MAX_SLUG_LENGTH].rstrip("-")
+        labels = [shape.label, *shape.transaction[-1:]] if shape.is_commit else [shape.label]
+        slug = "-".join(re.findall(r"[A-Za-z0-9_]+", " ".join(labels)))[:MAX_SLUG_LENGTH].rstrip("-")
         return f"{slug or 'request'}-{digest}"
 
     def to_params(self) -> dict[str, Any]:

@@ -237,6 +237,8 @@ class ComposePacer(RunPacer):
         faults.sort()
         logs = {}
         for node in list(self._cluster.containers.by_node):
-            if lines := await self._cluster.read_log_since(node, current.began_ns):
+            lines = await self._cluster.read_log_since(node, current.began_ns)
+            # The search for a cure restarts services, which is not what the fault has done.
+            if lines := [line for line in lines if line.time < (self._verifier.diagnosed_ns or NEVER_NS)]:
                 logs[node] = excerpt_log(lines, faults)
         return logs

@@ -121,6 +121,8 @@ class Striker:
         during the silence, which saves a run of the tests for each.
         """
         self._is_withdrawn = False
+        self._is_cut_short = False
+        """True if a fault whose point is its duration had to end early."""
 
     @property
     def is_done(self) -> bool:
@@ -183,7 +185,7 @@ class Striker:
                 self._note_probe(step, result, now_s)
             case "end":
                 self.active.remove(step)
-                self.effective += result
+                self.effective = 0 if self._is_cut_short else self.effective + result
                 self.touches += result
                 if not self.active:
                     self._continue_after(step, now_s)
@@ -197,6 +199,7 @@ class Striker:
 
     def stop(self) -> None:
         """End the active faults, and inject no more."""
+        self._is_cut_short |= self.phase is Phase.HOLDING and any(step.is_long for step in self.active)
         self._steps.clear()
         self.phase = Phase.HEALING if self.active else Phase.DONE
 

@@ -75,10 +75,11 @@ class Survey:
         strike = self._tap.hit(position)
         if strike is None:
             return
-        # What the client does in the next run of the tests is new work.
         test_end_ns = min((each for each in times_ns if each > strike.time_ns), default=strike.time_ns)
-        later = traces.select(self._tap.log, strike.time_ns, test_end_ns)
-        record.reaction = traces.find_reaction(record.action, strike, later, self._normal, self._polls)
+        later = traces.select(self._tap.log, strike.time_ns, max(times_ns))
+        record.reaction = traces.find_reaction(
+            record.action, strike, later, test_end_ns, self._normal, self._polls
+        )
         records = traces.select(self._tap.log, times_ns[0], test_end_ns)
         record.trace = traces.excerpt_trace(records, strike, self._polls)
         if normal := next((each for each in self._normal if each.point == strike.point), None):

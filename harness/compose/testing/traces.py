@@ -65,12 +65,22 @@ def list_decoded_links(coverage: Mapping[Link, Coverage]) -> list[DecodedLink]:
 
 def find_revealed(records: Iterable[Record], known: Collection[Point]) -> list[SeenPoint]:
     """Return the requests of the services that were never seen without faults, which are recovery code."""
-    exchanges = [each for each in records if each.point not in known and each.client != TESTS]
+    # A request that fails while its server starts has done no work.
+    exchanges = [
+        each
+        for each in records
+        if each.point not in known and each.client != TESTS and each.point.result != "error"
+    ]
     return find_points((), exchanges, 1)
 
 
 def find_reaction(
-    action: str, strike: Record, later: Iterable[Record], usual: Sequence[Record], polls: Collection[Point]
+    action: str,
+    strike: Record,
+    later: Iterable[Record],
+    test_end_ns: int,
+    usual: Sequence[Record],
+    polls: Collection[Point],
 ) -> Reaction:
     """Return what the client did next, given the log from the strike on and that of a run without faults.
 
@@ -90,7 +100,8 @@ def find_reaction(
         return "fell silent"
     if action in ("hold", "kill-server"):
         return "went on"
-    own = [each for each in own if each.point not in polls]
+    # What the client does in the next run of the tests is new work.
+    own = [each for each in own if each.point not in polls and each.sent_ns < test_end_ns]
     repeats = [each for each in own if _is_alike(each.point, point)]
     expected = [each.point for each in usual if each.point.client == point.client and each.point not in polls]
     if repeats and len(repeats) >= sum(_is_alike(each, point) for each in expected):

@@ -228,7 +228,7 @@ def _report_exit(ended: Exit, log: str) -> Finding:
         symptom=f"{describe_exit(ended)} and stayed down",
         consequence=f"`{ended.node}` exits and stays down",
         detail=f"no restart policy covers this exit, so Docker Compose would not start it again: {advice}"
-        + ("" if ended.code else "; if it has only finished its work, pass --workload or --exempt"),
+        + ("" if ended.code else "; if it has only finished its work, pass --exempt"),
         output=log,
         service=ended.node,
     )

@@ -17,7 +17,7 @@ from chaos_harness.harness.compose.antithesis.results import RunProperties, Span
 from chaos_harness.harness.compose.checklist.ledger import Ledger
 from chaos_harness.harness.compose.checklist.outline import outline_project
 from chaos_harness.harness.compose.checklist.overlap import MAX_ACTIVE, get_end_ms
-from chaos_harness.harness.compose.checklist.planning import Plan
+from chaos_harness.harness.compose.checklist.planning import ScenarioPlan
 from chaos_harness.harness.compose.checklist.runs import Run
 from chaos_harness.harness.compose.checklist.timelines import Timelines, wants_nemesis
 from chaos_harness.harness.compose.cluster.network import Link
@@ -173,7 +173,7 @@ def plan_templates(**options):
     summary = outline_project(subject)
     links = [ObservedLink("client", node, ("80/tcp",)) for node in PEERS]
     links.append(ObservedLink("db-1", "db-2", ("81/tcp",)))
-    planned = Plan(subject, summary, Baseline(links=links, peers=[PEERS]), {}, ["client"]).scenarios
+    planned = ScenarioPlan(subject, summary, Baseline(links=links, peers=[PEERS]), {}, ["client"]).scenarios
     return subject, summary, planned
 
 

@@ -93,7 +93,9 @@ def test_an_idle_poll_is_no_point_unless_the_tests_make_it_more_frequent():
 )
 def test_what_a_client_did_next(action, point, later, expected):
     strike = Record("strike", 1, 1, "worker", point.server, 0, point, 0)
-    assert traces.find_reaction(action, strike, log(*later), log(*WORK, POLL, *WORK), {POLL}) == expected
+    assert (
+        traces.find_reaction(action, strike, log(*later), 1_000, log(*WORK, POLL, *WORK), {POLL}) == expected
+    )
 
 
 def test_a_trace_shows_the_struck_request_once():
@@ -259,6 +261,16 @@ def test_recovery_code_is_tried_after_the_fault_that_revealed_it():
         "the check failed when `worker` was killed after `RPOP jobs` had returned data, "
         "and then `worker` was killed after `LMOVE active` had returned data, in 1 of 1 runs"
     )
+
+
+def test_the_writes_of_recovery_code_come_before_the_timed_faults_unless_there_is_a_budget():
+    requeue = make_point("redis", "LMOVE active", is_write=True)
+    reveals = {kill_at(POP): [SeenPoint(requeue, 1)]}
+    for options, expected in (({}, True), ({"budget": "150s"}, False)):
+        model = make_model(reveals=reveals, scenario_seconds=1)
+        run_checklist(model, **options)
+        tried = model.runs[0][0]
+        assert (tried.index(kill_at(requeue)) < tried.index("reset:worker:db")) is expected
 
 
 def test_a_point_that_is_not_reached_is_not_tested():

@@ -11,7 +11,7 @@ from chaos_harness.harness.compose.checklist import confirmation
 from tests.command_line import invoke
 
 pytestmark = [pytest.mark.real, pytest.mark.heavy]
-PLANTED = "planted-7f3a9c"
+PLANTED = "ann@planted.example"
 SERVER = """
 import os, threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

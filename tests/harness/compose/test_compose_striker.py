@@ -90,6 +90,17 @@ def test_a_slow_graceful_restart_is_not_repeated(end_s, faults):
     assert striker.effective == faults
 
 
+def test_an_outage_that_has_to_end_early_does_not_count():
+    striker = create_striker(plan("outage", "db"))
+    now_s = 0
+    while not (order := striker.advance(now_s, LINKS)):
+        now_s += TICK_S
+    striker.finish(order, True, now_s)
+    striker.stop()
+    assert [action for action, _, _ in drive(striker)] == ["end"]
+    assert (striker.injected, striker.effective) == ([0], 0)
+
+
 def test_a_combination_ends_its_inner_fault_first():
     pair = next(generate_extras([plan("kill", "db"), plan("pause", "api")], seed=0))
     orders = [(action, position) for action, _, position in drive(create_striker(pair))]

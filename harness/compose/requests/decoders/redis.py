@@ -161,7 +161,8 @@ class RedisDecoder(StreamDecoder):
 
 def _command_shape(command: bytes, arguments: list[bytes], count: int, max_names: int) -> Shape:
     name = command.decode()
-    is_write = command in commands.WRITES
+    # Job queues do all their work in scripts, and only the read-only commands rule out a write.
+    is_write = command in commands.WRITES or command in (b"EVAL", b"EVALSHA", b"FCALL")
     if not arguments:
         return Shape(name, name, (), is_write)
     if command in commands.ONE_KEY:
