@@ -39,6 +39,7 @@ nav:
       - Glossary: glossary.md
   - Test an application:
       - Compose projects: guides/compose.md
+      - Checks for Compose projects: guides/compose-checks.md
       - Nemeses for Compose projects: guides/compose-nemeses.md
       - Antithesis assertions and templates: guides/antithesis.md
       - Kafka applications: guides/applications.md
@@ -79,6 +80,7 @@ nav:
       - What works with each command: reference/features.md
       - Engines for Compose: reference/compose-engines.md
       - Commands: reference/commands.md
+      - Scenarios of a Compose project: reference/compose-scenarios.md
       - What chaos compose changes: reference/compose-isolation.md
       - Workloads and settings: reference/settings.md
       - Nemeses and faults: reference/nemeses.md
