@@ -1,5 +1,6 @@
 """Nemeses, schedules and variants for a Compose project, and the overlapping faults of templates."""
 
+import contextlib
 import json
 import shutil
 from pathlib import Path
@@ -12,6 +13,7 @@ from chaos_harness.harness.antithesis.properties import Failure, Observations
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, ScenarioStep
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.compose import request
 from chaos_harness.harness.compose.antithesis.results import RunProperties, Span, describe_faults_before
 from chaos_harness.harness.compose.checklist.ledger import Ledger
@@ -22,6 +24,7 @@ from chaos_harness.harness.compose.checklist.runs import Run
 from chaos_harness.harness.compose.checklist.timelines import Timelines, wants_nemesis
 from chaos_harness.harness.compose.cluster.network import Link
 from chaos_harness.harness.compose.cluster.throttle import build_cpu_limit
+from chaos_harness.harness.compose.front_end import ComposeFrontEnd
 from chaos_harness.harness.compose.scenarios import name_timed_fault
 from chaos_harness.harness.compose.series import Series
 from chaos_harness.harness.compose.testing.records import Baseline, ObservedLink
@@ -34,12 +37,18 @@ PEERS = ["db-1", "db-2", "db-3"]
 SERVICES = {"api": {}, "client": {}, "db": {"scale": 3}}
 
 
-def make_subject(directory=Path("/shop"), **options):
+@contextlib.contextmanager
+def fake_project(directory):
     project = make_project(SERVICES, directory=directory)
     with (
         mock.patch.object(request, "load_project", return_value=project),
         mock.patch.object(request, "record_variables", return_value={"MODE": None}),
     ):
+        yield
+
+
+def make_subject(directory=Path("/shop"), **options):
+    with fake_project(directory):
         return request.Subject(request.Request(**options), directory)
 
 
@@ -75,6 +84,13 @@ def test_the_leader_is_selected_when_the_fault_begins():
 
 def test_any_chooses_only_what_the_project_can_get():
     assert all("power" not in plan("any", seed=seed).schedule.kinds for seed in range(3))
+
+
+def test_the_front_end_turns_an_entry_into_a_test():
+    entry = {"name": "a", "command": ["test"], "nemesis": "kill", "time-limit": "2m", "seeds": 5}
+    with fake_project(Path("/shop")):
+        test = ComposeFrontEnd().to_spec(entry, Test(), at="compose[0]", folder=Path("/shop")).test
+    assert (test.backend, test.nemesis, test.time_limit_ms, test.seeds) == ("compose", "kill", 120_000, 5)
 
 
 def test_variants_override_a_variable():
@@ -266,3 +282,23 @@ def test_a_schedule_finds_lost_data_and_a_replay_gives_its_hit_rate(engine, tmp_
     [run] = {path.resolve().parent for path in Path("chaos-runs").glob("*/history.jsonl")}
     replayed = invoke("replay", str(run), "--repeat", "2")
     assert "the finding failed-check:1@nemesis recurred in 2 of 2 replays" in replayed.output
+
+
+@pytest.mark.real
+@pytest.mark.heavy
+@pytest.mark.campaign
+@pytest.mark.timeout(300)
+def test_a_suite_partitions_the_peers_with_several_seeds(engine, tmp_path, monkeypatch):
+    shutil.copytree(Path(__file__).with_name("relay"), tmp_path, dirs_exist_ok=True)
+    monkeypatch.chdir(tmp_path)
+    Path("tests.sh").write_text(
+        'for n in 1 2; do curl -fsS -m 1 "http://$(docker compose port --index $n api 8000)/add/1"; done'
+    )
+    Path("chaos.toml").write_text(
+        '[[compose]]\nname = "relay"\ncommand = "sh tests.sh"\nleader = "echo store"\n'
+        'nemesis = "partition"\ntime-limit = "6s"\nseeds = 2\n'
+    )
+    done = invoke("ci", "--json")
+    [result] = json.loads(done.stdout)["tests"]
+    assert (result["outcome"], result["runs"]) == ("passed", 2), done.output
+    assert "peers, which --peers can change: api-1, api-2, store" in done.stderr

@@ -195,3 +195,14 @@ def test_the_history_of_a_template_is_checked(project):
     project({"serial_driver_request": f"({REQUEST}); true", "finally_read": record})
     done = invoke("compose", "--model", "set")
     assert (done.exit_code, "history is invalid without any fault" in done.stderr) == (2, True), done.output
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(400)
+def test_a_check_that_fails_after_a_timeline_is_confirmed(project):
+    project({"serial_driver_request": f"({REQUEST}); true"})
+    once = 'test "$(docker compose logs server | grep -c "^.*started$")" -le 1'
+    Path("server.sh").write_text("echo started; exec python3 -S -m http.server 8000")
+    summary, _ = run("--only", "kill", "--budget", "1s", "--recovery-timeout", "3s", "--check", once)
+    [group] = summary["findings"]
+    assert (summary["verdict"], group["finding"]["signature"]) == ("invalid", "failed-check:1@nemesis")
