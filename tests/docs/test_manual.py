@@ -24,7 +24,15 @@ SOURCES = ("harness", "systems", "nemeses", "checkers", "workloads", "reports", 
 FIRST_BLOCK = re.compile(r"# .+\n\n```console\n((?:\$ .+\n)+)(.+)\n")
 """The title, the commands, and the first line of their output."""
 
-NEED_A_SERVER = {"servers", "transactions", "kafka-clients", "compose", "compose-checks", "compose-nemeses", "antithesis"}
+NEED_A_SERVER = {
+    "servers",
+    "transactions",
+    "kafka-clients",
+    "compose",
+    "compose-checks",
+    "compose-nemeses",
+    "antithesis",
+}
 TIERS = {
     "backends": (pytest.mark.real, pytest.mark.campaign),
     "crash-states": (pytest.mark.real, pytest.mark.campaign),

@@ -230,7 +230,10 @@ class Checklist:
         self._tally.drop_explained_rounds()
         for group in summary.findings:
             group.window = find_window(group, summary)
-        summary.notes += [*(self._plan.list_notes() if self._plan else ()), *self._tally.list_notes()]
+        summary.notes += [
+            *(self._plan.list_notes() if self._plan and not self._timelines else ()),
+            *self._tally.list_notes(),
+        ]
         summary.notes += self._timelines.list_notes() if self._timelines else ()
         summary.seconds = round(now_s, 1)
         self._ledger.summarize(summary)
