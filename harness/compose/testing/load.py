@@ -161,9 +161,9 @@ class TestLoad(Load):
             is_touched = current.touches > checked or current.is_striking
             if self._commands.checks and is_touched and not (current.has_long_fault or current.is_finished):
                 async with current.pause():
+                    checked = current.touches
                     if not current.is_finished:
                         findings += await self._check_between_runs(current)
-                    checked = current.touches
             # A new test container could take the address of the container that is down.
             while self._commands.starts_containers and current.has_stopped_node:  # noqa: ASYNC110
                 await asyncio.sleep(POLL_S)

@@ -86,7 +86,9 @@ class Part:
         """The request at which it strikes. Any faults before it make the project send that request."""
         timed = [step for step in steps if step.fault.kind != KIND]
         self.strikers: list[AnyStriker] = [Striker(timed, baseline)] if timed else []
-        self.strikers += [Trap(step) for step in steps if step.fault.kind == KIND]
+        self.strikers += [
+            Trap(step, is_recovery=step is not steps[0]) for step in steps if step.fault.kind == KIND
+        ]
         self.targets = list(dict.fromkeys(step.target for step in steps))
         self.links = [link for target in self.targets for link in list_links(target, baseline)]
         self.record = create_record(steps)
@@ -235,7 +237,8 @@ class Round:
         self.parts += [self._waiting.popleft() for _ in range(count)]
 
     def _list_active(self) -> list[ScheduledFault]:
-        return [step for striker in self._strikers for step in striker.active]
+        strikers = (each for each in self._strikers if not (isinstance(each, Trap) and each.awaits_recovery))
+        return [step for striker in strikers for step in striker.active]
 
     async def _may_continue(self) -> bool:
         """Wait until the client has got past the last point, so that the next fault hits other work."""

@@ -11,6 +11,8 @@ from .striker import Order, ScheduledFault
 
 MAX_TEST_RUNS = 2
 """How often the tests run before a point counts as not reached. The work of one run may outlast it."""
+MIN_ARMED_S = 5.0
+"""How long short tests are repeated in any case, because some requests come from timers."""
 
 
 class Phase(StrEnum):
@@ -26,14 +28,17 @@ class Phase(StrEnum):
 class Trap:
     """The state of one fault. It has the interface of `Striker`, and a `probe` asks whether it has struck."""
 
-    def __init__(self, step: ScheduledFault) -> None:
+    def __init__(self, step: ScheduledFault, *, is_recovery: bool = False) -> None:
+        """`is_recovery` is True if the request is sent only after another fault."""
         self.phase = Phase.WAITING if step.pacing.delay_ms else Phase.DISARMED
         self.active: list[ScheduledFault] = []
         self.injected: list[int] = []
         self.effective = 0
         self.touches = 0
         self._step = step
+        self._is_recovery = is_recovery
         self._test_runs = 0
+        self._now_s = 0.0
         self._deadline_s = 0.0
         self._is_due = False
         """True if the next call of `advance` should probe. Every other call lets the caller wait."""
@@ -48,12 +53,18 @@ class Trap:
         return self.phase is Phase.STRUCK or (self.phase is Phase.HEALING and bool(self.touches))
 
     @property
+    def awaits_recovery(self) -> bool:
+        """True if it stays armed during the checks, because that is when the project recovers."""
+        return self._is_recovery and self.phase is Phase.ARMED
+
+    @property
     def is_ready(self) -> bool:
         """False while a run of the tests would pass the point too early, or would be in vain."""
         is_changing = self.phase is Phase.DISARMED or (self.phase is Phase.HEALING and not self.touches)
         return not is_changing
 
     def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
+        self._now_s = now_s
         match self.phase:
             case Phase.WAITING if self._test_runs or any(link.client == TESTS for link in traffic):
                 self.phase = Phase.DISARMED
@@ -87,12 +98,12 @@ class Trap:
     def count_test_run(self) -> None:
         """Record that a run of the tests has ended."""
         self._test_runs += 1
-        if self._test_runs >= MAX_TEST_RUNS and not self.touches:
+        if self._test_runs >= MAX_TEST_RUNS and self._now_s >= MIN_ARMED_S and not self.touches:
             self.stop()
 
     def withdraw(self) -> None:
         """Disarm the fault for a while, so that it does not strike a request of the checks."""
-        if self.phase is Phase.ARMED:
+        if self.phase is Phase.ARMED and not self._is_recovery:
             self.phase = Phase.HEALING
 
     def stop(self) -> None:

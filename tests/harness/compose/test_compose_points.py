@@ -109,10 +109,11 @@ def test_a_trace_shows_the_struck_request_once():
     ]
 
 
-def make_trap(duration_ms=0, delay_ms=0):
+def make_trap(duration_ms=0, delay_ms=0, **options):
     pacing = ScenarioStep(name="x", number=0, delay_ms=delay_ms)
     return Trap(
-        ScheduledFault(0, Fault(at_ms=0, kind="at-request", selector="db", duration_ms=duration_ms), pacing)
+        ScheduledFault(0, Fault(at_ms=0, kind="at-request", selector="db", duration_ms=duration_ms), pacing),
+        **options,
     )
 
 
@@ -137,14 +138,23 @@ def test_a_trap_at_a_polled_request_waits_for_the_tests():
     assert [trap.is_ready, step(trap), step(trap, traffic=[Link("tests", "api")])] == [True, None, "begin"]
 
 
-def test_a_trap_is_disarmed_for_the_checks_and_gives_up_after_two_runs_of_the_tests():
+def test_a_trap_is_disarmed_for_the_checks_and_gives_up_after_two_runs_and_five_seconds():
     trap = make_trap()
     step(trap)
     trap.count_test_run()
     trap.withdraw()
     assert [step(trap), step(trap), trap.is_done] == ["end", "begin", False]
     trap.count_test_run()
+    assert step(trap, now_s=5) == "probe"
+    trap.count_test_run()
     assert [step(trap), trap.is_done, trap.effective] == ["end", True, 0]
+
+
+def test_a_trap_at_recovery_code_stays_armed_during_the_checks():
+    trap = make_trap(is_recovery=True)
+    step(trap)
+    trap.withdraw()
+    assert [trap.awaits_recovery, step(trap, result=True), trap.awaits_recovery] == [True, "probe", False]
 
 
 def test_points_replace_the_timed_faults_that_they_cover():
