@@ -81,6 +81,6 @@ class Survey:
             record.action, strike, later, test_end_ns, self._normal, self._polls
         )
         records = traces.select(self._tap.log, times_ns[0], test_end_ns)
-        record.trace = traces.excerpt_trace(records, strike, self._polls)
+        record.trace = traces.excerpt_trace(records, strike, record.suspect, self._polls)
         if normal := next((each for each in self._normal if each.point == strike.point), None):
-            record.normal_trace = traces.excerpt_trace(self._normal, normal, self._polls)
+            record.normal_trace = traces.excerpt_trace(self._normal, normal, record.suspect, self._polls)

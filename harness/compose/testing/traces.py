@@ -121,18 +121,26 @@ def _is_alike(one: Point, other: Point) -> bool:
     return (one.server, one.shape) == (other.server, other.shape)
 
 
-def excerpt_trace(records: Sequence[Record], focus: Record, polls: Collection[Point]) -> list[Message]:
-    """Return the requests around one of them, without the idle polls. A strike marks its request."""
-    point = focus.point
+def excerpt_trace(
+    records: Sequence[Record], focus: Record, service: str, polls: Collection[Point]
+) -> list[Message]:
+    """Return the requests of a service around one of them, without the idle polls.
 
-    def is_focus(record: Record) -> bool:
-        # The request that a strike refers to has an entry of its own, beside that of the strike.
-        is_near = record.connection == focus.connection and record.sent_ns <= focus.time_ns <= record.time_ns
-        return record is focus or (is_near and record.point.shape == point.shape)
-
+    If `focus` is a strike, it stands for the request that it struck.
+    """
     shown = [
-        each for each in records if each.kind != "strike" and each.point not in polls and not is_focus(each)
+        each
+        for each in records
+        if each.kind != "strike"
+        and each.point not in polls
+        and service in (each.point.client, each.point.server)
     ]
+    earlier = (
+        each for each in shown if each.connection == focus.connection and each.sent_ns <= focus.time_ns
+    )
+    same = [each for each in earlier if each.point.shape == focus.point.shape]
+    struck = same[-1] if same and focus.kind == "strike" else focus
+    shown = [each for each in shown if each is not struck]
     before = [each for each in shown if each.time_ns <= focus.time_ns][-MESSAGES_BEFORE:]
     after = [each for each in shown if each.time_ns > focus.time_ns][:MESSAGES_AFTER]
     return [

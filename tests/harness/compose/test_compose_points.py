@@ -99,9 +99,9 @@ def test_what_a_client_did_next(action, point, later, expected):
 
 
 def test_a_trace_shows_the_struck_request_once():
-    records = log(POLL, POP, INSERT, POLL, COMMIT)
-    strike = Record("strike", records[2].time_ns, records[2].time_ns, "worker", "db", 0, INSERT, 0)
-    trace = traces.excerpt_trace([*records[:3], strike, *records[3:]], strike, {POLL})
+    records = log(POLL, POP, INSERT, POLL, POST, COMMIT)
+    strike = Record("strike", records[2].time_ns + 1, records[2].time_ns + 1, "worker", "db", 0, INSERT, 0)
+    trace = traces.excerpt_trace([*records[:3], strike, *records[3:]], strike, "worker", {POLL})
     assert [(each.label, each.is_focus) for each in trace] == [
         ("RPOP jobs", False),
         ("INSERT INTO charges", True),
