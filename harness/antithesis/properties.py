@@ -31,7 +31,7 @@ _LOSSES: Final = {
 Status = Literal["failed", "passed", "not reached"]
 
 
-class Failure(msgspec.Struct, frozen=True, kw_only=True):
+class FailedEvaluation(msgspec.Struct, frozen=True, kw_only=True):
     """The evidence of one failure. `source` is the service, and `time_ns` is when the record arrived."""
 
     source: str
@@ -48,7 +48,7 @@ class Property(msgspec.Struct, kw_only=True):
     location: str = ""
     passes: int = 0
     failures: int = 0
-    evidence: list[Failure] = msgspec.field(default_factory=list)
+    evidence: list[FailedEvaluation] = msgspec.field(default_factory=list)
 
     @property
     def name(self) -> str:
@@ -130,7 +130,7 @@ class Observations(msgspec.Struct, kw_only=True):
             found.failures += 1
             if len(found.evidence) < MAX_FAILURES_KEPT:
                 found.evidence.append(
-                    Failure(
+                    FailedEvaluation(
                         source=source, time_ns=time_ns, location=assertion.location, details=assertion.details
                     )
                 )

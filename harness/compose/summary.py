@@ -16,7 +16,7 @@ from .point_faults import ACTIONS
 from .project.model import Role
 from .requests.points import Point
 from .scenarios import FAULT_TYPES, Target, describe_failure
-from .testing.records import Finding, Message, ObservedLink, Reaction, ScenarioRecord
+from .testing.records import Message, ObservedLink, Reaction, ScenarioFinding, ScenarioRecord
 
 FORMAT_VERSION = 1
 Status = Literal["passed", "failed", "accepted", "not-tested", "unavailable", "planned"]
@@ -120,7 +120,7 @@ class HitRate(msgspec.Struct):
 class FindingGroup(msgspec.Struct, kw_only=True):
     """The scenarios that failed in the same way, with the evidence of one of them."""
 
-    finding: Finding
+    finding: ScenarioFinding
     scenario: str
     description: str
     scenarios: list[str]
@@ -145,7 +145,7 @@ class FindingGroup(msgspec.Struct, kw_only=True):
 
     @classmethod
     def create(
-        cls, finding: Finding, record: ScenarioRecord, run: Path, *, is_accepted: bool
+        cls, finding: ScenarioFinding, record: ScenarioRecord, run: Path, *, is_accepted: bool
     ) -> FindingGroup:
         group = cls(
             finding=finding,
@@ -159,7 +159,7 @@ class FindingGroup(msgspec.Struct, kw_only=True):
         group.cite(finding, record, run)
         return group
 
-    def cite(self, finding: Finding, record: ScenarioRecord, run: Path) -> None:
+    def cite(self, finding: ScenarioFinding, record: ScenarioRecord, run: Path) -> None:
         """Use one scenario of a run as the evidence."""
         self.finding = finding
         self.scenario = record.name

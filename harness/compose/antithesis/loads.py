@@ -12,7 +12,7 @@ from ...api.errors import UserError
 from .. import settings
 from ..testing.baseline import list_links, require_checks, require_health
 from ..testing.load import Context, Load, TestLoad
-from ..testing.records import Baseline, Finding
+from ..testing.records import Baseline, ScenarioFinding
 from ..testing.rounds import Round
 from ..testing.timed import TimedRound
 from .capture import CapturedCluster
@@ -56,7 +56,7 @@ class _ContinuousLoad(Load):
             can_delay=context.cluster.network.can_delay,
         )
 
-    async def exercise(self, current: Round) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[ScenarioFinding]:
         self._verifier.activity = "the faults to meet traffic"
         striking = asyncio.ensure_future(current.strike())
         try:
@@ -179,7 +179,7 @@ class TemplateLoad(_ContinuousLoad):
             await require_checks(self._context.commands, self._verifier)
         return baseline
 
-    async def finish(self, last: Round) -> list[Finding]:
+    async def finish(self, last: Round) -> list[ScenarioFinding]:
         await self._end_timeline()
         return []
 

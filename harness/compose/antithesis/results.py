@@ -7,7 +7,7 @@ from pathlib import Path, PurePosixPath
 
 import msgspec
 
-from ...antithesis.properties import Failure, Observations, Property, Status
+from ...antithesis.properties import FailedEvaluation, Observations, Property, Status
 from ...antithesis.records import Kind
 from ...api.failures import FAILED_ASSERTION, FAILED_COMMAND
 from ...api.formatting import format_count
@@ -59,16 +59,16 @@ class RunProperties(msgspec.Struct, kw_only=True):
     """For each of the first failed properties, the services' logs before its first failure."""
     version: int = FORMAT_VERSION
 
-    def list_faults_before(self, failure: Failure) -> list[Span]:
+    def list_faults_before(self, failure: FailedEvaluation) -> list[Span]:
         return [fault for fault in self.faults if fault.began_ns <= failure.time_ns]
 
-    def list_commands_at(self, failure: Failure) -> list[Span]:
+    def list_commands_at(self, failure: FailedEvaluation) -> list[Span]:
         """Return the commands that were running when an assertion was made."""
         return [
             each for each in self.commands if each.began_ns <= failure.time_ns <= each.ended_ns + ARRIVAL_NS
         ]
 
-    def find_author(self, failure: Failure) -> Span | None:
+    def find_author(self, failure: FailedEvaluation) -> Span | None:
         """Return the command that made an assertion, if its file or the lack of any other one shows that."""
         local = [each for each in self.list_commands_at(failure) if each.node == failure.source]
         file = PurePosixPath(failure.location.partition(":")[0]).name
@@ -103,7 +103,7 @@ class PropertyRow(msgspec.Struct, kw_only=True):
     """True if the run of its failure was repeated without the faults."""
     is_accepted: bool = False
     signature: str = ""
-    failure: Failure | None = None
+    failure: FailedEvaluation | None = None
     faults: list[Span] = []
     """The faults that began before the failure."""
     run: str = ""

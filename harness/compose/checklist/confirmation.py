@@ -12,7 +12,7 @@ from ...api.formatting import format_count
 from .. import settings
 from ..scenarios import LONG_FAULT_MS, Scenario
 from ..summary import FindingGroup, HitRate
-from ..testing.records import Finding
+from ..testing.records import ScenarioFinding
 from .runs import Order, Purpose, Run
 
 CONFIRMATION_RUNS = 3
@@ -72,7 +72,7 @@ class Confirmation:
             Purpose.REPEAT, f"confirming, attempt {self._runs + 1}", self._scenarios, changes, shortened_s
         )
 
-    def finish(self, run: Run) -> list[Finding]:
+    def finish(self, run: Run) -> list[ScenarioFinding]:
         """Record the result of a run, and return its findings that are not among those to be confirmed."""
         if self.phase is Phase.CONTROL:
             self._count_control(run)
@@ -100,7 +100,7 @@ class Confirmation:
         else:
             self.phase = Phase.DONE
 
-    def _count_repetition(self, run: Run) -> list[Finding]:
+    def _count_repetition(self, run: Run) -> list[ScenarioFinding]:
         record = run.failure
         # An earlier scenario that fails is another finding.
         is_last = len(run.records) == len(self._scenarios)
@@ -133,7 +133,7 @@ class Confirmation:
             if rate.failed:
                 group.control = HitRate(int(has_failed), runs)
 
-    def _is_same(self, one: Finding, other: Finding) -> bool:
+    def _is_same(self, one: ScenarioFinding, other: ScenarioFinding) -> bool:
         if one.anomaly != other.anomaly or is_accepted(one.signature, self._accept):
             return False
         # More than one restart may cure the same failed recovery.

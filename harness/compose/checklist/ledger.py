@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any
 
-from ...antithesis.properties import Failure, Property, merge_properties, score_rarity
+from ...antithesis.properties import FailedEvaluation, Property, merge_properties, score_rarity
 from ...antithesis.records import Kind
 from ...api.failures import is_accepted
 from .. import settings
@@ -86,7 +86,7 @@ class Ledger:
         """Note that a run has been repeated with its faults."""
         self._repetitions.setdefault(original, []).append(folder)
 
-    def list_new_failures(self, folder: Path) -> list[Failure]:
+    def list_new_failures(self, folder: Path) -> list[FailedEvaluation]:
         """Return the first failure of each property in a run, unless it is accepted or needs no fault."""
         return [each.evidence[0] for each in self._list_suspicious(folder) if not self._is_accepted(each)]
 

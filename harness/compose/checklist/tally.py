@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ...api.failures import is_accepted
 from ..scenarios import split_name
 from ..summary import FindingGroup, HitRate, RunRow, ScenarioRow, Summary, list_names
-from ..testing.records import Finding, ScenarioRecord
+from ..testing.records import ScenarioFinding, ScenarioRecord
 from .runs import Order, Purpose, Run
 
 ROUND_NOTE = "several faults shared runs of the tests; --isolate separates them"
@@ -141,7 +141,7 @@ class Tally:
     def list_notes(self) -> list[str]:
         return [f"{note} ({list_names(occasions)})" for note, occasions in self._occasions.items()]
 
-    def add_finding(self, finding: Finding, record: ScenarioRecord, run: Run) -> FindingGroup:
+    def add_finding(self, finding: ScenarioFinding, record: ScenarioRecord, run: Run) -> FindingGroup:
         key = _GroupKey(
             finding.anomaly, finding.cause, is_accepted(finding.signature, self._accept), record.suspect
         )

@@ -22,7 +22,7 @@ from .capabilities import CAPABILITIES
 from .containers import KILLED
 from .hooks import run_hooks
 from .instance import POLL_S, Instance
-from .network import Link
+from .network import ClientLink
 from .startup import start_project
 from .throttle import build_cpu_limit, update_container
 from .workspace import Workspace
@@ -219,7 +219,7 @@ class ComposeCluster(Instance):
 
     async def break_link(self, key: int, client: str, server: str, effect: str, strength: float) -> None:
         """Implement `BreaksLinks`."""
-        await self.network.begin_fault(key, Link(client, server), effect, strength)
+        await self.network.begin_fault(key, ClientLink(client, server), effect, strength)
 
     async def repair_link(self, key: int) -> int:
         return await self.network.end_fault(key)

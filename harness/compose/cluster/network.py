@@ -33,7 +33,7 @@ OPTIONS = (
 STOP_TIMEOUT_S = 5
 
 
-class Link(NamedTuple):
+class ClientLink(NamedTuple):
     """The connections that `client` opens to `server`."""
 
     client: str
@@ -66,7 +66,7 @@ class Network:
         self._ids = itertools.count()
         self._responses: dict[int, asyncio.Future[Any]] = {}
         self._seen = asyncio.Event()
-        self.traffic: dict[Link, Traffic] = {}
+        self.traffic: dict[ClientLink, Traffic] = {}
         self._delays: set[int] = set()
 
     @property
@@ -122,7 +122,7 @@ class Network:
         """End a cut, and return how many packets it has dropped."""
         return int(await self._call("heal", key=key))
 
-    async def begin_fault(self, key: int, link: Link, effect: str, strength: float) -> None:
+    async def begin_fault(self, key: int, link: ClientLink, effect: str, strength: float) -> None:
         """`strength` is the latency of a delay in milliseconds, or the share of the responses to lose."""
         if effect == "delay":
             await self.tap.delay(key, *link, latency_ms=strength)
@@ -188,7 +188,7 @@ class Network:
                 response.set_exception(OSError(errors[-500:] or "the helper container has exited"))
 
     def _record(self, *, client: str, server: str, port: str, is_response: bool) -> None:
-        traffic = self.traffic.setdefault(Link(client or TESTS, server), Traffic())
+        traffic = self.traffic.setdefault(ClientLink(client or TESTS, server), Traffic())
         traffic.ports.add(port)
         if is_response:
             traffic.response_ns = self._now_ns()

@@ -19,7 +19,7 @@ from ..requests.bundle import LOADER, build_bundle
 from ..requests.points import Point
 from ..requests.shapes import Shape
 from .helper import Helper
-from .network import OPTIONS, STOP_TIMEOUT_S, Link
+from .network import OPTIONS, STOP_TIMEOUT_S, ClientLink
 
 MAX_LOG_RECORDS = 200_000
 MAX_REPORT_BYTES = 64 << 20
@@ -77,7 +77,7 @@ class Tap:
         """The newest records, in the order of their times."""
         self.counts: dict[Point, Count] = {}
         """The exchanges of the whole run, in the order in which their points first occurred."""
-        self.opaque: dict[Link, Coverage] = {}
+        self.opaque: dict[ClientLink, Coverage] = {}
         """The coverage of every link, by its services."""
         self.unobserved: dict[str, str] = {}
         """The running nodes whose packets cannot be queued, with the error."""
@@ -271,7 +271,7 @@ class Tap:
             count.count += added
             count.last_ns = last_ns + self._offset_ns
         for client, server, protocol, reason, added in report.get("connections", ()):
-            coverage = self.opaque.setdefault(Link(client or TESTS, server), Coverage())
+            coverage = self.opaque.setdefault(ClientLink(client or TESTS, server), Coverage())
             if reason:
                 coverage.reasons[reason] += added
             else:

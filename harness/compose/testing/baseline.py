@@ -12,7 +12,7 @@ from ...api.formatting import shorten_path
 from ...api.masking import mask_secrets_in_text
 from ...api.results import Verdict
 from ..cluster.cluster import ComposeCluster
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..cluster.processes import CommandResult
 from ..project.model import TESTS
 from . import records
@@ -97,7 +97,7 @@ async def require_checks(commands: Commands, verifier: Verifier) -> None:
 
 
 def list_links(
-    cluster: ComposeCluster, since_ns: int, used_by_tests: Collection[Link] = ()
+    cluster: ComposeCluster, since_ns: int, used_by_tests: Collection[ClientLink] = ()
 ) -> list[records.ObservedLink]:
     """Return the links between services that have carried traffic since a time, and those of the tests."""
     clients = (*cluster.members, *cluster.workloads, TESTS)

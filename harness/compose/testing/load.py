@@ -15,7 +15,7 @@ from ..scenarios import get_fault_type
 from .baseline import establish_baseline
 from .commands import Commands
 from .operations import Operations
-from .records import Baseline, Finding
+from .records import Baseline, ScenarioFinding
 from .rounds import POLL_S, UNOBSERVED, Round
 from .survey import Survey
 from .verification import Verifier
@@ -57,11 +57,11 @@ class Load:
         """Verify that the project works without faults, and observe it. Raises `UserError`."""
         raise NotImplementedError
 
-    async def exercise(self, current: Round) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[ScenarioFinding]:
         """Let a round strike, wait for the project to recover, and return what has failed meanwhile."""
         raise NotImplementedError
 
-    async def finish(self, last: Round) -> list[Finding]:
+    async def finish(self, last: Round) -> list[ScenarioFinding]:
         """End the load after the last round has passed, and return what fails then."""
         return []
 
@@ -101,11 +101,11 @@ class TestLoad(Load):
         commands.test_timeout_s = min(commands.timeout_s, limit_s)
         return baseline
 
-    async def exercise(self, current: Round) -> list[Finding]:
+    async def exercise(self, current: Round) -> list[ScenarioFinding]:
         verifier = self._verifier
         verifier.failed_tests = 0
         self._results = []
-        findings: list[Finding] = []
+        findings: list[ScenarioFinding] = []
         striking = asyncio.ensure_future(current.strike())
         tests = asyncio.ensure_future(self._repeat(current, findings))
         try:
@@ -132,7 +132,7 @@ class TestLoad(Load):
         # A check that failed in a project that had not recovered says nothing about its data.
         return [illness] if illness else [*findings, *self._check_tolerance(current)]
 
-    async def finish(self, last: Round) -> list[Finding]:
+    async def finish(self, last: Round) -> list[ScenarioFinding]:
         """Run the tests from their start, as the next round would have done."""
         if self._has_repeated:
             return []
@@ -144,7 +144,7 @@ class TestLoad(Load):
         known = self._context.config[settings.SUSPECT.name]
         return [*filter(None, [known]), *current.list_suspects()]
 
-    async def _repeat(self, current: Round, findings: list[Finding]) -> None:
+    async def _repeat(self, current: Round, findings: list[ScenarioFinding]) -> None:
         """Run the tests until the faults have ended. Add to `findings` what the checks between runs find."""
         checked = 0
         await current.wait_until_ready()
@@ -171,7 +171,7 @@ class TestLoad(Load):
             if current.is_finished:
                 return
 
-    async def _check_between_runs(self, current: Round) -> list[Finding]:
+    async def _check_between_runs(self, current: Round) -> list[ScenarioFinding]:
         self._verifier.activity = "the services to become healthy"
         if await self._cluster.wait_until_healthy(self._verifier.timeout_s):
             self._verifier.has_waited = True
@@ -193,14 +193,14 @@ class TestLoad(Load):
             ends_ns = [self._verifier.recovered_ns, part.resumed_ns if is_shown else 0]
             part.record_recovery(max(ends_ns))
 
-    def _check_tolerance(self, current: Round) -> list[Finding]:
+    def _check_tolerance(self, current: Round) -> list[ScenarioFinding]:
         timed = [step.fault for step in current.steps if step.fault.kind != KIND]
         if any(get_fault_type(fault).is_severe for fault in timed):
             return []
         failed = [result for result in self._results if not result.passed]
         if not failed or not self._context.config[settings.TOLERANT.name]:
             return []
-        finding = Finding(
+        finding = ScenarioFinding(
             anomaly=FAILED_TEST,
             cause="tests",
             symptom="the tests failed",

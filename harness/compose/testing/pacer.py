@@ -26,7 +26,7 @@ from .load import Context, Load
 from .logs import excerpt_log
 from .operations import Operations
 from .peers import observe_peers
-from .records import Baseline, Finding, ScenarioRecord
+from .records import Baseline, ScenarioFinding, ScenarioRecord
 from .rounds import Faults, Round
 from .striker import ScheduledFault
 from .survey import Survey
@@ -147,7 +147,7 @@ class ComposePacer(RunPacer):
     def _has_time(self, test_s: float) -> bool:
         return self._cluster.now_ns() + test_s * 1e9 <= self._context.deadline_ns
 
-    async def _run_round(self, current: Round, load: Load) -> list[Finding]:
+    async def _run_round(self, current: Round, load: Load) -> list[ScenarioFinding]:
         """Return everything that failed, so that accepting one finding cannot hide another."""
         verifier = self._verifier
         try:
@@ -161,7 +161,7 @@ class ComposePacer(RunPacer):
             findings += filter(None, [await verifier.wait_for_health(current.list_suspects(), None)])
         return [*await verifier.check_exits(record), *findings]
 
-    def _blocks_checks(self, finding: Finding, record: ScenarioRecord) -> bool:
+    def _blocks_checks(self, finding: ScenarioFinding, record: ScenarioRecord) -> bool:
         """Return True for a failed recovery, unless it has been cured and would leave the verdict `valid`.
 
         The search for a cure has killed services, which can cause damage of its own.
@@ -192,14 +192,14 @@ class ComposePacer(RunPacer):
                 if obstacle := self._cluster.tap.obstacle:
                     self._run.report(f"no fault can be injected at a request, because {obstacle}", "no-tap")
 
-    async def _finish(self, load: Load, last: Round) -> list[Finding]:
+    async def _finish(self, load: Load, last: Round) -> list[ScenarioFinding]:
         """End the load. What fails now counts against the last scenario."""
         findings = await load.finish(last)
         if not load.checks_each_round:
             findings += await self._verifier.check_data(last.record)
         return [*await self._verifier.check_exits(last.record), *findings]
 
-    async def _record(self, current: Round, findings: Sequence[Finding]) -> None:
+    async def _record(self, current: Round, findings: Sequence[ScenarioFinding]) -> None:
         record = current.record
         record.seconds = round((self._cluster.now_ns() - current.began_ns) / 1e9, 3)
         record.notes += self._cluster.take_notes()
@@ -218,7 +218,7 @@ class ComposePacer(RunPacer):
         await self._context.operations.record(records.SCENARIO, record)
         self._guide.commit(record)
 
-    def _add_hint(self, finding: Finding, current: Round) -> Finding:
+    def _add_hint(self, finding: ScenarioFinding, current: Round) -> ScenarioFinding:
         hints = [
             f"a restart of `{node}` erases its tmpfs {', '.join(paths)}"
             for node in dict.fromkeys(step.target.node for step in current.steps if step.stops_node)

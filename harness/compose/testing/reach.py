@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..project.model import TESTS
 
 IDLE_TESTS = (
@@ -22,7 +22,7 @@ ONLY_ENTERED = (
 
 
 def find_unexercised(
-    nodes: Sequence[str], links: Collection[Link], entered: Collection[str]
+    nodes: Sequence[str], links: Collection[ClientLink], entered: Collection[str]
 ) -> dict[str, str]:
     """Return why the tests show nothing about each of some nodes.
 

@@ -124,7 +124,7 @@ class Baseline(msgspec.Struct, kw_only=True):
     notes: list[str] = []
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True):
+class ScenarioFinding(msgspec.Struct, frozen=True, kw_only=True):
     """The way in which a scenario failed."""
 
     anomaly: str
@@ -179,8 +179,8 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     failed_during: int = 0
     """How many of those failed."""
     failed_after: int = 0
-    finding: Finding | None = None
-    other_findings: list[Finding] = []
+    finding: ScenarioFinding | None = None
+    other_findings: list[ScenarioFinding] = []
     logs: dict[str, list[str]] = {}
     """The services' logs around the faults, if the scenario failed."""
     notes: list[str] = []
@@ -201,13 +201,15 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     """The strikes and the recovery time of each scenario of a round."""
 
     @property
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[ScenarioFinding]:
         return [self.finding, *self.other_findings] if self.finding else []
 
-    def describe(self, finding: Finding) -> str:
+    def describe(self, finding: ScenarioFinding) -> str:
         return describe_failure(self.description, finding.symptom, is_exact=bool(self.suspect))
 
-    def report(self, finding: Finding, time_ns: int, *, is_control: bool, ops: Sequence[Op] = ()) -> Failure:
+    def report(
+        self, finding: ScenarioFinding, time_ns: int, *, is_control: bool, ops: Sequence[Op] = ()
+    ) -> Failure:
         """Add a finding with its signature, and return the failure that decides the run's verdict."""
         is_of_history = not finding.can_be_accepted
         failure = Failure(
@@ -244,7 +246,7 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
         ]
 
 
-def find_failed_op(ops: Sequence[Op], finding: Finding) -> tuple[int, ...]:
+def find_failed_op(ops: Sequence[Op], finding: ScenarioFinding) -> tuple[int, ...]:
     """Return the index of the test or check whose output a finding quotes, if there is one."""
     for op in reversed(ops):
         if op.type == "fail" and op.f in (TEST, CHECK) and op.value.get("output") == finding.output:

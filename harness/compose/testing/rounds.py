@@ -13,7 +13,7 @@ from functools import partial
 from ...antithesis.gate import FaultGate, FaultsSuspended
 from ...api.history.ops import Op
 from ..cluster.cluster import ComposeCluster
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..point_faults import KIND, get_point
 from ..project.model import TESTS
 from ..scenarios import MANY_HITS, Target, describe_faults, join_names
@@ -295,7 +295,7 @@ class Round:
             self.stop(SUSPENDED)
             return False
 
-    def _list_traffic(self, since_ns: int) -> list[Link]:
+    def _list_traffic(self, since_ns: int) -> list[ClientLink]:
         return [link for link, seen in self._cluster.network.traffic.items() if seen.last_ns > since_ns]
 
     async def _time_resumption(self, part: Part) -> None:

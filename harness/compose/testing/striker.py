@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from ...api.fault_kind import get_fault_kind
 from ...api.schedule import Fault, ScenarioStep
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..project.model import TESTS
 from ..scenarios import LONG_FAULT_MS, MANY_HITS_S, PARTITION, Target, get_target
 from .records import Baseline
@@ -86,11 +86,11 @@ class Phase(StrEnum):
     DONE = "done"
 
 
-def list_links(target: Target, baseline: Baseline) -> list[Link]:
+def list_links(target: Target, baseline: Baseline) -> list[ClientLink]:
     """Return the links of a target that the tests use without faults."""
     if target.client:
-        return [Link(target.client, target.node)]
-    links = [Link(each.client, each.server) for each in baseline.links]
+        return [ClientLink(target.client, target.node)]
+    links = [ClientLink(each.client, each.server) for each in baseline.links]
     return [link for link in links if target.node in link]
 
 
@@ -141,7 +141,7 @@ class Striker:
     def count_test_run(self) -> None:
         """Record that a run of the tests has ended, on which a timed fault does not depend."""
 
-    def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
+    def advance(self, now_s: float, traffic: Collection[ClientLink]) -> Order | None:
         """Return the order that is due. `now_s` starts at 0, and `traffic` is that since the last call."""
         is_late = now_s >= self._deadline_s
         match self.phase:
@@ -219,10 +219,10 @@ class Striker:
         is_known = self._baseline.is_partial or list_links(target, self._baseline)
         return self._wait_s if is_known else IDLE_WAIT_S
 
-    def _has_traffic(self, traffic: Collection[Link]) -> bool:
+    def _has_traffic(self, traffic: Collection[ClientLink]) -> bool:
         target = self._steps[0].target
         if target.client:
-            return Link(target.client, target.node) in traffic
+            return ClientLink(target.client, target.node) in traffic
         return any(target.node in link for link in traffic)
 
     def _begin(self, now_s: float, *, is_busy: bool) -> Order:

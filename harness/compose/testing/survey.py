@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 
 from ..cluster.cluster import ComposeCluster
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..cluster.tap import Record
 from ..point_faults import name_services
 from ..requests.points import Point
@@ -51,7 +51,7 @@ class Survey:
         self._known = {point for point, count in self._tap.counts.items() if count.last_ns >= self._idle_ns}
         baseline.known_points = sorted(point.name for point in self._known)
 
-    def remove_polling(self, links: Collection[Link], baseline: Baseline) -> list[Link]:
+    def remove_polling(self, links: Collection[ClientLink], baseline: Baseline) -> list[ClientLink]:
         """Return the links without those that carried nothing but idle polls."""
         project = self._cluster.workspace.project
         used = {(each.point.client, each.point.server) for each in baseline.points}

@@ -6,7 +6,7 @@ import math
 from collections import deque
 from collections.abc import Collection, Sequence
 
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..project.model import TESTS
 from .striker import Order, ScheduledFault
 
@@ -44,7 +44,7 @@ class Timetable:
     def is_striking(self) -> bool:
         return bool(self.active)
 
-    def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
+    def advance(self, now_s: float, traffic: Collection[ClientLink]) -> Order | None:
         is_held, self._is_held = self._is_held, False
         is_due = bool(self._waiting) and self._get_start_s(self._waiting[0]) <= min(now_s, self._end_s)
         self._is_over |= now_s >= self._end_s and (is_held or not is_due)

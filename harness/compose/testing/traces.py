@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..cluster.tap import Coverage, Record
 from ..point_faults import label_request
 from ..project.model import TESTS
@@ -56,7 +56,7 @@ def _count_points(records: Iterable[Record]) -> Counter[Point]:
     return Counter(record.point for record in records if record.kind == "exchange")
 
 
-def list_decoded_links(coverage: Mapping[Link, Coverage]) -> list[DecodedLink]:
+def list_decoded_links(coverage: Mapping[ClientLink, Coverage]) -> list[DecodedLink]:
     return [
         DecodedLink(*link, protocols=tuple(sorted(each.protocols)), obstacles=tuple(each.reasons))
         for link, each in sorted(coverage.items())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
-from ..cluster.network import Link
+from ..cluster.network import ClientLink
 from ..project.model import TESTS
 from .striker import Order, ScheduledFault
 
@@ -63,7 +63,7 @@ class Trap:
         is_changing = self.phase is Phase.DISARMED or (self.phase is Phase.HEALING and not self.touches)
         return not is_changing
 
-    def advance(self, now_s: float, traffic: Collection[Link]) -> Order | None:
+    def advance(self, now_s: float, traffic: Collection[ClientLink]) -> Order | None:
         self._now_s = now_s
         match self.phase:
             case Phase.WAITING if self._test_runs or any(link.client == TESTS for link in traffic):

@@ -15,7 +15,7 @@ from ..cluster.containers import Exit
 from ..cluster.processes import CommandResult
 from . import records
 from .commands import Commands
-from .records import Finding, ScenarioRecord
+from .records import ScenarioFinding, ScenarioRecord
 
 MIN_ATTEMPTS = 3
 """A flaky command rarely fails this often in a row."""
@@ -45,7 +45,9 @@ class Verifier:
         """True if the services have already had their time to become healthy."""
         self._exits: list[Exit] = []
 
-    async def wait_for_health(self, suspects: Sequence[str], tests: Awaitable[None] | None) -> Finding | None:
+    async def wait_for_health(
+        self, suspects: Sequence[str], tests: Awaitable[None] | None
+    ) -> ScenarioFinding | None:
         """`suspects` are the nodes whose restart is most likely to help. `tests` may still be running."""
         self.activity = "the services to become healthy"
         is_ill = bool(await self._cluster.find_illnesses())
@@ -64,7 +66,7 @@ class Verifier:
         symptoms = (f"`{node}` did not become healthy", f"`{node}` does not become healthy")
         return await self._diagnose(symptoms, detail, output, [*illnesses, *suspects])
 
-    async def repeat_tests(self, suspects: Sequence[str]) -> Finding | None:
+    async def repeat_tests(self, suspects: Sequence[str]) -> ScenarioFinding | None:
         self.activity = "the tests to pass again"
         results = await self._retry(self._commands.run_tests, self.retry_s, MIN_ATTEMPTS)
         self.failed_tests += sum(not result.passed for result in results)
@@ -76,7 +78,7 @@ class Verifier:
         symptoms = ("the tests kept failing", "the tests keep failing")
         return await self._diagnose(symptoms, detail, results[-1].output, suspects)
 
-    async def run_checks(self, known: Collection[Finding] = ()) -> list[Finding]:
+    async def run_checks(self, known: Collection[ScenarioFinding] = ()) -> list[ScenarioFinding]:
         """Run every check that is not `known` to fail. The checks share the timeout."""
         checks = self._commands.checks
         skipped = {each.cause for each in known if each.anomaly == FAILED_CHECK}
@@ -90,7 +92,7 @@ class Verifier:
             run = partial(self._commands.run_script, records.CHECK, script)
             *_, last = await self._retry(run, (deadline_ns - self._cluster.now_ns()) / 1e9, MIN_ATTEMPTS)
             if not last.passed:
-                finding = Finding(
+                finding = ScenarioFinding(
                     anomaly=FAILED_CHECK,
                     cause=str(number),
                     symptom=f"{name} failed",
@@ -102,11 +104,13 @@ class Verifier:
                 findings.append(finding)
         return findings
 
-    async def check_data(self, record: ScenarioRecord, known: Collection[Finding] = ()) -> list[Finding]:
+    async def check_data(
+        self, record: ScenarioRecord, known: Collection[ScenarioFinding] = ()
+    ) -> list[ScenarioFinding]:
         """Run the checks that are not `known` to fail, and check the tests' history."""
         return [*await self.run_checks(known), *await self._check_history(record)]
 
-    async def _check_history(self, record: ScenarioRecord) -> list[Finding]:
+    async def _check_history(self, record: ScenarioRecord) -> list[ScenarioFinding]:
         """Check the operations in `$CHAOS_HISTORY`, and note in `record` if that is not possible."""
         if not self._commands.model:
             return []
@@ -119,7 +123,7 @@ class Verifier:
         if result.verdict is Verdict.UNKNOWN:
             record.unchecked = result.reason or "the check was inconclusive"
         return [
-            Finding(
+            ScenarioFinding(
                 anomaly=worst.name,
                 cause=self._commands.model,
                 symptom=f"the tests' history showed `{worst.name}`",
@@ -130,11 +134,11 @@ class Verifier:
             for worst in result.anomalies[:1]
         ]
 
-    async def check_exits(self, record: ScenarioRecord) -> list[Finding]:
+    async def check_exits(self, record: ScenarioRecord) -> list[ScenarioFinding]:
         """Report the exits since the last call. One that a restart policy covers is a note in `record`."""
         exits = [*self._exits, *self._cluster.take_exits()]
         self._exits.clear()
-        findings: dict[str, Finding] = {}
+        findings: dict[str, ScenarioFinding] = {}
         for ended in exits:
             if ended.crash_signal or ended.stays_down:
                 finding = _report_exit(
@@ -171,7 +175,7 @@ class Verifier:
 
     async def _diagnose(
         self, symptoms: tuple[str, str], detail: str, output: str, suspects: Sequence[str]
-    ) -> Finding:
+    ) -> ScenarioFinding:
         """Search for a cure. `symptoms` is the same clause in the past and in the present tense."""
         symptom, consequence = symptoms
         self._exits += self._cluster.take_exits()
@@ -180,7 +184,7 @@ class Verifier:
         # The search for a cure kills services, so the exits meanwhile are not those of the scenario.
         self._cluster.take_exits()
         advice = f"a restart of `{cure}` cured it" if cure else "restarting each service did not cure it"
-        return Finding(
+        return ScenarioFinding(
             anomaly=FAILED_RECOVERY,
             cause=cure or "no-cure",
             symptom=f"{symptom} until `{cure}` was restarted" if cure else symptom,
@@ -210,9 +214,9 @@ def describe_exit(ended: Exit) -> str:
     return f"`{ended.node}` exited with code {ended.code}"
 
 
-def _report_exit(ended: Exit, log: str) -> Finding:
+def _report_exit(ended: Exit, log: str) -> ScenarioFinding:
     if ended.crash_signal:
-        return Finding(
+        return ScenarioFinding(
             anomaly=CRASH,
             cause=f"{ended.node}.{ended.crash_signal}",
             symptom=f"`{ended.node}` crashed with {ended.crash_signal}",
@@ -222,7 +226,7 @@ def _report_exit(ended: Exit, log: str) -> Finding:
             service=ended.node,
         )
     advice = "handle the error, or add `restart: unless-stopped`"
-    return Finding(
+    return ScenarioFinding(
         anomaly=FAILED_RECOVERY,
         cause=f"{ended.node}.{records.EXITED}",
         symptom=f"{describe_exit(ended)} and stayed down",

@@ -9,7 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.antithesis import properties
-from chaos_harness.harness.antithesis.properties import Failure, Observations, merge_properties, score_rarity
+from chaos_harness.harness.antithesis.properties import (
+    FailedEvaluation,
+    Observations,
+    merge_properties,
+    score_rarity,
+)
 from chaos_harness.harness.antithesis.records import MAX_DETAILS_CHARS, parse_record
 from tests.harness.antithesis.lines import SETUP, assertion, observe
 from tests.seeds import examples
@@ -45,7 +50,7 @@ def test_status_over_separate_runs(kind, conditions, status, declared_condition)
 def test_failure_keeps_its_evidence():
     [found] = observe(SETUP, assertion(details={"balance": -5})).properties.values()
     assert found.evidence == [
-        Failure(source="bank", time_ns=1, location="bank.go:7 in Pay", details='{"balance": -5}')
+        FailedEvaluation(source="bank", time_ns=1, location="bank.go:7 in Pay", details='{"balance": -5}')
     ]
 
 

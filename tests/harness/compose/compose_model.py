@@ -16,7 +16,7 @@ from chaos_harness.harness.compose.checklist.journal import Journal
 from chaos_harness.harness.compose.checklist.state import Checklist
 from chaos_harness.harness.compose.point_faults import KIND, get_point, get_suspect
 from chaos_harness.harness.compose.testing.guide import ScheduleGuide
-from chaos_harness.harness.compose.testing.records import Baseline, Finding, Message, ObservedLink
+from chaos_harness.harness.compose.testing.records import Baseline, Message, ObservedLink, ScenarioFinding
 from chaos_harness.harness.compose.testing.rounds import NOT_REACHED, create_record
 from chaos_harness.harness.compose.workload import ComposeWorkload
 from chaos_harness.harness.run.checking.tested import Tested
@@ -38,7 +38,7 @@ def build_history(*records):
 
 
 def fail_check(number=1):
-    return Finding(
+    return ScenarioFinding(
         anomaly="failed-check",
         cause=str(number),
         symptom="the check failed",

@@ -14,7 +14,12 @@ from chaos_harness.harness.compose.antithesis.results import RunProperties
 from chaos_harness.harness.compose.scenarios import Target, generate_extras, plan_scenario
 from chaos_harness.harness.compose.testing.checker import ComposeChecker
 from chaos_harness.harness.compose.testing.reach import UNREACHED
-from chaos_harness.harness.compose.testing.records import Baseline, Finding, ObservedLink, ScenarioRecord
+from chaos_harness.harness.compose.testing.records import (
+    Baseline,
+    ObservedLink,
+    ScenarioFinding,
+    ScenarioRecord,
+)
 from chaos_harness.reports.compose_html import write_compose_page
 from chaos_harness.reports.compose_junit import render_compose_junit
 from chaos_harness.reports.compose_text import format_summary
@@ -86,7 +91,7 @@ def test_an_accepted_signature_does_not_hide_another_scenario():
 
 @pytest.mark.parametrize(("failed_repeats", "verdict"), [(0, Verdict.INVALID), (1, Verdict.UNKNOWN)])
 def test_tolerant_blames_a_fault_only_if_the_tests_are_not_flaky(failed_repeats, verdict):
-    finding = Finding(anomaly="failed-test", cause="tests", symptom="the tests failed")
+    finding = ScenarioFinding(anomaly="failed-test", cause="tests", symptom="the tests failed")
     summary, _ = run(
         lambda names, is_control: [] if is_control else [finding],
         model={"failed_repeats": failed_repeats},
@@ -168,7 +173,7 @@ def test_an_error_keeps_the_findings():
 
 
 def test_an_accepted_finding_hides_neither_another_of_its_scenario_nor_a_problem():
-    crash = Finding(anomaly="crash", cause="api.SIGSEGV", symptom="`api` crashed")
+    crash = ScenarioFinding(anomaly="crash", cause="api.SIGSEGV", symptom="`api` crashed")
     options = {"only": ("kill:db",), "accept": ("crash:*",)}
     assert run(lambda names, is_control: [crash], **options)[0].verdict is Verdict.VALID
 
@@ -380,7 +385,7 @@ def make_record(**fields):
         ([Baseline(), make_record(shortfall="no traffic")], Verdict.UNKNOWN),
         ([Baseline(), make_record(unchecked="too large")], Verdict.UNKNOWN),
         (
-            [Baseline(), make_record(finding=Finding(anomaly="lost-write", cause="set", symptom=""))],
+            [Baseline(), make_record(finding=ScenarioFinding(anomaly="lost-write", cause="set", symptom=""))],
             Verdict.INVALID,
         ),
     ],

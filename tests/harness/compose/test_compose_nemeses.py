@@ -9,7 +9,7 @@ from unittest import mock
 import pytest
 from compose_fakes import make_project
 
-from chaos_harness.harness.antithesis.properties import Failure, Observations
+from chaos_harness.harness.antithesis.properties import FailedEvaluation, Observations
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, ScenarioStep
 from chaos_harness.harness.api.spec import Spec
@@ -22,7 +22,7 @@ from chaos_harness.harness.compose.checklist.overlap import MAX_ACTIVE, get_end_
 from chaos_harness.harness.compose.checklist.planning import ScenarioPlan
 from chaos_harness.harness.compose.checklist.runs import Run
 from chaos_harness.harness.compose.checklist.timelines import Timelines, wants_nemesis
-from chaos_harness.harness.compose.cluster.network import Link
+from chaos_harness.harness.compose.cluster.network import ClientLink
 from chaos_harness.harness.compose.cluster.throttle import build_cpu_limit
 from chaos_harness.harness.compose.front_end import ComposeFrontEnd
 from chaos_harness.harness.compose.scenarios import name_timed_fault
@@ -162,7 +162,7 @@ def test_timed_faults_overlap_and_end_at_the_time_limit():
 
 def test_a_timed_fault_waits_a_while_for_traffic():
     timetable = make_timetable((1_000, 500), limit_s=9, aim_s=2)
-    assert timetable.advance(1.5, ()) is None and timetable.advance(1.6, [Link("tests", "api")])
+    assert timetable.advance(1.5, ()) is None and timetable.advance(1.6, [ClientLink("tests", "api")])
     assert play(make_timetable((1_000, 500), limit_s=9, aim_s=2), until_s=9)[0] == (3, "begin", 0)
 
 
@@ -242,9 +242,12 @@ def test_a_failure_names_the_active_faults_and_its_command():
     driving = Span(label="", began_ns=0, ended_ns=10 * second)
     run = RunProperties(observations=Observations(), faults=faults, commands=commands, driving=driving)
     assert run.measure_fault_share() == (5 * second, 10 * second)
-    assert run.find_author(Failure(source="client", time_ns=1, location="/t/main/x:3 in f")) is commands[0]
-    assert run.find_author(Failure(source="client", time_ns=1, location="helper.py:3")) is None
-    assert run.find_author(Failure(source="db", time_ns=1, location="x:3")) is None
+    assert (
+        run.find_author(FailedEvaluation(source="client", time_ns=1, location="/t/main/x:3 in f"))
+        is commands[0]
+    )
+    assert run.find_author(FailedEvaluation(source="client", time_ns=1, location="helper.py:3")) is None
+    assert run.find_author(FailedEvaluation(source="db", time_ns=1, location="x:3")) is None
 
 
 def test_a_service_that_only_collects_assertions_is_suggested_for_exemption():

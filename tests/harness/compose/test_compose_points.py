@@ -8,7 +8,7 @@ from compose_model import Model, fail_check, run_checklist
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, ScenarioStep
-from chaos_harness.harness.compose.cluster.network import Link
+from chaos_harness.harness.compose.cluster.network import ClientLink
 from chaos_harness.harness.compose.cluster.tap import Record
 from chaos_harness.harness.compose.point_faults import name_point_scenario
 from chaos_harness.harness.compose.requests.points import Point
@@ -135,7 +135,11 @@ def test_a_trap_is_armed_before_the_tests_and_holds_its_response_for_the_duratio
 
 def test_a_trap_at_a_polled_request_waits_for_the_tests():
     trap = make_trap(delay_ms=1)
-    assert [trap.is_ready, step(trap), step(trap, traffic=[Link("tests", "api")])] == [True, None, "begin"]
+    assert [trap.is_ready, step(trap), step(trap, traffic=[ClientLink("tests", "api")])] == [
+        True,
+        None,
+        "begin",
+    ]
 
 
 def test_a_trap_is_disarmed_for_the_checks_and_gives_up_after_two_runs_and_five_seconds():

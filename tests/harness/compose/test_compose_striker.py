@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from chaos_harness.harness.compose.cluster.network import Link
+from chaos_harness.harness.compose.cluster.network import ClientLink
 from chaos_harness.harness.compose.scenarios import Target, generate_extras, plan_scenario
 from chaos_harness.harness.compose.testing.reach import ONLY_ENTERED, UNREACHED, find_unexercised
 from chaos_harness.harness.compose.testing.records import Baseline, ObservedLink
 from chaos_harness.harness.compose.testing.striker import Phase, ScheduledFault, Striker
 
-LINKS = [Link("tests", "api"), Link("api", "db")]
+LINKS = [ClientLink("tests", "api"), ClientLink("api", "db")]
 BASELINE = Baseline(test_seconds=1, links=[ObservedLink(*link, ("80/tcp",)) for link in LINKS])
 TICK_S = 0.05
 
@@ -124,5 +124,5 @@ def test_a_fault_of_a_service_without_its_own_network_waits_for_nothing_and_does
     ],
 )
 def test_the_services_that_the_tests_exercise(links, entered, expected):
-    links = [Link(*each.split(":")) for each in links]
+    links = [ClientLink(*each.split(":")) for each in links]
     assert find_unexercised(["api", "db", "worker"], links, entered) == expected

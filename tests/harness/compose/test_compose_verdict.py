@@ -7,17 +7,17 @@ from hypothesis import strategies as st
 from chaos_harness.harness.api.failures import is_accepted
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.compose.scenarios import name_cause
-from chaos_harness.harness.compose.testing.records import Finding
+from chaos_harness.harness.compose.testing.records import ScenarioFinding
 from tests.seeds import examples
 
 SCENARIOS = ("kill:api", "kill:db", "cut:tests:api", "cut:api:db")
 FINDINGS = (
     fail_check(1),
     fail_check(2),
-    Finding(anomaly="crash", cause="api.SIGSEGV", symptom="`api` crashed"),
-    Finding(anomaly="failed-recovery", cause="api", symptom="the tests kept failing", service="api"),
-    Finding(anomaly="failed-recovery", cause="api.exited", symptom="`api` exited", service="api"),
-    Finding(anomaly="lost-write", cause="set", symptom="the history showed `lost-write`"),
+    ScenarioFinding(anomaly="crash", cause="api.SIGSEGV", symptom="`api` crashed"),
+    ScenarioFinding(anomaly="failed-recovery", cause="api", symptom="the tests kept failing", service="api"),
+    ScenarioFinding(anomaly="failed-recovery", cause="api.exited", symptom="`api` exited", service="api"),
+    ScenarioFinding(anomaly="lost-write", cause="set", symptom="the history showed `lost-write`"),
 )
 
 
