@@ -11,6 +11,7 @@ from .. import settings
 from ..project.invocation import extract_error
 from .instance import Instance
 from .ports import require_free_ports
+from .processes import CommandResult
 
 POLL_S = 0.25
 LISTEN_TIMEOUT_S = 30
@@ -52,10 +53,19 @@ async def start_project(cluster: Instance) -> None:
         cluster, deadline_s if started.passed else 0, timeout_s if not started.code else 0
     )
     if not started.passed:
-        raise UserError(f"Docker Compose could not start the project: {extract_error(started.output)}")
+        raise UserError(f"Docker Compose could not start the project: {_explain(started, timeout_s)}")
     _note_renamed(cluster)
     await _wait_for_ports(cluster)
     await _wait_until_healthy(cluster, deadline_s, timeout_s)
+
+
+def _explain(failed: CommandResult, timeout_s: float) -> str:
+    """Return why `docker compose up` failed. It may have printed nothing but its progress."""
+    error = extract_error(failed.output)
+    if failed.code is not None:
+        return error or failed.describe()
+    reason = f"`docker compose up` did not finish within {timeout_s:g} s: increase --start-timeout"
+    return reason + (f"; the last lines of its output:\n    {error}" if error else "")
 
 
 def _note_renamed(cluster: Instance) -> None:
