@@ -124,7 +124,7 @@ def describe_upcoming(point: Point) -> str:
 
 def _describe_progress(point: Point, has: str) -> str:
     shape = point.shape
-    if shape.is_commit and shape.transaction:
+    if shape.is_commit and shape.transaction and point.result != "error":
         return f"`{shape.transaction[-1]}` {has} been committed"
     outcomes = {"data": "returned data", "empty": "returned nothing", "error": "failed", "none": "been sent"}
-    return f"`{shape.label}` {has} {outcomes[point.result]}"
+    return f"{quote_request(point)} {has} {outcomes[point.result]}"

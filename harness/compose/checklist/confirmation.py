@@ -10,13 +10,15 @@ import msgspec
 from ...api.failures import FAILED_RECOVERY, is_accepted
 from ...api.formatting import format_count
 from .. import settings
-from ..scenarios import LONG_FAULT_MS, Scenario
+from ..scenarios import LONG_FAULT_MS, Scenario, split_name
 from ..summary import FindingGroup, HitRate
 from ..testing.records import ScenarioFinding
 from .runs import Order, Purpose, Run
 
 CONFIRMATION_RUNS = 3
 """How often a scenario is repeated at most, and how often it is controlled."""
+MAX_EARLIER_POINTS = 5
+"""How many of the faults at requests that preceded a failure are repeated with it. There can be hundreds."""
 
 
 class Phase(StrEnum):
@@ -88,14 +90,14 @@ class Confirmation:
     def _list_controls(self) -> list[Scenario]:
         """Return the scenarios several times. They inject nothing, so they can share a project."""
         is_long = sum(each.seconds for each in self._scenarios) * 1000 >= LONG_FAULT_MS[0]
-        return [*self._scenarios] * (1 if is_long else CONFIRMATION_RUNS)
+        return [*self._scenarios] * (1 if is_long or len(self._scenarios) > 1 else CONFIRMATION_RUNS)
 
     def _enter_next_phase(self) -> None:
         if any(rate.failed for rate in self._rates):
             self.phase = Phase.CONTROL
         elif self.phase is Phase.ALONE and len(self._tried) > 1:
             self.phase = Phase.IN_SEQUENCE
-            self._scenarios = self._tried
+            self._scenarios = _shorten(self._tried)
             self._rates = [HitRate() for _ in self.groups]
         else:
             self.phase = Phase.DONE
@@ -103,14 +105,15 @@ class Confirmation:
     def _count_repetition(self, run: Run) -> list[ScenarioFinding]:
         record = run.failure
         # An earlier scenario that fails is another finding.
-        is_last = len(run.records) == len(self._scenarios)
+        names = set(split_name(self._scenarios[-1].name))
+        is_last = record is not None and not names.isdisjoint(split_name(record.name))
         others = record.findings if record else []
         for group, rate in zip(self.groups, self._rates, strict=True):
             rate.runs += 1
             if not group.with_fault.failed:
                 group.with_fault = rate
             finding = next((each for each in others if self._is_same(each, group.finding)), None)
-            if record is None or finding is None or not is_last:
+            if record is None or finding is None or not is_last or record.has_missed:
                 continue
             others.remove(finding)
             rate.failed += 1
@@ -129,6 +132,7 @@ class Confirmation:
         # A repetition that did not reach its end shows nothing, unless it failed.
         has_failed = run.failure is not None
         runs = (len(run.records) - has_failed) // len(self._scenarios) + has_failed
+        runs = min(runs, len(self._list_controls()) // len(self._scenarios))
         for group, rate in zip(self.groups, self._rates, strict=True):
             if rate.failed:
                 group.control = HitRate(int(has_failed), runs)
@@ -139,3 +143,13 @@ class Confirmation:
         # More than one restart may cure the same failed recovery.
         is_illness = one.anomaly == FAILED_RECOVERY and not (one.is_exit or other.is_exit)
         return one.cause == other.cause or is_illness
+
+
+def _shorten(tried: Sequence[Scenario]) -> list[Scenario]:
+    """Return the recent and the brief timed scenarios, which may have prepared the failure of the last."""
+    recent = len(tried) - 1 - MAX_EARLIER_POINTS
+    return [
+        each
+        for number, each in enumerate(tried)
+        if number >= recent or not (each.is_long or (each.members or [each])[0].point)
+    ]

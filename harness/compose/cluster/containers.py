@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import signal
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
@@ -366,8 +367,12 @@ class Containers:
         return f"fails its health check ({detail})"
 
     def read_log(self, node: str, **selection: Any) -> str:
-        """Return a container's log with the time of each line, or the start of it if it is too long."""
-        data = b""
+        """Return a container's log with the time of each line.
+
+        Of a log that is too long, `tail` keeps the end, and any other selection the start.
+        """
+        chunks: deque[bytes] = deque()
+        size = 0
         # Some logging drivers cannot be read.
         with contextlib.suppress(APIError, OSError):
             stream = self.api.logs(
@@ -375,10 +380,13 @@ class Containers:
             )
             with contextlib.closing(stream):
                 for chunk in stream:
-                    if len(data) + len(chunk) > MAX_LOG_BYTES:
+                    chunks.append(chunk)
+                    size += len(chunk)
+                    if size > MAX_LOG_BYTES and "tail" not in selection:
                         break
-                    data += chunk
-        return data.decode(errors="replace")
+                    while size > MAX_LOG_BYTES:
+                        size -= len(chunks.popleft())
+        return b"".join(chunks).decode(errors="replace")
 
 
 async def _run_in_daemon_thread(work: Callable[[], T]) -> T:

@@ -183,14 +183,14 @@ class ComposePacer(RunPacer):
             # The timed scenarios of a round strike at once, so a new request could be due to any of them.
             if part.point or len(current.parts) == 1:
                 record.revealed = await survey.find_revealed(part.began_ns, next_ns)
-            if part.point:
+            if part.point and record.effective:
                 step = part.steps[-1]
                 record.action = step.fault.params["action"]
                 record.suspect = current.record.suspect = get_suspect(record.action, part.point)
                 survey.describe(record, step.position, [current.began_ns, *current.test_ends_ns, ended_ns])
-                # No timed fault takes the place of this one any more.
-                if obstacle := self._cluster.tap.obstacle:
-                    self._run.report(f"no fault can be injected at a request, because {obstacle}", "no-tap")
+            # No timed fault takes the place of this one any more.
+            if part.point and (obstacle := self._cluster.tap.obstacle):
+                self._run.report(f"no fault can be injected at a request, because {obstacle}", "no-tap")
 
     async def _finish(self, load: Load, last: Round) -> list[ScenarioFinding]:
         """End the load. What fails now counts against the last scenario."""

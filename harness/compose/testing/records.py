@@ -188,6 +188,8 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     """Why the tests' own history could not be checked, if so."""
     revealed: list[SeenPoint] = []
     """The requests that the services sent only after its faults."""
+    has_missed: bool = False
+    """True if it waited for a request, and no fault struck at all."""
     action: str = ""
     suspect: str = ""
     """For a fault at a request, what it does and the service that has to cope with it."""

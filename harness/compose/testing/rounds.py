@@ -323,6 +323,12 @@ class Round:
         step = part.steps[-1 if part.point else 0]
         if record.effective:
             return
+        if part.point:
+            # A failure must not be blamed on a fault that never struck.
+            struck = {position for each in part.strikers if each.touches for position in each.injected}
+            record.has_missed = not struck
+            faults = [each.fault for each in part.steps if each.position in struck]
+            record.description = describe_faults(faults) or "the tests were repeated without any fault"
         if step.target.node in self._baseline.unobserved:
             record.shortfall = UNOBSERVED
         else:

@@ -126,7 +126,8 @@ class Model:
         if record.name in self.idle:
             record.shortfall = NOT_REACHED if point else "the fault met no traffic"
         record.effective = int(not record.shortfall)
-        if point:
+        record.has_missed = bool(point and record.shortfall)
+        if point and record.effective:
             record.action = steps[-1].fault.params["action"]
             record.suspect = get_suspect(record.action, point)
             record.reaction = "retried"

@@ -295,6 +295,22 @@ def test_a_point_that_is_not_reached_is_not_tested():
     assert "faults were injected at 4 of 5 distinct requests" in summary.coverage
 
 
+def test_a_fault_that_never_struck_is_not_blamed():
+    summary = run_checklist(make_model(fail_at(kill_at(POP)), idle=[kill_at(POP)]), only=(kill_at(POP),))
+    assert (summary.verdict, summary.findings[0].with_fault.failed) == (Verdict.UNKNOWN, 0)
+
+
+def test_a_failure_that_does_not_recur_alone_is_repeated_after_only_a_few_points():
+    def fails(names, is_control):
+        return [fail_check()] if names[-1] == kill_at(READ) and len(names) > 1 and not is_control else []
+
+    model = make_model(fails)
+    summary = run_checklist(model, skip=("restart", "pause", "reset", "kill:db", "kill:redis"))
+    assert summary.verdict is Verdict.INVALID
+    assert len(model.runs[0][0]) > 6
+    assert "(following 5 other scenarios)" in summary.headline
+
+
 def test_the_shards_together_test_the_same_scenarios_as_the_whole():
     def list_passed(**options):
         model = make_model(reveals={kill_at(POP): [SeenPoint(REQUEUE, 1)]})
