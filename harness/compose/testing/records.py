@@ -71,7 +71,7 @@ class SeenPoint(msgspec.Struct):
     is_pushed: bool = False
     """True if the server sends it without a request."""
     successor: str = ""
-    """The name of the point that its client sent next."""
+    """The name of the point that its client sent next, for the same piece of work."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):

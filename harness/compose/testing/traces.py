@@ -43,12 +43,15 @@ def find_points(idle: Sequence[Record], busy: Sequence[Record], ratio: float) ->
         if record.kind != "exchange" or record.point not in caused:
             continue
         point = record.point
+        # A service's piece of work ends when it responds, or when it starts over with a known request.
+        latest.pop(record.server, None)
+        previous = latest.pop(record.client, None)
+        if point in points:
+            continue
         is_pushed = record.sent_ns == record.time_ns and point.result != "none"
-        seen = points.setdefault(point, SeenPoint(point, counts[point], bool(polls[point]), is_pushed))
-        previous = latest.get(record.client)
-        if previous and previous is not seen and not previous.successor:
+        latest[record.client] = points[point] = SeenPoint(point, counts[point], bool(polls[point]), is_pushed)
+        if previous:
             previous.successor = point.name
-        latest[record.client] = seen
     return list(points.values())
 
 

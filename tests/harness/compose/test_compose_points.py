@@ -76,7 +76,13 @@ def test_an_idle_poll_is_no_point_unless_the_tests_make_it_more_frequent():
     idle = log(POLL, POLL, READ)
     points = traces.find_points(idle, log(POLL, POP, READ, INSERT, READ, POLL, READ, POLL), ratio=1)
     assert [(each.point, each.is_polled) for each in points] == [(POP, False), (READ, True), (INSERT, False)]
-    assert [each.successor for each in points] == [READ.name, INSERT.name, READ.name]
+    assert [each.successor for each in points] == [READ.name, INSERT.name, ""]
+
+
+def test_a_response_ends_the_work_of_a_server():
+    call = make_point("worker", "POST /jobs", client="tests")
+    points = traces.find_points((), log(INSERT, COMMIT, call, READ), ratio=1)
+    assert [each.successor for each in points] == [COMMIT.name, "", "", ""]
 
 
 @pytest.mark.parametrize(

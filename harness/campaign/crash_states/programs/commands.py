@@ -106,7 +106,7 @@ class Commands:
     def _wait(self, process: subprocess.Popen[bytes], outputs: Sequence[int]) -> bool:
         """Return False after the timeout. The process is not reaped, which reserves the id of its group."""
         deadline_s = time.monotonic() + self._timeout_s
-        # Some builds of Python lack `os.pidfd_open`, with which no thread would be needed.
+        # Some builds of Python lack process file descriptors, with which no thread would be needed.
         waiter = threading.Thread(target=_wait_without_reaping, args=(process.pid,), daemon=True)
         waiter.start()
         while True:
