@@ -159,7 +159,7 @@ class ComposePacer(RunPacer):
             findings += await verifier.check_data(record, findings)
         if not findings and not all(map(self._cluster.running, self._cluster.members)):
             findings += filter(None, [await verifier.wait_for_health(current.list_suspects(), None)])
-        return [*await verifier.check_exits(record), *findings]
+        return [*await verifier.check_exits(record, current.list_interrupted_starts()), *findings]
 
     def _blocks_checks(self, finding: ScenarioFinding, record: ScenarioRecord) -> bool:
         """Return True for a failed recovery, unless it has been cured and would leave the verdict `valid`.

@@ -178,6 +178,17 @@ class Round:
     def _strikers(self) -> list[AnyStriker]:
         return [striker for part in self.parts for striker in part.strikers]
 
+    def list_interrupted_starts(self) -> list[str]:
+        """Return the nodes that chaos had stopped before a fault at recovery code, which may be their start."""
+        nodes = []
+        for step in (step for part in self.parts if part.point for step in part.steps[:-1]):
+            if hit := self._cluster.tap.hit(step.position):
+                victims = {"kill-client": [hit.client], "kill-server": [hit.server]}
+                nodes += victims.get(step.fault.params["action"], [])
+            elif step.stops_node:
+                nodes.append(step.target.node)
+        return nodes
+
     def list_suspects(self) -> list[str]:
         """Return the nodes whose restart is most likely to cure a failed recovery."""
         # Restarting a server also makes its clients reconnect, so the clients are tried first.

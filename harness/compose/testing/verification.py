@@ -134,13 +134,19 @@ class Verifier:
             for worst in result.anomalies[:1]
         ]
 
-    async def check_exits(self, record: ScenarioRecord) -> list[ScenarioFinding]:
-        """Report the exits since the last call. One that a restart policy covers is a note in `record`."""
+    async def check_exits(
+        self, record: ScenarioRecord, starting: Collection[str] = ()
+    ) -> list[ScenarioFinding]:
+        """Report the exits since the last call. One that a restart policy covers is a note in `record`.
+
+        So is the exit of a node whose start, by chaos, met a fault. As in the project's first start, whoever
+        starts a service would try again.
+        """
         exits = [*self._exits, *self._cluster.take_exits()]
         self._exits.clear()
         findings: dict[str, ScenarioFinding] = {}
         for ended in exits:
-            if ended.crash_signal or ended.stays_down:
+            if ended.crash_signal or (ended.stays_down and ended.node not in starting):
                 finding = _report_exit(
                     ended, await self._cluster.last_lines(ended.node, before_ns=ended.time)
                 )

@@ -63,6 +63,8 @@ def test_every_failed_check_and_every_exit_is_reported(monkeypatch):
         "worker.exited",
     ]
     assert record.notes == ["`mailer` exited with code 1"]
+    while_starting = asyncio.run(verifier.check_exits(record, starting=["api", "worker"]))
+    assert [each.cause for each in while_starting] == ["api.SIGSEGV"]
 
 
 def test_a_broken_event_stream_is_an_error():
