@@ -179,7 +179,7 @@ class Round:
         return [striker for part in self.parts for striker in part.strikers]
 
     def list_interrupted_starts(self) -> list[str]:
-        """Return the nodes that chaos had stopped before a fault at recovery code, which may be their start."""
+        """Return the nodes that chaos stopped before a fault at recovery code, which may be their start."""
         nodes = []
         for step in (step for part in self.parts if part.point for step in part.steps[:-1]):
             if hit := self._cluster.tap.hit(step.position):
