@@ -116,7 +116,7 @@ def main() -> None:
             client, config | {settings.DIRECTORY.name: directory, "ready.timeout.ms": 60_000}, None
         )
         try:
-            workspace.add_override(workspace.create())
+            workspace.create()
             topology = Topology(tuple(NodeInfo(name, "service", 0, 0) for name in services))
             asyncio.run(measure(ComposeCluster(workspace, topology)))
         finally:

@@ -63,9 +63,10 @@ def main() -> None:
             browser.set_window_size(1200, 1000)
             browser.get(matrix)
             browser.save_screenshot(HERE / "durability.png")
-            browser.set_window_size(1200, 720)
+            browser.set_window_size(1200, 1600)
             browser.get(write_shop_page(Path(root, "shop.html")))
-            browser.save_screenshot(HERE / "compose-matrix.png")
+            finding = browser.find_element(By.CSS_SELECTOR, "article.anomaly")
+            finding.screenshot(str(HERE / "compose-finding.png"))
 
 
 if __name__ == "__main__":

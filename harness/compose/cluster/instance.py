@@ -61,6 +61,8 @@ class Instance:
         self._completed: set[str] = set()
         self._has_started = False
         self._exits_taken = 0
+        self.startup_s = 0.0
+        """How long the services took to become healthy without any fault."""
         self.tap = Tap(
             workspace.helper,
             workspace.run,
@@ -183,8 +185,11 @@ class Instance:
         }
 
     async def wait_until_healthy(self, timeout_s: float) -> dict[str, str]:
-        """Wait until all containers are healthy. Return the illnesses of those that are not in time."""
-        deadline_s = time.monotonic() + timeout_s
+        """Wait until all containers are healthy. Return the illnesses of those that are not in time.
+
+        The duration of the first start is added to the timeout, because a slow start is no failure.
+        """
+        deadline_s = time.monotonic() + timeout_s + self.startup_s
         pause_s = POLL_S
         while (illnesses := await self.find_illnesses()) and time.monotonic() < deadline_s:
             await asyncio.sleep(pause_s)

@@ -57,6 +57,7 @@ async def start_project(cluster: Instance) -> None:
     _note_renamed(cluster)
     await _wait_for_ports(cluster)
     await _wait_until_healthy(cluster, deadline_s, timeout_s)
+    cluster.startup_s = time.monotonic() - (deadline_s - timeout_s)
 
 
 def _explain(failed: CommandResult, timeout_s: float) -> str:

@@ -50,10 +50,11 @@ class Verifier:
     ) -> ScenarioFinding | None:
         """`suspects` are the nodes whose restart is most likely to help. `tests` may still be running."""
         self.activity = "the services to become healthy"
-        is_ill = bool(await self._cluster.find_illnesses())
-        timeout_s = 0 if self.has_waited else self.timeout_s
+        illnesses = await self._cluster.find_illnesses()
+        is_ill = bool(illnesses)
+        if is_ill and not self.has_waited:
+            illnesses = await self._cluster.wait_until_healthy(self.timeout_s)
         self.has_waited = False
-        illnesses = await self._cluster.wait_until_healthy(timeout_s) if is_ill else {}
         if not illnesses:
             if is_ill:
                 self.recovered_ns = self._cluster.now_ns()
@@ -62,7 +63,7 @@ class Verifier:
             await tests
         node = next(iter(illnesses))
         output = await self._cluster.last_lines(node)
-        detail = f"{self.timeout_s:g} s after the fault, {_describe(illnesses)}"
+        detail = f"{self.timeout_s + self._cluster.startup_s:.0f} s after the fault, {_describe(illnesses)}"
         symptoms = (f"`{node}` did not become healthy", f"`{node}` does not become healthy")
         return await self._diagnose(symptoms, detail, output, [*illnesses, *suspects])
 

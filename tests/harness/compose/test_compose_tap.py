@@ -102,7 +102,7 @@ def relay(engine):
     with contextlib.ExitStack() as stack:
         workspace = Workspace(engine, config, None)
         stack.callback(workspace.remove)
-        workspace.add_override(workspace.create())
+        workspace.create()
         runner = stack.enter_context(asyncio.Runner())
         cluster = ComposeCluster(
             workspace, Topology(tuple(NodeInfo(name, "service", 0, 0) for name in NODES))

@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock
 import pytest
 from compose_fakes import make_project
 
+from chaos_harness.harness.compose.cluster import instance
 from chaos_harness.harness.compose.cluster.containers import Container, Containers, Exit
 from chaos_harness.harness.compose.cluster.processes import CommandResult
 from chaos_harness.harness.compose.testing import verification
@@ -98,3 +99,12 @@ def test_the_exits_that_a_restart_policy_covers(policy, retries, code, status, e
     policy = {"Name": policy, "MaximumRetryCount": retries}
     details = {"HostConfig": {"RestartPolicy": policy}, "State": {"Status": status}}
     assert Container("worker", details).is_restarted_after(code) is expected
+
+
+@pytest.mark.parametrize(("startup_s", "expected"), [(0, {"broker": "is starting"}), (600, {})])
+def test_a_service_gets_as_long_to_start_again_as_its_first_start_took(monkeypatch, startup_s, expected):
+    monkeypatch.setattr(instance, "POLL_S", 0)
+    cluster = SimpleNamespace(
+        startup_s=startup_s, find_illnesses=AsyncMock(side_effect=[{"broker": "is starting"}, {}])
+    )
+    assert asyncio.run(instance.Instance.wait_until_healthy(cluster, timeout_s=0)) == expected
