@@ -23,7 +23,8 @@ _TARGET = f"-j NFQUEUE --queue-num {QUEUE} --queue-bypass"
 # The table `mangle` is the tap's alone. Its POSTROUTING comes after the rules that break links.
 TCP_RULES = (
     f"-A INPUT ! -i lo -p tcp -m conntrack --ctdir ORIGINAL {_TARGET}",
-    f"-A POSTROUTING ! -o lo -p tcp -m conntrack --ctdir REPLY {_TARGET}",
+    # The kernel drops a queued reply whose connection is not confirmed, such as the reset of a rejected SYN.
+    f"-A POSTROUTING ! -o lo -p tcp -m conntrack --ctdir REPLY --ctstatus CONFIRMED {_TARGET}",
     f"-A POSTROUTING ! -o lo -p tcp --syn {_TARGET}",
 )
 UDP_RULES = (f"-A POSTROUTING ! -o lo -p udp -m conntrack --ctdir REPLY {_TARGET}",)

@@ -3,8 +3,10 @@
 import asyncio
 import contextlib
 import json
+import os
 import random
 import socket
+import subprocess
 import time
 from http.client import HTTPConnection
 from pathlib import Path
@@ -221,6 +223,30 @@ def test_a_delay_slows_only_its_link(relay, path, response):
     result, seconds = relay.time("api-1", path)
     assert (result, relay.end(fault)) == (response, True)
     assert seconds >= 0.2
+
+
+@pytest.mark.campaign
+@pytest.mark.skipif(os.geteuid() != 0, reason="renaming an interface needs root")
+def test_a_delay_applies_to_an_interface_of_any_name(relay):
+    pid = relay.cluster.containers.by_node["store"].details["State"]["Pid"]
+
+    def rename(old, new):
+        commands = f"link set {old} down\nlink set {old} name {new}\nlink set {new} up\n"
+        subprocess.run(
+            ["nsenter", f"--target={pid}", "--net", "ip", "-batch", "-"],
+            input=commands,
+            text=True,
+            check=True,
+        )
+
+    rename("eth0", "backend")
+    try:
+        fault = relay.begin("delay-link", client="api-1", latency_ms=200)
+        result, seconds = relay.time("api-1", "/add/21")
+        assert (result, relay.end(fault)) == ("added", True)
+        assert seconds >= 0.2
+    finally:
+        rename("backend", "eth0")
 
 
 @pytest.mark.parametrize(
