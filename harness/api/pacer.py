@@ -49,7 +49,7 @@ class RunPacer:
     injects_all_faults: bool = False
     """True if the pacer also injects the faults that belong to no scenario."""
     notices: Sequence[str] = ()
-    """What the user should see before the run has ended. The pacer only adds to it."""
+    """Messages to print while the run is in progress. The pacer only appends to them."""
 
     async def run(self) -> None:
         """Run the scenarios. A `UserError` ends the run without a verdict."""

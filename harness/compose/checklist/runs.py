@@ -36,7 +36,7 @@ class Order(msgspec.Struct, frozen=True, eq=False):
 
     purpose: Purpose
     text: str
-    """What the run is for, in the progress line."""
+    """The description of the run in the progress line."""
     scenarios: Sequence[Scenario] = ()
     changes: Mapping[str, Any] = {}
     retry_s: float | None = None
@@ -54,7 +54,7 @@ class Run(msgspec.Struct, kw_only=True):
     folder: Path
     verdict: Verdict
     problems: list[str] = []
-    """What prevents the verdict `valid`, apart from the run's failures."""
+    """Reasons why the verdict cannot be `valid`, apart from the run's failures."""
     baseline: Baseline | None = None
     records: list[ScenarioRecord] = []
     results: dict[str, ScenarioResult] = {}

@@ -65,7 +65,7 @@ class Phase(StrEnum):
 class Checklist:
     """The state of a checklist. Execute each order of `advance`, and report its run with `finish`.
 
-    Several orders may be under way. An open one reports its baseline with `observe`, and then alternates
+    Several orders may run at once. An open one reports its baseline with `observe`, and then alternates
     between `take` and `note`. Times are in seconds since the checklist began.
 
     No scenario starts after `limit_s`, which unlike a budget need not be used up. `obstacles` says why some
@@ -82,7 +82,7 @@ class Checklist:
         self.phase = Phase.OBSERVING
         self.summary = outline_project(subject)
         self.announcements: deque[str] = deque()
-        """What the user should see at once. The caller takes them."""
+        """Messages to print immediately. The caller removes them from the queue."""
         self.removable: deque[Path] = deque()
         """The run directories that nothing refers to. The caller takes and removes them."""
         self.done: set[str] = set()
@@ -121,7 +121,7 @@ class Checklist:
         return not self.summary.interrupted and not any(each.target for each in self._backlog.scenarios)
 
     def advance(self, now_s: float) -> Order | None:
-        """Return a run that can start now. Without one, and with none under way, the checklist has ended."""
+        """Return a run that can start now. If there is none and none is running, the checklist has ended."""
         while self.phase is not Phase.DONE:
             if order := (
                 self._orders.popleft() if self._orders else self._confirm() or self._open_run(now_s)
