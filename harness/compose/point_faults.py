@@ -28,6 +28,8 @@ class Action(NamedTuple):
     """Describes it. `is` is "is" or "was", and `after` says how far the request had come."""
     replaces: tuple[str, ...] = ()
     """The types of timed fault that it makes unnecessary on a link whose requests are all understood."""
+    resets: bool = True
+    """True if the client loses a connection, whose replacement may cure earlier damage."""
 
 
 ACTIONS: Mapping[str, Action] = {
@@ -44,6 +46,7 @@ ACTIONS: Mapping[str, Action] = {
         "hold response",
         "the response of {server} to {request} from {client} {is} held back",
         replaces=("cut", "delay"),
+        resets=False,
     ),
     "kill-server": Action("kill", "kill server", "{server} {is} killed just after {request} from {client}"),
 }

@@ -21,7 +21,7 @@ from typing import Any, Literal
 import msgspec
 
 from ..api.schedule import Fault, ScenarioStep, Schedule
-from .point_faults import KIND, describe_point_fault, get_point, get_victim, quote_node, split_point
+from .point_faults import ACTIONS, KIND, describe_point_fault, get_point, get_victim, quote_node, split_point
 from .requests.points import Point
 
 LONG_FAULT_MS = (10_000, 30_000)
@@ -36,7 +36,7 @@ MANY_HITS = 32
 """How many requests `break-requests` breaks. Common connection pools hold 10 to 20 connections."""
 MANY_HITS_S = 30
 """How long it waits for that many."""
-MAX_CHAIN = 8
+MAX_ROUND = 16
 PARTITION = "partition"
 CPU = "cpu"
 CATCH_UP = "catch-up"
@@ -189,7 +189,7 @@ class Scenario(msgspec.Struct, frozen=True, dict=True):
     members: tuple[Scenario, ...] = ()
     """The scenarios of a round."""
     can_chain: bool = False
-    """True if its point occurs often enough to share a run of the tests with other points."""
+    """True if its point occurs so often that a fault at another can follow in the same run of the tests."""
     affected: frozenset[str] = frozenset()
     """For an outage, the server and its clients."""
 
@@ -338,26 +338,32 @@ def _choose_side(fault_type: str, node: str, peers: Sequence[str]) -> list[str]:
     return [*peers, *peers][start : start + len(peers) // 2]
 
 
-def can_share(one: Scenario, other: Scenario, *, are_tests_slow: bool) -> bool:
-    """Return True if two scenarios may form a round, because neither can hide the damage of the other.
+def can_share(first: Scenario, later: Scenario, *, are_tests_slow: bool) -> bool:
+    """Return True if a scenario may join the round of another, because it cannot hide that one's damage.
 
     A restart can cure damage, and so can a fault that makes the same client reconnect. Short tests cost
-    little to repeat, so only outages share them.
+    little to repeat, so only long faults share them.
     """
-    if not (one.target and other.target) or one.fault_type != other.fault_type:
+    if not (first.target and later.target):
         return False
-    if one.affected:
-        return one.affected.isdisjoint(other.affected)
-    if not are_tests_slow:
+    if first.point or later.point:
+        return are_tests_slow and first.can_chain and _can_follow(first, later)
+    if first.fault_type != later.fault_type:
         return False
-    if one.point and other.point:
-        # The points of a round strike one after another, each when the client has got past the one before.
-        victims = {get_victim(each.action, each.point) for each in (one, other) if each.point}
-        is_alike = one.action == other.action and one.point.client == other.point.client and len(victims) == 1
-        return is_alike and one.can_chain and other.can_chain
-    if one.point or other.point or not one.target.client:
+    if first.affected:
+        return first.affected.isdisjoint(later.affected)
+    is_apart = first.target.client != later.target.client and first.target.node != later.target.node
+    return is_apart and bool(first.target.client) and (are_tests_slow or first.is_long)
+
+
+def _can_follow(first: Scenario, later: Scenario) -> bool:
+    """Return True if a fault at a point can cure nothing that an earlier one has not cured by itself."""
+    if not (first.point and later.point) or len(later.faults) > 1:
         return False
-    return one.target.client != other.target.client and one.target.node != other.target.node
+    if victim := get_victim(later.action, later.point):
+        return victim == get_victim(first.action, first.point)
+    is_harsher = ACTIONS[later.action].resets and not ACTIONS[first.action].resets
+    return not is_harsher or first.point.client != later.point.client
 
 
 def join_scenarios(members: Sequence[Scenario]) -> Scenario:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterable
 
 from ..requests.points import Point
-from ..scenarios import MAX_CHAIN, Scenario, can_share, join_scenarios
+from ..scenarios import MAX_ROUND, Scenario, can_share, join_scenarios
 
 MIN_ROUND_S = 5.0
 """Shorter tests cost little to repeat, and the faults of a round would mostly overlap in them."""
@@ -24,6 +24,13 @@ class Backlog:
         self._test_s = test_s
         self._may_share = may_share
         self._alone: set[str] = set()
+        self._passed = 0
+        self._failed = 0
+
+    def count(self, *, passed: int = 0, failed: int = 0) -> None:
+        """Record the results of some scenarios, which decide how many points the next rounds get."""
+        self._passed += passed
+        self._failed += failed
 
     def list_fitting(self, left_s: float) -> list[Scenario]:
         return [
@@ -38,8 +45,12 @@ class Backlog:
         if prefers_long:
             fitting.sort(key=lambda each: not each.is_long)
         members = fitting[:1]
+        # A failed round costs a fresh project, so a round is only as long as failures have been apart.
+        limit = MAX_ROUND
+        if members and members[0].point:
+            limit = min(limit, self._passed // (self._failed + 1))
         for other in fitting[1:]:
-            if len(members) < MAX_CHAIN and all(self._can_share(each, other) for each in members):
+            if len(members) < limit and all(self._can_share(each, other) for each in members):
                 members.append(other)
         self.scenarios = [each for each in self.scenarios if not any(each is member for member in members)]
         return join_scenarios(members) if members else None
@@ -66,12 +77,15 @@ class Backlog:
     def estimate_seconds(self) -> float:
         """Return about how long one project needs for all scenarios."""
         rest = Backlog(self.scenarios, self._test_s, may_share=self._may_share)
+        rest.count(passed=self._passed, failed=self._failed)
         seconds = 0.0
         while taken := rest.take(needs_power=False) or rest.take(needs_power=True):
-            longest_s = max(each.seconds for each in taken.members or [taken])
-            seconds += TEST_RUNS * self._test_s + longest_s + OVERHEAD_S
+            members = taken.members or [taken]
+            rest.count(passed=len(members))
+            faults_s = (sum if members[0].point else max)(each.seconds for each in members)
+            seconds += TEST_RUNS * self._test_s + faults_s + OVERHEAD_S
         return seconds
 
-    def _can_share(self, one: Scenario, other: Scenario) -> bool:
-        is_free = self._may_share and self._alone.isdisjoint([one.name, other.name])
-        return is_free and can_share(one, other, are_tests_slow=self._test_s >= MIN_ROUND_S)
+    def _can_share(self, first: Scenario, later: Scenario) -> bool:
+        is_free = self._may_share and self._alone.isdisjoint([first.name, later.name])
+        return is_free and can_share(first, later, are_tests_slow=self._test_s >= MIN_ROUND_S)

@@ -17,6 +17,8 @@ from .runs import Order, Purpose, Run
 
 CONFIRMATION_RUNS = 3
 """How often a scenario is repeated at most, and how often it is controlled."""
+EXACT_CONTROLS = 2
+"""How often a fault at a request is controlled. Its repetition shows more than that of a timed fault."""
 MAX_EARLIER_POINTS = 5
 """How many of the faults at requests that preceded a failure are repeated with it. There can be hundreds."""
 
@@ -90,7 +92,9 @@ class Confirmation:
     def _list_controls(self) -> list[Scenario]:
         """Return the scenarios several times. They inject nothing, so they can share a project."""
         is_long = sum(each.seconds for each in self._scenarios) * 1000 >= LONG_FAULT_MS[0]
-        return [*self._scenarios] * (1 if is_long or len(self._scenarios) > 1 else CONFIRMATION_RUNS)
+        if is_long or len(self._scenarios) > 1:
+            return [*self._scenarios]
+        return [*self._scenarios] * (EXACT_CONTROLS if self._scenarios[0].point else CONFIRMATION_RUNS)
 
     def _enter_next_phase(self) -> None:
         if any(rate.failed for rate in self._rates):

@@ -33,8 +33,10 @@ class Rank(IntEnum):
     EARLY = auto()
     """The partitions. With a budget also the other brief timed faults, which are few but all different."""
     WRITE = auto()
+    """The requests that change data for good."""
     BRIEF = auto()
     READ = auto()
+    """All other requests, including the writes of open transactions."""
     LONG = auto()
 
 
@@ -191,7 +193,7 @@ class ScenarioPlan:
         one does not start again.
         """
         if point := scenario.point:
-            rank = Rank.WRITE if point.shape.is_write else Rank.READ
+            rank = Rank.WRITE if self._points.takes_effect(point) else Rank.READ
         elif scenario.is_long:
             rank = Rank.LONG
         elif scenario.faults[0].kind == PARTITION or self._has_budget:

@@ -25,7 +25,7 @@ from ..summary import PointRow, ScenarioRow, Summary, list_names
 from ..testing.records import Baseline, SeenPoint
 
 MIN_CHAIN_COUNT = 4
-"""A point must occur this often in a run of the tests to share that run with other points."""
+"""A point must occur this often in a run of the tests for another fault to follow it in the same run."""
 
 
 class PointPlan:
@@ -44,23 +44,40 @@ class PointPlan:
         self._omitted: list[Point] = []
         self._selected: set[tuple[str, str, str]] = set()
         """The action, client and server of each selected scenario."""
+        self._uncommitted: set[tuple[str, str, str]] = set()
+        """The client, server and label of each statement that has been seen inside a transaction."""
 
     def plan(self) -> list[Scenario]:
         """Return the scenarios of the points that the tests cause: the writes first, then by action."""
-        points = sorted(self._baseline.points, key=lambda each: not each.point.shape.is_write)
+        self._note_transactions(self._baseline.points)
+        points = sorted(self._baseline.points, key=lambda each: self._get_priority(each.point))
         scenarios = [each for seen in points for each in self._add(seen, None)]
         actions = list(ACTIONS)
 
-        def get_rank(scenario: Scenario) -> tuple[bool, int, str]:
+        def get_rank(scenario: Scenario) -> tuple[tuple[bool, bool], int, str]:
             assert scenario.point
-            return not scenario.point.shape.is_write, actions.index(scenario.action), scenario.point.client
+            return self._get_priority(scenario.point), actions.index(scenario.action), scenario.point.client
 
         return sorted(scenarios, key=get_rank)
+
+    def takes_effect(self, point: Point) -> bool:
+        """Return True for a write that a fault cannot undo, unlike one whose transaction is still open."""
+        shape = point.shape
+        return shape.is_write and (point.client, point.server, shape.label) not in self._uncommitted
+
+    def _get_priority(self, point: Point) -> tuple[bool, bool]:
+        return not self.takes_effect(point), not point.shape.is_write
+
+    def _note_transactions(self, points: Iterable[SeenPoint]) -> None:
+        for seen in points:
+            point = seen.point
+            self._uncommitted.update((point.client, point.server, each) for each in point.shape.transaction)
 
     def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Scenario]:
         """Return the scenarios of the new ones among the requests that followed the faults of `cause`."""
         new = [each for each in points if each.point.name not in self._known]
         self._known.update(each.point.name for each in new)
+        self._note_transactions(new)
         return [each for seen in new for each in self._add(seen, cause)]
 
     def replaces(self, row: ScenarioRow) -> bool:

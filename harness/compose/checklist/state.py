@@ -318,6 +318,7 @@ class Checklist:
         """Adapt the plan to a scenario that has not failed."""
         assert self._plan
         self.done.add(scenario.name)
+        self._backlog.count(passed=bool(record.effective))
         if scenario.point and record.shortfall == NOT_REACHED:
             for other in self._backlog.drop(scenario.point):
                 self.done.add(other.name)
@@ -372,6 +373,7 @@ class Checklist:
             self._postponed.append((groups, tried))
         elif groups:
             self.done.add(tried[-1].name)
+            self._backlog.count(failed=1)
             self._add_confirmation(groups, tried)
         has_time = now_s + self._startup_s < self._budget_s and not self._is_failing_fast()
         if tried and has_time and self._ledger.needs_control(run.folder):

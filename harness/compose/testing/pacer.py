@@ -134,10 +134,15 @@ class ComposePacer(RunPacer):
             if not (findings or is_overtaken):
                 guide.note(record)
             steps = () if findings or load.is_over or self._observer.has_new_failure else guide.take()
-            if not (steps or findings):
+            if not (steps or findings or self._is_repeated_control(record, load)):
                 findings = await self._finish(load, current)
             if findings or not is_overtaken:
                 await self._record(current, findings)
+
+    def _is_repeated_control(self, record: ScenarioRecord, load: Load) -> bool:
+        """Return True if a round has itself run the tests and checks that would follow its first control."""
+        is_repeated = any(each.name == record.name for each in self._records)
+        return self._faults.is_control and is_repeated and load.checks_each_round
 
     def _create_round(self, steps: Sequence[ScheduledFault], baseline: Baseline) -> Round:
         if not self.injects_all_faults:

@@ -236,6 +236,16 @@ def test_servers_share_an_outage_only_if_they_have_nothing_in_common():
     assert summary.headline.startswith("after `db` was down for 90 s, the check failed in 1 of 1 runs")
 
 
+def test_unrelated_links_share_a_long_fault_even_if_the_tests_are_short():
+    links = connect("tests:api", "api:db", "api:queue", "worker:queue")
+    project = Model(fail_after(), services=["api", "db", "queue", "worker"], links=links)
+    run_checklist(project, only=("break-requests",))
+    assert project.runs[0][0] == [
+        "break-requests:api:db+break-requests:worker:queue",
+        "break-requests:api:queue",
+    ]
+
+
 def test_skipping_a_fault_skips_its_longer_forms():
     summary, _ = run(skip=("kill:db",))
     assert list_names(summary, "kill", "outage", "silence") == ["kill:api", "silence:db"]

@@ -13,6 +13,7 @@ from chaos_harness.harness.compose.cluster.tap import Record
 from chaos_harness.harness.compose.point_faults import name_point_scenario
 from chaos_harness.harness.compose.requests.points import Point
 from chaos_harness.harness.compose.requests.shapes import Shape
+from chaos_harness.harness.compose.scenarios import Scenario, Target, can_share
 from chaos_harness.harness.compose.testing import traces
 from chaos_harness.harness.compose.testing.records import DecodedLink, ObservedLink, SeenPoint
 from chaos_harness.harness.compose.testing.striker import ScheduledFault
@@ -231,7 +232,7 @@ def test_neighbouring_points_are_one_finding_with_a_window(tmp_path):
     )
     [group] = summary.findings
     assert (group.window.points, group.window.end) == ([POP.name, INSERT.name], COMMIT.name)
-    assert (group.suspect, str(group.with_fault), str(group.control)) == ("worker", "1 of 1", "0 of 3")
+    assert (group.suspect, str(group.with_fault), str(group.control)) == ("worker", "1 of 1", "0 of 2")
     assert [order.retry_s for order in model.orders if order.retry_s] == [5]
 
     write_compose_page(tmp_path / "report.html", summary)
@@ -264,11 +265,47 @@ def test_a_point_is_accepted_by_its_signature_or_by_that_of_its_timed_scenario(a
 def test_points_share_slow_tests_and_a_failure_is_reduced_to_one(chain_length):
     model = make_model(fail_at(kill_at(INSERT)), count=9, test_seconds=9, chain_length=chain_length)
     summary = run_checklist(model, only=("kill:worker:*",))
-    assert model.runs[0][0][0].startswith(f"{kill_at(POP)}+{kill_at(INSERT)}")
+    assert model.runs[0][0] == [kill_at(POP), kill_at(COMMIT), f"{kill_at(INSERT)}+{kill_at(READ)}"]
     assert {row.name: row.status for row in summary.scenarios} == {
         kill_at(point): "failed" if point == INSERT else "passed" for point in WORK
     }
     assert [group.scenarios for group in summary.findings] == [[kill_at(INSERT)]]
+
+
+def test_a_round_has_no_more_points_than_have_passed():
+    model = make_model(count=9, test_seconds=9)
+    run_checklist(model, only=("delay",))
+    assert [len(name.split("+")) for name in model.runs[0][0]] == [1, 1, 2, 1]
+
+
+def plan_at(action, point, *, is_frequent=True):
+    fault = Fault(at_ms=0, kind="at-request", selector="db", params=point.to_params() | {"action": action})
+    return Scenario(action, (fault,), target=Target(point.server, point.client), can_chain=is_frequent)
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "expected"),
+    [
+        (("kill-client", POP), ("kill-client", COMMIT), True),
+        (("kill-client", POP), ("reset", COMMIT), True),
+        (("lose-response", POP), ("hold", COMMIT), True),
+        (("hold", POST), ("reset", COMMIT), True),
+        (("kill-server", POST), ("kill-server", COMMIT), True),
+        (("hold", POP), ("reset", COMMIT), False),
+        (("reset", POP), ("kill-client", COMMIT), False),
+        (("kill-client", POP), ("kill-server", COMMIT), False),
+        (("kill-server", POP), ("kill-server", COMMIT), False),
+    ],
+)
+def test_a_fault_follows_another_only_if_it_cannot_cure_more(first, later, expected):
+    assert can_share(plan_at(*first), plan_at(*later, is_frequent=False), are_tests_slow=True) is expected
+    assert not can_share(plan_at(*first, is_frequent=False), plan_at(*later), are_tests_slow=True)
+
+
+def test_a_write_in_an_open_transaction_comes_after_the_writes_that_take_effect():
+    model = make_model()
+    run_checklist(model, only=("kill:worker:*",))
+    assert model.runs[0][0] == [kill_at(point) for point in (POP, COMMIT, INSERT, READ)]
 
 
 def test_recovery_code_is_tried_after_the_fault_that_revealed_it():

@@ -52,7 +52,10 @@ class Transaction:
             self.is_open, self._labels = statement.effect == "chain", ()
         else:
             self._labels = add_label(labels, shape.label)
-        return Shape(shape.statement, shape.label, labels, shape.is_write, shape.is_commit)
+        # Anything but a query of a table may write, such as the call of a stored routine.
+        has_only_read = bool(labels) and all(each.startswith("SELECT FROM ") for each in labels)
+        is_write = shape.is_write and not (shape.is_commit and has_only_read)
+        return Shape(shape.statement, shape.label, labels, is_write, shape.is_commit)
 
     def finish(self, shape: Shape, result: Result) -> Exchange:
         """Return the exchange of the next statement that the server has answered.

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.compose.requests.decoders.names import MAX_STATEMENT_CHARS, mask_name
-from chaos_harness.harness.compose.requests.decoders.sql import MYSQL, POSTGRES, parse_statements
+from chaos_harness.harness.compose.requests.decoders.sql import MYSQL, POSTGRES, Transaction, parse_statements
 from tests.seeds import examples
 
 
@@ -135,3 +135,13 @@ def test_no_literal_or_comment_reaches_a_shape(dialect, quote, value, cut):
     text = f"UPDATE t SET a = {quote(value + 'planted')} WHERE b = {quote('planted' + value)}"
     assert [shape.statement for shape in parse(text, dialect)] == ["UPDATE t SET a = ? WHERE b = ?"]
     assert "planted" not in repr(parse(text[:cut], dialect))
+
+
+@pytest.mark.parametrize(
+    ("work", "is_write"),
+    [("SELECT a FROM b", False), ("SELECT a FROM b; DELETE FROM b", True), ("SELECT fetch_job()", True)],
+)
+def test_a_commit_is_a_write_unless_its_transaction_has_only_read(work, is_write):
+    transaction = Transaction()
+    *_, commit = map(transaction.run, parse_statements(f"BEGIN; {work}; COMMIT".encode(), POSTGRES[False], 3))
+    assert (commit.is_commit, commit.is_write) == (True, is_write)
