@@ -25,7 +25,8 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
     """Return a clause that explains the verdict, and one that says what to do."""
     if result.verdict is Verdict.VALID:
         if any(name in result.tolerated for name in (row.failure for row in result.rows)):
-            return Diagnosis(cause="no acknowledged data was lost in the scenarios that must be tolerated")
+            scenarios = "the selected scenarios" if result.omitted else "the scenarios"
+            return Diagnosis(cause=f"no acknowledged data was lost in {scenarios} that must be tolerated")
         return Diagnosis(cause="no scenario that must be tolerated was tested")
     found = [risk for risk in result.risks if risk.state == "found"]
     if result.verdict is Verdict.INVALID:

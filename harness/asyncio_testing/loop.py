@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import inspect
 import traceback
 from asyncio import futures
 from collections.abc import Callable
@@ -87,7 +88,7 @@ class TestLoop(StreamLoop):
     def handle_call_outside_simulation(self, error: BaseException) -> None:
         """Fail the test with this error, even if the code under test catches the exception."""
         at = source_locations.find_innermost_user_frame(
-            frame for frame, _ in reversed([*traceback.walk_stack(None)])
+            frame for frame, _ in reversed([*traceback.walk_stack(inspect.currentframe())])
         )
         if at is not None:
             error.add_note(f"It is called at {source_locations.get_source_location_of_frame(at)}")

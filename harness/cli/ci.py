@@ -142,7 +142,7 @@ def command(
             answers.append(answer)
             _print_test_result(answer, progress, as_json)
         if record and not engine.interrupted:
-            _record_failures(folder, left, tests, answers, progress, as_json)
+            _record_failures(folder, left, asked.cores, tests, answers, progress, as_json)
     _write_ci_reports(answers, time.monotonic() - started, junit, summary, html)
     if as_json:
         click.echo(msgspec.json.encode({"tests": answers}).decode())
@@ -197,6 +197,7 @@ def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json:
 def _record_failures(
     folder: Path,
     budget: Budget,
+    max_cores: int | None,
     tests: tuple[suite.Test, ...],
     answers: list[run.SuiteTestResult],
     progress: Progress,
@@ -237,7 +238,7 @@ def _record_failures(
             )
             continue
         progress.draw_progress_line(f"shrinking {answer.name}")
-        with ProcessPool(runs_per_process=RUNS_PER_PROCESS, of_command=True) as cores:
+        with ProcessPool(max_cores, RUNS_PER_PROCESS, of_command=True) as cores:
             shrunk = Search(cores, found.name, Budget(seconds, DEFAULT_MAX_RUNS)).run(case)
         entry = corpus.Entry(
             anomaly=found.name,

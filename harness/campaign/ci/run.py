@@ -305,10 +305,12 @@ def _decide_test_outcome(
     if not runs:
         return UNKNOWN, NOT_RUN
     if surprising:
-        return FAILED, f"{_format_anomaly_names(surprising[0])} in {len(surprising)} of {len(runs)} runs"
+        names = dict.fromkeys(finding.name for run in surprising for finding in run.anomalies)
+        return FAILED, f"{', '.join(names)} in {len(surprising)} of {format_count(len(runs), 'run')}"
     missing = parse_expected_anomalies(test.expect).find_missing_anomalies(tally.found)
     if missing:
-        return FAILED, f"these expected anomalies were not found in {len(runs)} runs: {', '.join(missing)}"
+        count = format_count(len(runs), "run")
+        return FAILED, f"these expected anomalies were not found in {count}: {', '.join(missing)}"
     unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN]
     if len(unknown) > test.allow_unknown:
         allowed = f" ({test.allow_unknown} allowed)" if test.allow_unknown else ""

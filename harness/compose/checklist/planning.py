@@ -194,12 +194,12 @@ class ScenarioPlan:
         """
         if point := scenario.point:
             rank = Rank.WRITE if self._points.takes_effect(point) else Rank.READ
+        elif scenario.faults[0].kind == PARTITION:
+            rank = Rank.EARLY
         elif scenario.is_long:
             rank = Rank.LONG
-        elif scenario.faults[0].kind == PARTITION or self._has_budget:
-            rank = Rank.EARLY
         else:
-            rank = Rank.BRIEF
+            rank = Rank.EARLY if self._has_budget else Rank.BRIEF
         return self._is_unexercised(scenario.target), rank
 
     def _sort(self, scenarios: Sequence[Scenario]) -> list[Scenario]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Iterator
 
 import msgspec
@@ -40,6 +41,13 @@ class PointPlan:
             for link in reversed(baseline.links)
         }
         self._known = set(baseline.known_points)
+        self._peers = {
+            name_services(subject.project, *pair): group[0]
+            for group in baseline.peers
+            for pair in itertools.permutations(group, 2)
+        }
+        """The first peer of the group of each link between two peers."""
+        self._peer_requests: set[tuple[object, ...]] = set()
         self._shapes: set[tuple[object, ...]] = set()
         self._omitted: list[Point] = []
         self._selected: set[tuple[str, str, str]] = set()
@@ -78,7 +86,16 @@ class PointPlan:
         new = [each for each in points if each.point.name not in self._known]
         self._known.update(each.point.name for each in new)
         self._note_transactions(new)
-        return [each for seen in new for each in self._add(seen, cause)]
+        return [each for seen in new if not self._has_twin(seen.point) for each in self._add(seen, cause)]
+
+    def _has_twin(self, point: Point) -> bool:
+        """Return True if the same request between two other peers is a point. Peers run the same code."""
+        key = self._get_peer_request(point)
+        return key is not None and key in self._peer_requests
+
+    def _get_peer_request(self, point: Point) -> tuple[object, ...] | None:
+        group = self._peers.get((point.client, point.server))
+        return (group, point.shape, point.result) if group else None
 
     def replaces(self, row: ScenarioRow) -> bool:
         """Return True if the selected points cover everything that a timed scenario could hit."""
@@ -108,8 +125,12 @@ class PointPlan:
             return
         if baseline.tap_obstacle:
             yield f"all links keep their timed faults, because {baseline.tap_obstacle}"
+        elif self._peers:
+            yield "the links between peers keep their timed faults, because their roles can change"
         obstacles = {(each.client, each.server): each.obstacles for each in baseline.decoded}
         for (client, server), link in () if baseline.tap_obstacle else sorted(self._links.items()):
+            if (client, server) in self._peers:
+                continue
             if reasons := obstacles.get((client, server)):
                 why = f"a connection was not understood: {' or '.join(reasons)}"
             elif (client, server) in obstacles and all(port.endswith("/tcp") for port in link.ports):
@@ -130,7 +151,9 @@ class PointPlan:
             (p.client, p.server) != link for p in self._omitted
         )
         has_only_tcp = all(port.endswith("/tcp") for port in self._links[link].ports)
-        return is_complete and has_only_tcp and bool(decoded) and not decoded[0].obstacles
+        # Which requests one peer sends to another changes with the leader.
+        is_stable = link not in self._peers
+        return is_complete and has_only_tcp and is_stable and bool(decoded) and not decoded[0].obstacles
 
     def _covers(self, action: str, link: tuple[str, str]) -> bool:
         return (action, *link) in self._selected and self._is_understood(link)
@@ -158,6 +181,7 @@ class PointPlan:
                 revealed_by=cause.name if cause else "",
             )
         )
+        self._peer_requests.update(filter(None, [self._get_peer_request(point)]))
         self._selected.update((action, point.client, point.server) for action in actions)
         target = Target(link.server, link.client)
         return [self._create_scenario(action, seen, target, cause) for action in actions]

@@ -15,13 +15,14 @@ import msgspec
 
 from ...api.disk_settings import DISK_IMAGE_MB, DISK_IMAGE_MOUNT
 from ...api.errors import UserError
-from ...clusters.disk_images.image import check_disk_image_support
+from ...clusters.disk_images.image import TOOLS, check_disk_image_support
 from ...clusters.disk_images.loop_devices import list_attached_images, remove_image
 from ...clusters.disk_images.node_disk import ImageDisk
 from ...clusters.docker.engine import connect, convert_docker_errors
 from ...clusters.docker.leftovers import remove_docker_resources_of_run
 from ...clusters.leftovers import NAMESPACE, Leftover
 from ...clusters.run_id import LABEL, get_short_run_id, new_run_id
+from ...nodes.operating_system import is_linux
 from .. import settings
 from ..project.model import load_configured_project
 from ..project.mounts import MountCopies
@@ -41,7 +42,9 @@ def explain_missing_power(client: Any) -> str:
     try:
         check_disk_image_support()
     except UserError:
-        return "it needs root on Linux, and mkfs.ext4"
+        if not is_linux() or os.geteuid() != 0:
+            return "it needs root on Linux"
+        return f"one of the programs {', '.join(TOOLS)} is missing"
     if not Path("/dev/loop-control").exists():
         return "this machine has no loop devices"
     return "" if is_engine_local(client) else "the Docker engine does not run directly on this machine"

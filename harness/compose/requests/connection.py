@@ -10,6 +10,9 @@ from .packets import ACK, FIN, LOST_BYTES, RST, SYN, Endpoint, Segment, Stream
 from .shapes import Decoder, Result, Shape, Undecodable
 
 MAX_PENDING_REQUESTS = 1024
+STREAM_NS = 1_000_000_000
+"""A response that still carries data after this time is a stream, in which no fault at a point can strike."""
+STREAM = "one of its responses is a stream"
 JOINED_LATE = "it was opened before chaos could observe it"
 
 Sighting = tuple[Shape, Result | None]
@@ -43,6 +46,8 @@ class Connection:
         self._protocol: str | None = None
         """The protocol under which the connection has been counted as decoded."""
         self._is_opaque = False
+        self._responded_ns = 0
+        self._has_stream = False
 
     @property
     def is_responding(self) -> bool:
@@ -138,7 +143,13 @@ class Connection:
         return [(shape, None if has_response else "none") for shape, has_response in requests]
 
     def _read_responses(self, decoder: Decoder, data: bytes, now_ns: int) -> list[Sighting]:
+        is_continued = decoder.is_responding
         exchanges = decoder.on_response(data)
+        if exchanges:
+            self._responded_ns = now_ns
+        elif is_continued and now_ns - self._responded_ns > STREAM_NS and not self._has_stream:
+            self._has_stream = True
+            self._journal.count_connection(self.route, reason=STREAM)
         for shape, result in exchanges:
             self._journal.add_exchange(self.route, shape, result, self._pop_request(shape, now_ns), now_ns)
         return list(exchanges)

@@ -268,7 +268,7 @@ def test_unsupported_call_fails_even_if_swallowed(call: Callable[[], object], na
 
     error = failed(chaos_harness.simulated(careless))
     assert f"{name} would leave the simulation" in str(error)
-    assert "called at test_decorator.py" in told(error)
+    assert f"called at test_decorator.py:{call.__code__.co_firstlineno}:" in told(error)
 
 
 @pytest.mark.parametrize("number", [1, 2])

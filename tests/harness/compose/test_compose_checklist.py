@@ -254,7 +254,8 @@ def test_skipping_a_fault_skips_its_longer_forms():
 def test_each_peer_is_partitioned_and_all_links_between_peers_count():
     group = ["a", "b", "c", "d", "e"]
     model = {"services": group, "peers": [group], "links": connect("tests:a", "a:b", "a:c")}
-    summary, _ = run(model=model, leader="echo a")
+    summary, runs = run(model=model, leader="echo a")
+    assert runs[0][0].index("catch-up:a") < runs[0][0].index("kill:a")
     assert list_names(summary, "isolate") == [f"isolate:{node}" for node in ["leader", *group]]
     assert list_names(summary, "split", "catch-up", "outage") == [
         "split:a",

@@ -20,7 +20,7 @@ from chaos_harness.harness.compose.cluster.helper import Helper
 from chaos_harness.harness.compose.requests import interceptor as interceptor_module
 from chaos_harness.harness.compose.requests import journal as journal_module
 from chaos_harness.harness.compose.requests.bundle import LOADER, build_bundle
-from chaos_harness.harness.compose.requests.connection import JOINED_LATE
+from chaos_harness.harness.compose.requests.connection import JOINED_LATE, STREAM
 from chaos_harness.harness.compose.requests.interceptor import Delay, Interceptor, Packet, Trigger
 from chaos_harness.harness.compose.requests.journal import Journal
 from chaos_harness.harness.compose.requests.packets import (
@@ -178,6 +178,18 @@ def test_a_stream_survives_any_splitting_overlap_and_order(content, first, data)
         seen.update(range(start, end))
         assert read == content[: next(index for index in itertools.count() if index not in seen)]
     assert stream.expected == (first + len(content)) % SEQUENCE_SPACE
+
+
+@pytest.mark.parametrize(("pause_ms", "reasons"), [(900, {}), (1_100, {STREAM: 1})])
+def test_a_response_that_goes_on_is_reported_as_a_stream(bench, monkeypatch, pause_ms, reasons):
+    wire = Wire(bench)
+    wire.exchange()
+    monkeypatch.setattr(LineDecoder, "is_responding", True)
+    bench.advance(pause_ms)
+    wire.send(False, b"event")
+    wire.send(False, b"event")
+    [coverage] = bench.tap.opaque.values()
+    assert (coverage.decoded, coverage.reasons) == (1, reasons)
 
 
 def test_a_gap_that_is_never_filled_has_bounded_memory():

@@ -200,6 +200,23 @@ def test_a_client_keeps_its_timed_kill_unless_points_cover_it(fields, options):
     assert "kill:worker" in list_timed(run_checklist(make_model(**fields), **options))
 
 
+def test_peers_keep_their_timed_faults_and_share_their_recovery_code():
+    pairs = list(itertools.permutations("abc", 2))
+    votes = [SeenPoint(make_point(server, "POST /vote", client=client), 1) for client, server in pairs]
+    model = Model(
+        fail_at(),
+        services=list("abc"),
+        peers=[list("abc")],
+        links=[ObservedLink(*pair, ("1/tcp",)) for pair in pairs],
+        decoded=[DecodedLink(*pair, ("HTTP",), ()) for pair in pairs],
+        points=[SeenPoint(make_point("b", "POST /append", client="a"), 1)],
+        reveals={"isolate:a": votes},
+    )
+    summary = run_checklist(model)
+    assert {"cut:a:b", "lose-responses:a:b", "kill:a"} <= set(list_timed(summary))
+    assert [each.point for each in summary.points if each.revealed_by] == [votes[0].point]
+
+
 def test_the_limit_says_what_it_left_out():
     summary = run_checklist(make_model(), max_points=4)
     assert "1 point beyond --max-points 4 got only timed faults: `GET rate`" in summary.notes

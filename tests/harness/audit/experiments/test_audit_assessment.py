@@ -144,7 +144,7 @@ def test_fix_for_the_transaction_log_also_raises_its_minimum(audit):
 def test_valid_verdict_names_its_conditions(audit):
     text = format_audit_result_for_terminal(audit({"s": SAFE}, kafka_version="4.1"), Path("audit.html"))
     first, second = text.splitlines()[:2]
-    assert first == "valid: no acknowledged data was lost in the scenarios that must be tolerated"
+    assert first == "valid: no acknowledged data was lost in the selected scenarios that must be tolerated"
     assert "provided that the producers use acks=all; the consumers use auto.offset.reset" in second
 
 
