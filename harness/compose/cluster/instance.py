@@ -21,11 +21,13 @@ from ...clusters.run_id import RUN_ID_VARIABLE
 from ...files.server_logs import LOG_TIMES, LogGrowth
 from .containers import Containers, Exit
 from .network import Network
+from .overload import measure_slowdown
 from .processes import Processes
 from .tap import Tap
 from .workspace import Workspace
 
 POLL_S = 0.25
+MAX_POLL_S = 2.0
 MAX_STARTS = 8
 MAX_LOG_LINES = 20_000
 LOG_STEP_NS = 50_000_000
@@ -189,12 +191,24 @@ class Instance:
 
         The duration of the first start is added to the timeout, because a slow start is no failure.
         """
-        deadline_s = time.monotonic() + timeout_s + self.startup_s
+        began_ns = self.now_ns()
         pause_s = POLL_S
-        while (illnesses := await self.find_illnesses()) and time.monotonic() < deadline_s:
+        while illnesses := await self.find_illnesses():
+            if self.has_expired(began_ns, timeout_s + self.startup_s):
+                break
             await asyncio.sleep(pause_s)
-            pause_s = min(2.0, pause_s * 1.3)
+            pause_s = min(MAX_POLL_S, pause_s * 1.3)
         return illnesses
+
+    def has_expired(self, began_ns: int, timeout_s: float) -> bool:
+        """Return True if the time for a recovery is over. It is longer while the machine is overloaded."""
+        elapsed_s = (self.now_ns() - began_ns) / 1e9
+        if elapsed_s < timeout_s:
+            return False
+        if elapsed_s >= timeout_s * measure_slowdown():
+            return True
+        self.notes.append("the machine was overloaded, so chaos waited longer than --recovery-timeout")
+        return False
 
     def take_exits(self) -> list[Exit]:
         """Return the exits since the last call that nobody requested, other than completions."""

@@ -164,10 +164,10 @@ class Verifier:
         An attempt that begins after that time and hangs is the last, because each costs a whole timeout.
         """
         first_ns = self._cluster.now_ns()
-        deadline_ns = first_ns + timeout_s * 1e9
         results = [await run()]
         while not results[-1].passed:
-            if len(results) >= attempts and self._cluster.now_ns() >= deadline_ns:
+            is_late = self._cluster.has_expired(first_ns, timeout_s)
+            if is_late and len(results) >= attempts:
                 break
             await asyncio.sleep(min(MAX_PAUSE_S, len(results) / 4))
             began_ns = self._cluster.now_ns()
@@ -176,7 +176,7 @@ class Verifier:
             if result.passed:
                 self.recovered_ns = began_ns
                 self.longest_wait_s = max(self.longest_wait_s, (began_ns - first_ns) / 1e9)
-            elif result.code is None and began_ns >= deadline_ns:
+            elif result.code is None and is_late:
                 break
         return results
 

@@ -1,6 +1,8 @@
 """What `chaos compose` verifies after a fault, and how long it waits for that."""
 
 import asyncio
+import os
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -16,6 +18,33 @@ from chaos_harness.harness.compose.testing.records import ScenarioRecord
 PASSES = CommandResult(code=0, seconds=1)
 FAILS = CommandResult(code=1, seconds=30)
 HANGS = CommandResult(code=None, seconds=30)
+
+
+@pytest.fixture(autouse=True)
+def set_load(monkeypatch):
+    def set_load(load):
+        monkeypatch.setattr(os, "getloadavg", lambda: (load, 0, 0))
+
+    monkeypatch.setattr(os, "cpu_count", lambda: 2)
+    set_load(0)
+    return set_load
+
+
+def make_cluster(now_s, **members):
+    cluster = SimpleNamespace(now_ns=lambda: now_s() * 10**9, notes=[], **members)
+    cluster.has_expired = partial(instance.Instance.has_expired, cluster)
+    return cluster
+
+
+@pytest.mark.parametrize(("load", "attempts"), [(4, 3), (8, 6), (100, 12)])
+def test_an_overloaded_machine_gets_up_to_four_times_the_timeout(monkeypatch, set_load, load, attempts):
+    monkeypatch.setattr(verification, "MAX_PAUSE_S", 0)
+    set_load(load)
+    run_script = AsyncMock(return_value=FAILS)
+    cluster = make_cluster(lambda: run_script.call_count * FAILS.seconds)
+    verifier = verification.Verifier(cluster, SimpleNamespace(checks=["false"], run_script=run_script), 90)
+    assert len(asyncio.run(verifier.run_checks())) == 1
+    assert (run_script.call_count, bool(cluster.notes)) == (attempts, load > 4)
 
 
 @pytest.mark.parametrize(
@@ -35,9 +64,7 @@ def test_a_hang_after_the_recovery_timeout_is_the_last_attempt(monkeypatch, resu
         finished.append(results[len(finished)])
         return finished[-1]
 
-    cluster = SimpleNamespace(
-        members=(), take_exits=list, now_ns=lambda: sum(each.seconds for each in finished) * 10**9
-    )
+    cluster = make_cluster(lambda: sum(each.seconds for each in finished), members=(), take_exits=list)
     verifier = verification.Verifier(cluster, SimpleNamespace(run_tests=run_tests), timeout_s=20)
     finding = asyncio.run(verifier.repeat_tests([]))
     assert (finding is None, finished) == (recovers, results)
@@ -50,9 +77,7 @@ def test_every_failed_check_and_every_exit_is_reported(monkeypatch):
         Exit("worker", 2, 0, is_requested=False, stays_down=True),
         Exit("mailer", 3, 1, is_requested=False, stays_down=False),
     ]
-    cluster = SimpleNamespace(
-        now_ns=lambda: 0, take_exits=lambda: exits, last_lines=AsyncMock(return_value="")
-    )
+    cluster = make_cluster(lambda: 0, take_exits=lambda: exits, last_lines=AsyncMock(return_value=""))
     run_script = AsyncMock(side_effect=lambda f, script: PASSES if script == "true" else FAILS)
     commands = SimpleNamespace(checks=["false", "true", "false"], run_script=run_script)
     verifier = verification.Verifier(cluster, commands, timeout_s=0)
@@ -104,7 +129,6 @@ def test_the_exits_that_a_restart_policy_covers(policy, retries, code, status, e
 @pytest.mark.parametrize(("startup_s", "expected"), [(0, {"broker": "is starting"}), (600, {})])
 def test_a_service_gets_as_long_to_start_again_as_its_first_start_took(monkeypatch, startup_s, expected):
     monkeypatch.setattr(instance, "POLL_S", 0)
-    cluster = SimpleNamespace(
-        startup_s=startup_s, find_illnesses=AsyncMock(side_effect=[{"broker": "is starting"}, {}])
-    )
+    find_illnesses = AsyncMock(side_effect=[{"broker": "is starting"}, {}])
+    cluster = make_cluster(lambda: 0, startup_s=startup_s, find_illnesses=find_illnesses)
     assert asyncio.run(instance.Instance.wait_until_healthy(cluster, timeout_s=0)) == expected
