@@ -129,7 +129,8 @@ def list_unused_field_paths(catalog: Catalog, mapping: HistoryMapping) -> list[s
             ):
                 yield path
 
-    return [*iter_unused("")]
+    checked = {path for selector in mapping.checks for path in (selector, selector.partition("/")[2])}
+    return [path for path in iter_unused("") if path not in checked]
 
 
 class _Proposer:

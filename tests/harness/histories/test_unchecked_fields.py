@@ -188,3 +188,12 @@ def test_a_result_that_a_custom_model_ignores_is_named(
 def test_a_reentrant_acquire_is_explained() -> None:
     result = check(call("acquire", client=4), call("acquire", client=4), model="lock")
     assert "the caller itself already holds the lock" in str(result)
+
+
+def test_a_checked_field_is_not_reported_as_unused():
+    result = check(
+        call("put", 1, old=None, ttl=5),
+        call("put", 2, old=1, ttl=5),
+        mapping={"checks": {"put/old": "previous"}},
+    )
+    assert result.mapping.unused_fields == ("ttl",)
