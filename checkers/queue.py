@@ -285,7 +285,7 @@ class _QueueHistory:
                 where=self.where,
                 sentence=(
                     f"{quote_value(element)} was taken {len(takes)} times, "
-                    f"first by process {takes[0].process} and process {takes[1].process}"
+                    f"first by process {takes[0].process} and then by process {takes[1].process}"
                 ),
                 operations=(self.puts[element], *deduplicate_operations(takes))
                 if element in self.puts

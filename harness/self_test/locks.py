@@ -18,6 +18,7 @@ class LockSelfTest(AdapterSelfTest):
     async def _check_write_then_read(self) -> CheckOutcome:
         serving = []
         refusing = []
+        why = ""
         for slot in range(len(self._clients)):
             key = f"{self._prefix}-{slot}"
             at = self._get_node_assigned_to_client(slot)
@@ -28,6 +29,7 @@ class LockSelfTest(AdapterSelfTest):
                 serving.append((slot, key, had.value))
                 continue
             refusing.append(at)
+            why = had.why
             if shown := await self._describe_false_rejection(key, 0):
                 return CheckOutcome(
                     f"acquire at {at} reported failure ({had.why}), but {shown}: "
@@ -35,7 +37,9 @@ class LockSelfTest(AdapterSelfTest):
                     good=False,
                 )
         if not serving:
-            return CheckOutcome("acquire() fails at every node, although the lock is free", good=False)
+            return CheckOutcome(
+                f"acquire() fails at every node, although the lock is free ({why})", good=False
+            )
         for place, (slot, key, token) in enumerate(serving):
             other = serving[(place + 1) % len(serving)][0]
             if wrong := await self._check_exclusion(slot, other, key, token):

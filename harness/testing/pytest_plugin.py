@@ -273,6 +273,8 @@ def format_failure_message(summary: Summary, expectation: str | None = None) -> 
     """Return the pytest failure message: the terminal summary of the first failing run, and one line each
     for up to nine more.
     """
+    import click
+
     from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
     from ..api.results import Verdict
 
@@ -284,7 +286,8 @@ def format_failure_message(summary: Summary, expectation: str | None = None) -> 
         parts += [format_one_line_run_result(run) for run in worst[1:10]]
     if len(summary.runs) > 1:
         parts.append(format_campaign_summary(summary))
-    return "\n".join(part for part in parts if part)
+    # pytest copies the message into files, such as its JUnit report.
+    return click.unstyle("\n".join(part for part in parts if part))
 
 
 def _format_stored_run_summary(folder: Path) -> str:
