@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.formatting import format_count
 
 NOTHING = "-"
 
@@ -91,7 +92,7 @@ def describe_mismatch(
         for name in names_of
     }
     return [
-        f"{group} was expected but was not found in {runs} runs"
+        f"{group} was expected but was not found in {format_count(runs, 'run')}"
         for group in expectation.find_missing_anomalies(names)
     ] + [
         f"{name} was found but was not expected"

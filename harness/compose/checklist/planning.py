@@ -30,8 +30,9 @@ _NO_TARGET = {
 
 
 class Rank(IntEnum):
+    PARTITION = auto()
     EARLY = auto()
-    """The partitions. With a budget also the other brief timed faults, which are few but all different."""
+    """With a budget, the brief timed faults, which are few but all different."""
     WRITE = auto()
     """The requests that change data for good."""
     BRIEF = auto()
@@ -195,7 +196,7 @@ class ScenarioPlan:
         if point := scenario.point:
             rank = Rank.WRITE if self._points.takes_effect(point) else Rank.READ
         elif scenario.faults[0].kind == PARTITION:
-            rank = Rank.EARLY
+            rank = Rank.PARTITION
         elif scenario.is_long:
             rank = Rank.LONG
         else:

@@ -251,11 +251,19 @@ def test_skipping_a_fault_skips_its_longer_forms():
     assert list_names(summary, "kill", "outage", "silence") == ["kill:api", "silence:db"]
 
 
+@pytest.mark.parametrize("options", [{}, {"budget": "3m"}])
+def test_the_partitions_of_a_cluster_come_first(options):
+    model = {"services": list("abc"), "peers": [list("abc")], "links": connect("tests:a", "a:b", "a:c")}
+    _, runs = run(model=model | {"scenario_seconds": 10}, **options)
+    assert [name.partition(":")[0] for name in runs[0][0][:7]] == ["isolate"] * 3 + ["one-way"] * 3 + [
+        "catch-up"
+    ]
+
+
 def test_each_peer_is_partitioned_and_all_links_between_peers_count():
     group = ["a", "b", "c", "d", "e"]
     model = {"services": group, "peers": [group], "links": connect("tests:a", "a:b", "a:c")}
-    summary, runs = run(model=model, leader="echo a")
-    assert runs[0][0].index("catch-up:a") < runs[0][0].index("kill:a")
+    summary, _ = run(model=model, leader="echo a")
     assert list_names(summary, "isolate") == [f"isolate:{node}" for node in ["leader", *group]]
     assert list_names(summary, "split", "catch-up", "outage") == [
         "split:a",
