@@ -33,16 +33,26 @@ class Phase(StrEnum):
 
 
 class Confirmation:
-    """Confirms the findings of the last of the scenarios that a run has tried."""
+    """Confirms the findings of the last of the scenarios that a run has tried.
+
+    A fresh cluster may have another leader, so the scenario's `rotations` through the other peers follow it.
+    """
 
     def __init__(
-        self, groups: Sequence[FindingGroup], tried: Sequence[Scenario], accept: Sequence[str]
+        self,
+        groups: Sequence[FindingGroup],
+        tried: Sequence[Scenario],
+        accept: Sequence[str],
+        rotations: Sequence[Scenario] = (),
     ) -> None:
         self.groups = groups
         self.phase = Phase.ALONE
         self._tried = tried
         self._accept = accept
-        self._scenarios = tried[-1:]
+        self._suspects = [tried[-1], *rotations]
+        self._scenarios = self._suspects
+        self._reached = 0
+        """How many of the scenarios a repetition has needed at most to fail."""
         self._runs = 0
         self._rates = [HitRate() for _ in groups]
 
@@ -70,8 +80,8 @@ class Confirmation:
         # The search for the cure can take longer than the rest of a run.
         cures = [each.finding.cause for each in self.groups if each.finding.is_cured]
         changes = {settings.SUSPECT.name: cures[0]} if cures else {}
-        # A scenario that preceded the failure has never failed, so it gets its full time.
-        shortened_s = retry_s if self.phase is Phase.ALONE else None
+        # Any other scenario has never failed, so it gets its full time.
+        shortened_s = retry_s if len(self._scenarios) == 1 else None
         return Order(
             Purpose.REPEAT, f"confirming, attempt {self._runs + 1}", self._scenarios, changes, shortened_s
         )
@@ -99,9 +109,10 @@ class Confirmation:
     def _enter_next_phase(self) -> None:
         if any(rate.failed for rate in self._rates):
             self.phase = Phase.CONTROL
+            self._scenarios = self._scenarios[: self._reached]
         elif self.phase is Phase.ALONE and len(self._tried) > 1:
             self.phase = Phase.IN_SEQUENCE
-            self._scenarios = _shorten(self._tried)
+            self._scenarios = [*_shorten(self._tried), *self._suspects[1:]]
             self._rates = [HitRate() for _ in self.groups]
         else:
             self.phase = Phase.DONE
@@ -109,7 +120,7 @@ class Confirmation:
     def _count_repetition(self, run: Run) -> list[ScenarioFinding]:
         record = run.failure
         # An earlier scenario that fails is another finding.
-        names = set(split_name(self._scenarios[-1].name))
+        names = {name for each in self._suspects for name in split_name(each.name)}
         is_last = record is not None and not names.isdisjoint(split_name(record.name))
         others = record.findings if record else []
         for group, rate in zip(self.groups, self._rates, strict=True):
@@ -121,13 +132,14 @@ class Confirmation:
                 continue
             others.remove(finding)
             rate.failed += 1
+            self._reached = max(self._reached, len(run.records))
             group.with_fault = rate
             group.control = HitRate()
             # The first failure waited for the whole timeout, which its detail states.
-            has_waited = self.phase is Phase.ALONE and finding.cause == group.finding.cause
+            has_waited = len(self._scenarios) == 1 and finding.cause == group.finding.cause
             detail = group.finding.detail if has_waited else finding.detail
             group.cite(msgspec.structs.replace(finding, detail=detail), record, run.folder)
-            if earlier := len(run.records) - 1:
+            if (earlier := len(run.records) - 1) and self.phase is Phase.IN_SEQUENCE:
                 group.description += f" (following {format_count(earlier, 'other scenario')})"
                 group.trace = []
         return others
@@ -146,7 +158,10 @@ class Confirmation:
             return False
         # More than one restart may cure the same failed recovery.
         is_illness = one.anomaly == FAILED_RECOVERY and not (one.is_exit or other.is_exit)
-        return one.cause == other.cause or is_illness
+        peers = {each.target.node for each in self._suspects if each.target}
+        is_of_peer = {one.service, other.service} <= peers
+        cause = one.cause.replace(one.service, other.service, 1) if is_of_peer else one.cause
+        return cause == other.cause or is_illness
 
 
 def _shorten(tried: Sequence[Scenario]) -> list[Scenario]:

@@ -71,7 +71,8 @@ class ScenarioPlan:
         self._points = PointPlan(subject, summary, baseline)
         exact = self._points.plan()
         rows = self._plan_timed_rows(obstacles, templates)
-        timed = [self._create_scenario(row) for row in rows if row.status == "planned"]
+        planned = [row for row in rows if row.status == "planned"]
+        timed = [self._create_scenario(row.fault_type, row.target) for row in planned if row.target]
         self._require_scenarios([*exact, *timed], rows)
         summary.unplanned = self._explain_unplanned([*rows, *map(create_row, exact)])
 
@@ -85,6 +86,25 @@ class ScenarioPlan:
         scenarios = self._points.reveal(points, cause)
         self._summary.scenarios += map(create_row, scenarios)
         return scenarios
+
+    def rotate(self, scenario: Scenario) -> list[Scenario]:
+        """Return a scenario with each of the other peers in the place of its own, as far as selected."""
+        target = scenario.target
+        group = next((each for each in self._baseline.peers if target and target.node in each), None)
+        if not (target and group) or (scenario.point and len(scenario.faults) > 1):
+            return []
+        rotated = {scenario.name: scenario}
+        for step in range(1, len(group)):
+            names = dict(zip(group, [*group[step:], *group[:step]], strict=True))
+            other = Target(names[target.node], names.get(target.client, target.client))
+            if scenario.point:
+                moved = self._points.move(scenario, other)
+            else:
+                moved = self._create_scenario(scenario.fault_type, other)
+            is_allowed = {other.node, other.client} <= {*self._subject.nodes, target.client}
+            if is_allowed and self._subject.selects(moved.name):
+                rotated.setdefault(moved.name, moved)
+        return list(rotated.values())[1:]
 
     def list_notes(self) -> list[str]:
         return list(self._points.list_notes())
@@ -129,18 +149,17 @@ class ScenarioPlan:
             )
         return list(kept.values())
 
-    def _create_scenario(self, row: ScenarioRow) -> Scenario:
-        assert row.target
+    def _create_scenario(self, fault_type: str, target: Target) -> Scenario:
         subject = self._subject
         baseline = self._baseline
-        peers = next((group for group in baseline.peers if row.target.node in (*group, LEADER)), ())
+        peers = next((group for group in baseline.peers if target.node in (*group, LEADER)), ())
         scenario = plan_scenario(
-            row.fault_type, row.target, baseline.test_seconds, subject.request.seed, subject.outage_ms, peers
+            fault_type, target, baseline.test_seconds, subject.request.seed, subject.outage_ms, peers
         )
-        if FAULT_TYPES[row.fault_type].targets != "servers":
+        if FAULT_TYPES[fault_type].targets != "servers":
             return scenario
-        clients = (link.client for link in baseline.links if link.server == row.target.node)
-        return msgspec.structs.replace(scenario, affected=frozenset({row.target.node, *clients}))
+        clients = (link.client for link in baseline.links if link.server == target.node)
+        return msgspec.structs.replace(scenario, affected=frozenset({target.node, *clients}))
 
     def _require_scenarios(self, scenarios: Sequence[Scenario], rows: Sequence[ScenarioRow]) -> None:
         request = self._subject.request

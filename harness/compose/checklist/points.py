@@ -97,6 +97,15 @@ class PointPlan:
         group = self._peers.get((point.client, point.server))
         return (group, point.shape, point.result) if group else None
 
+    def move(self, scenario: Scenario, target: Target) -> Scenario:
+        """Return a scenario's fault at the same request on another link."""
+        assert scenario.point
+        client, server = name_services(self._subject.project, target.client, target.node)
+        point = msgspec.structs.replace(scenario.point, client=client, server=server)
+        pacing = scenario.faults[-1].scenario
+        seen = SeenPoint(point, count=1, is_polled=bool(pacing and pacing.delay_ms))
+        return self._create_scenario(scenario.action, seen, target, None)
+
     def replaces(self, row: ScenarioRow) -> bool:
         """Return True if the selected points cover everything that a timed scenario could hit."""
         assert row.target

@@ -402,7 +402,8 @@ class Checklist:
                 Order(Purpose.FLAKINESS, "repeating the tests", (), {settings.REPEATS.name: 1})
             )
         if groups:
-            self._confirmations[Confirmation(groups, tried, self._subject.accepted)] = None
+            rotations = self._plan.rotate(tried[-1]) if self._plan else ()
+            self._confirmations[Confirmation(groups, tried, self._subject.accepted, rotations)] = None
 
     def _confirm(self) -> Order | None:
         if any(each.purpose is Purpose.FLAKINESS for each in self._running):

@@ -253,11 +253,31 @@ def test_skipping_a_fault_skips_its_longer_forms():
 
 @pytest.mark.parametrize("options", [{}, {"budget": "3m"}])
 def test_the_partitions_of_a_cluster_come_first(options):
-    model = {"services": list("abc"), "peers": [list("abc")], "links": connect("tests:a", "a:b", "a:c")}
-    _, runs = run(model=model | {"scenario_seconds": 10}, **options)
+    _, runs = run(model=CLUSTER | {"scenario_seconds": 10}, **options)
     assert [name.partition(":")[0] for name in runs[0][0][:7]] == ["isolate"] * 3 + ["one-way"] * 3 + [
         "catch-up"
     ]
+
+
+CLUSTER = {"services": list("abc"), "peers": [list("abc")], "links": connect("tests:a", "a:b", "a:c")}
+
+
+def test_a_repetition_goes_through_the_peers_because_the_leader_may_be_another():
+    def fails(names, is_control):
+        leader = "b" if len(project.runs) == 1 else "c"
+        return [fail_check()] if names[-1].endswith(leader) and not is_control else []
+
+    project = Model(fails, **CLUSTER)
+    summary = run_checklist(project, only=("cut",), skip=("tests",), fail_fast=True)
+    assert project.runs[1:] == [(["cut:a:b", "cut:b:c"], False)] * 2 + [(["cut:a:b", "cut:b:c"], True)]
+    assert summary.headline.startswith("after the link from `b` to `c` was cut, the check failed in 2 of 2")
+    assert not any(order.retry_s for order in project.orders)
+
+
+def test_a_repetition_leaves_out_the_peers_that_are_not_selected():
+    failures = iter([[fail_check()]])
+    summary, runs = run(lambda *_: next(failures, []), model=CLUSTER, only=("kill",), skip=("kill:b",))
+    assert (summary.verdict, runs[1][0]) == (Verdict.UNKNOWN, ["kill:a", "kill:c"])
 
 
 def test_each_peer_is_partitioned_and_all_links_between_peers_count():

@@ -217,6 +217,21 @@ def test_peers_keep_their_timed_faults_and_share_their_recovery_code():
     assert [each.point for each in summary.points if each.revealed_by] == [votes[0].point]
 
 
+def test_a_point_between_peers_is_repeated_between_the_others():
+    pairs = list(itertools.permutations("abc", 2))
+    own, moved = (make_point(server, "POST /append", client=client) for client, server in ("ab", "ca"))
+    model = Model(
+        lambda names, is_control: fail_at(kill_at(own if len(model.runs) == 1 else moved))(names, is_control),
+        services=list("abc"),
+        peers=[list("abc")],
+        links=[ObservedLink(*pair, ("1/tcp",)) for pair in pairs],
+        points=[SeenPoint(own, 1)],
+    )
+    summary = run_checklist(model, only=("kill",), fail_fast=True)
+    assert (summary.verdict, summary.findings[0].scenario) == (Verdict.INVALID, kill_at(moved))
+    assert "`c` was killed after `POST /append`" in format_summary(summary)
+
+
 def test_the_limit_says_what_it_left_out():
     summary = run_checklist(make_model(), max_points=4)
     assert "1 point beyond --max-points 4 got only timed faults: `GET rate`" in summary.notes
