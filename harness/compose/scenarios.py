@@ -198,6 +198,11 @@ class Scenario(msgspec.Struct, frozen=True, dict=True):
         return get_point(self.faults[-1]) if self.faults and not self.members else None
 
     @property
+    def is_recovery(self) -> bool:
+        """True if it strikes at a request that only its first fault causes."""
+        return self.point is not None and len(self.faults) > 1
+
+    @property
     def action(self) -> str:
         return str(self.faults[-1].params.get("action", ""))
 
@@ -358,7 +363,7 @@ def can_share(first: Scenario, later: Scenario, *, are_tests_slow: bool) -> bool
 
 def _can_follow(first: Scenario, later: Scenario) -> bool:
     """Return True if a fault at a point can cure nothing that an earlier one has not cured by itself."""
-    if not (first.point and later.point) or len(later.faults) > 1:
+    if not (first.point and later.point) or later.is_recovery:
         return False
     if victim := get_victim(later.action, later.point):
         return victim == get_victim(first.action, first.point)

@@ -39,6 +39,8 @@ class Rank(IntEnum):
     READ = auto()
     """All other requests, including the writes of open transactions."""
     LONG = auto()
+    RECOVERY = auto()
+    """The requests of recovery code. Each needs two faults, and waits for a recovery that may be slow."""
 
 
 class ScenarioPlan:
@@ -91,7 +93,7 @@ class ScenarioPlan:
         """Return a scenario with each of the other peers in the place of its own, as far as selected."""
         target = scenario.target
         group = next((each for each in self._baseline.peers if target and target.node in each), None)
-        if not (target and group) or (scenario.point and len(scenario.faults) > 1):
+        if not (target and group) or scenario.is_recovery:
             return []
         rotated = {scenario.name: scenario}
         for step in range(1, len(group)):
@@ -212,7 +214,9 @@ class ScenarioPlan:
         The faults of the services that the tests do not exercise come last, because they can only show that
         one does not start again.
         """
-        if point := scenario.point:
+        if scenario.is_recovery:
+            rank = Rank.RECOVERY
+        elif point := scenario.point:
             rank = Rank.WRITE if self._points.takes_effect(point) else Rank.READ
         elif scenario.faults[0].kind == PARTITION:
             rank = Rank.PARTITION

@@ -324,11 +324,10 @@ class Checklist:
                 self.done.add(other.name)
                 self._tally.skip(other.name, NOT_REACHED)
         # Only one fault precedes a point, so the search ends with the recovery code's own requests.
-        is_nested = scenario.point is not None and len(scenario.faults) > 1
         if (
             scenario.target
             and record.effective
-            and not (is_nested or scenario.is_long or scenario.needs_power)
+            and not (scenario.is_recovery or scenario.is_long or scenario.needs_power)
         ):
             self._backlog.insert(self._plan.reveal(record.revealed, scenario), self._plan.get_rank)
 

@@ -352,14 +352,12 @@ def test_recovery_code_is_tried_after_the_fault_that_revealed_it():
     )
 
 
-def test_the_writes_of_recovery_code_come_before_the_timed_faults_unless_there_is_a_budget():
+def test_recovery_code_comes_after_all_single_faults():
     requeue = make_point("redis", "LMOVE active", is_write=True)
-    reveals = {kill_at(POP): [SeenPoint(requeue, 1)]}
-    for options, expected in (({}, True), ({"budget": "150s"}, False)):
-        model = make_model(reveals=reveals, scenario_seconds=1)
-        run_checklist(model, **options)
-        tried = model.runs[0][0]
-        assert (tried.index(kill_at(requeue)) < tried.index("reset:worker:db")) is expected
+    model = make_model(reveals={kill_at(POP): [SeenPoint(requeue, 1)]})
+    run_checklist(model)
+    tried = model.runs[0][0]
+    assert tried[tried.index(kill_at(requeue)) - 1] == "silence:redis"
 
 
 def test_a_point_that_is_not_reached_is_not_tested():
