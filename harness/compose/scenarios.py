@@ -63,9 +63,9 @@ class FaultType(msgspec.Struct, frozen=True, kw_only=True):
     """Describes it in the past tense. `target` is the service or the server of the link."""
     strikes: tuple[Strike, ...]
     on_links: bool = False
-    targets: Literal["all", "servers", "consumers", "pools", "peers"] = "all"
+    targets: Literal["all", "servers", "consumers", "pools", "peers", "clusters"] = "all"
     """`servers` and `consumers` are services that others connect to, or that only connect to others. `pools`
-    are the links whose client is a service.
+    are the links whose client is a service. `clusters` are whole groups of peers that keep data in volumes.
     """
     is_severe: bool = False
     """True if no test can be expected to pass during it, even with `--tolerant`."""
@@ -127,6 +127,14 @@ FAULT_TYPES: Mapping[str, FaultType] = {
         targets="peers",
         is_severe=True,
     ),
+    # The replicas hide what a single peer forgets.
+    "kill-all": FaultType(
+        kind="kill",
+        phrase="{target} and all its peers were killed at once",
+        strikes=(Strike(0),) * 2,
+        targets="clusters",
+        is_severe=True,
+    ),
     "break-requests": FaultType(
         kind="lose-responses",
         phrase="many requests from {client} to {target} were broken in flight",
@@ -157,6 +165,13 @@ FAULT_TYPES: Mapping[str, FaultType] = {
         is_severe=True,
     ),
     "power": FaultType(kind="power", phrase="{target} lost power", strikes=(Strike(0),) * 3),
+    "power-all": FaultType(
+        kind="power",
+        phrase="{target} and all its peers lost power at once",
+        strikes=(Strike(0),) * 2,
+        targets="clusters",
+        is_severe=True,
+    ),
 }
 """In the order in which they are tried, so that a short budget covers the most damaging ones."""
 _BY_KIND = {each.kind: each for each in reversed(list(FAULT_TYPES.values()))}
@@ -217,6 +232,10 @@ class Scenario(msgspec.Struct, frozen=True, dict=True):
     @property
     def is_long(self) -> bool:
         return self.seconds * 1000 >= LONG_FAULT_MS[0]
+
+    @property
+    def hits_all_peers(self) -> bool:
+        return bool(self.fault_type) and FAULT_TYPES[self.fault_type].targets == "clusters"
 
     @property
     def needs_power(self) -> bool:
@@ -309,7 +328,7 @@ def plan_scenario(
 ) -> Scenario:
     """Return a scenario whose strikes are spread at random over one run of the tests.
 
-    `peers` is the group of the target, for a type that partitions it.
+    `peers` is the group of the target, for a type that partitions it or strikes all of it.
     """
     name = name_scenario(fault_type, target)
     strikes = FAULT_TYPES[fault_type].strikes
@@ -318,7 +337,7 @@ def plan_scenario(
     faults: list[Fault] = []
     for strike in strikes:
         kind = strike.kind or FAULT_TYPES[fault_type].kind
-        side = _choose_side(fault_type, target.node, peers) if kind == PARTITION else [target.node]
+        side = _choose_side(fault_type, target.node, peers)
         params = {"client": target.client} if target.client else {}
         if kind == PARTITION:
             params["to"] = "+".join(node for node in peers if node not in side)
@@ -337,6 +356,8 @@ def plan_scenario(
 
 
 def _choose_side(fault_type: str, node: str, peers: Sequence[str]) -> list[str]:
+    if FAULT_TYPES[fault_type].targets == "clusters":
+        return list(dict.fromkeys([node, *peers]))
     if fault_type != "split":
         return [node]
     start = peers.index(node)

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from ..project.model import TESTS, Service
 from ..project.notes import list_project_notes
 from ..request import Subject
-from ..scenarios import FAULT_TYPES, LEADER, Target, name_scenario
+from ..scenarios import FAULT_TYPES, LEADER, Target, is_selected, name_scenario
 from ..summary import ScenarioRow, ServiceRow, Summary, list_names
 from ..testing.records import ObservedLink
 
@@ -104,14 +104,16 @@ def plan_rows(
             ]
         elif fault_type.targets == "peers":
             targets = [Target(node) for group in peers for node in _list_peer_targets(subject, name, group)]
+        elif fault_type.targets == "clusters":
+            targets = [Target(group[0]) for group in peers if _can_stop_all(subject, fault_type.kind, group)]
         else:
             nodes = {"all": subject.nodes, "servers": servers, "consumers": consumers}[fault_type.targets]
             targets = [Target(node) for node in nodes if name != "power" or _has_volume(subject, node)]
         for target in targets:
             row = ScenarioRow(name=name_scenario(name, target), fault_type=name, target=target)
-            if obstacles.get(name):
+            if obstacle := obstacles.get(name) or obstacles.get(fault_type.kind):
                 row.status = "unavailable"
-                row.reason = obstacles[name]
+                row.reason = obstacle
             if (not is_selective or subject.selects(row.name)) and row not in rows:
                 rows.append(row)
     return rows
@@ -125,6 +127,16 @@ def _list_peer_targets(subject: Subject, fault_type: str, group: Sequence[str]) 
     # The leader's faults come first, because those of the others may replace it.
     has_leader = subject.request.leader and fault_type != "catch-up"
     return [LEADER, *group] if has_leader else group
+
+
+def _can_stop_all(subject: Subject, fault_type: str, group: Sequence[str]) -> bool:
+    """Return True if every peer may get a fault, and is meant to keep its data when all are down."""
+    return all(
+        node in subject.nodes
+        and _has_volume(subject, node)
+        and not is_selected(name_scenario(fault_type, Target(node)), subject.request.skip)
+        for node in group
+    )
 
 
 def _has_volume(subject: Subject, node: str) -> bool:

@@ -25,6 +25,7 @@ _NO_TARGET = {
     "pools": "no service connects to another",
     "consumers": "every service accepts connections",
     "peers": "no services form a cluster (--peers)",
+    "clusters": "no services form a cluster (--peers)",
 }
 """Why a type of fault has no scenario, by its targets."""
 
@@ -93,7 +94,7 @@ class ScenarioPlan:
         """Return a scenario with each of the other peers in the place of its own, as far as selected."""
         target = scenario.target
         group = next((each for each in self._baseline.peers if target and target.node in each), None)
-        if not (target and group) or scenario.is_recovery:
+        if not (target and group) or scenario.is_recovery or scenario.hits_all_peers:
             return []
         rotated = {scenario.name: scenario}
         for step in range(1, len(group)):
@@ -186,6 +187,7 @@ class ScenarioPlan:
         reasons["power"] = "no service has a named volume of its own"
         if self._baseline.peers:
             reasons["split"] = "no group has more than three peers"
+            reasons["kill-all"] = reasons["power-all"] = "not every peer has a named volume of its own"
         if request.only or request.skip:
             reasons |= dict.fromkeys(applicable, "--only or --skip left them out")
         return reasons | dict.fromkeys(selected, "they belong to other shards" if request.shard else "")

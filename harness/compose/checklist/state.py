@@ -327,7 +327,9 @@ class Checklist:
         if (
             scenario.target
             and record.effective
-            and not (scenario.is_recovery or scenario.is_long or scenario.needs_power)
+            and not (
+                scenario.is_recovery or scenario.is_long or scenario.needs_power or scenario.hits_all_peers
+            )
         ):
             self._backlog.insert(self._plan.reveal(record.revealed, scenario), self._plan.get_rank)
 

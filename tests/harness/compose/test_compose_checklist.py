@@ -262,6 +262,21 @@ def test_the_partitions_of_a_cluster_come_first(options):
 CLUSTER = {"services": list("abc"), "peers": [list("abc")], "links": connect("tests:a", "a:b", "a:c")}
 
 
+@pytest.mark.parametrize(
+    ("durable", "options", "expected"),
+    [
+        ("abc", {}, ["kill-all:a", "power-all:a"]),
+        ("abc", {"skip": ("kill:b",)}, ["power-all:a"]),
+        ("abc", {"exempt": ("c",)}, []),
+        ("ab", {}, []),
+    ],
+)
+def test_all_peers_stop_at_once_if_each_has_a_volume(durable, options, expected):
+    services = {node: {"volumes": [{"type": "volume", "source": node}] * (node in durable)} for node in "abc"}
+    summary, _ = run(model=CLUSTER | {"services": services}, **options)
+    assert list_names(summary, "kill-all", "power-all") == expected
+
+
 def test_a_repetition_goes_through_the_peers_because_the_leader_may_be_another():
     def fails(names, is_control):
         leader = "b" if len(project.runs) == 1 else "c"
@@ -302,6 +317,7 @@ def test_each_peer_is_partitioned_and_all_links_between_peers_count():
         ("isolate", "b", [("b", "a+c+d")] * 2),
         ("isolate", "leader", [("leader", "a+b+c+d")] * 2),
         ("split", "d", [("d+a", "b+c")] * 2),
+        ("power-all", "a", [("a+b+c+d", None)] * 2),
         ("catch-up", "a", [("a", "b+c+d"), ("a", None), ("a", None)]),
     ],
 )
