@@ -7,6 +7,7 @@ import contextlib
 import itertools
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from ipaddress import IPv4Address
 from typing import Any
 
 from docker.errors import APIError
@@ -71,6 +72,15 @@ class ComposeCluster(Instance):
         losses = [await disk.cut_power() for disk in disks.values()]
         # A volume without files cannot lose any.
         return combine_fault_effect_evidence([each for each in losses if each.verified] or losses)
+
+    def order_restarts(self, nodes: Iterable[str]) -> list[str]:
+        """Return nodes in the order that gives each its old address. The engine assigns the lowest first."""
+
+        def list_addresses(node: str) -> list[IPv4Address]:
+            container = self.containers.by_node.get(node)
+            return sorted(map(IPv4Address, container.last_addresses)) if container else []
+
+        return sorted(nodes, key=list_addresses)
 
     async def restart(self, node: str) -> Evidence:
         container = self.containers.by_node[node]

@@ -34,6 +34,11 @@ class Kill(FaultKind):
         already = await _mark_down(fault, node)
         return Evidence(True, f"{node} was down already") if already else await fault.cluster.kill(node)
 
+    async def end(self, fault: ActiveFault, targets: Sequence[str], links: Sequence[Link]) -> Evidence:
+        # On some backends, the order decides which address each node gets.
+        order = getattr(fault.cluster, "order_restarts", list)
+        return await super().end(fault, order(targets), links)
+
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
         if node in fault.cluster.topology.clients:
             return Evidence(True)

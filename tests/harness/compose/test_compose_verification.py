@@ -10,6 +10,7 @@ import pytest
 from compose_fakes import make_project
 
 from chaos_harness.harness.compose.cluster import instance
+from chaos_harness.harness.compose.cluster.cluster import ComposeCluster
 from chaos_harness.harness.compose.cluster.containers import Container, Containers, Exit
 from chaos_harness.harness.compose.cluster.processes import CommandResult
 from chaos_harness.harness.compose.testing import verification
@@ -132,3 +133,10 @@ def test_a_service_gets_as_long_to_start_again_as_its_first_start_took(monkeypat
     find_illnesses = AsyncMock(side_effect=[{"broker": "is starting"}, {}])
     cluster = make_cluster(lambda: 0, startup_s=startup_s, find_illnesses=find_illnesses)
     assert asyncio.run(instance.Instance.wait_until_healthy(cluster, timeout_s=0)) == expected
+
+
+def test_nodes_start_again_in_the_order_of_their_addresses():
+    addresses = {"a": "172.18.0.10", "b": "172.18.0.2", "c": "172.18.0.9"}
+    by_node = {node: SimpleNamespace(last_addresses=[each]) for node, each in addresses.items()}
+    cluster = SimpleNamespace(containers=SimpleNamespace(by_node=by_node))
+    assert ComposeCluster.order_restarts(cluster, "abc") == ["b", "c", "a"]
