@@ -110,6 +110,8 @@ class Checklist:
         self._confirmations: dict[Confirmation, Order | None] = {}
         self._postponed: list[tuple[list[FindingGroup], list[Scenario]]] = []
         """The failed rounds. One of their scenarios alone is the better explanation, so they wait."""
+        self._leads: dict[Confirmation, tuple[list[FindingGroup], Sequence[Scenario]]] = {}
+        """What else has failed last in the repetitions of a confirmation. It is confirmed afterwards."""
         self._attempts: Counter[int] = Counter()
         self._controlled: dict[Order, Path] = {}
         """The run with a failed property that each control repeats."""
@@ -427,11 +429,16 @@ class Checklist:
     def _finish_confirmation(self, order: Order, run: Run) -> None:
         current = next(each for each, running in self._confirmations.items() if running is order)
         self._confirmations[current] = None
-        for finding in current.finish(run):
-            assert run.failure
-            self._tally.add_finding(finding, run.failure, run)
+        others = current.finish(run)
+        if others and run.failure:
+            groups = [self._tally.add_finding(finding, run.failure, run) for finding in others]
+            names = [each.name for each in order.scenarios]
+            if run.failure.name in names:
+                self._leads[current] = (groups, order.scenarios[: names.index(run.failure.name) + 1])
         if current.phase is confirmation.Phase.DONE:
             del self._confirmations[current]
+            if lead := self._leads.pop(current, None):
+                self._add_confirmation(*lead)
             for group in current.groups:
                 state = "confirmed" if group.is_confirmed else "not confirmed"
                 self.announcements.append(f"{state}: {group.sentence}")

@@ -80,6 +80,17 @@ def test_a_failure_that_needs_an_earlier_scenario_is_confirmed_with_it():
     assert "`db` was killed (following 1 other scenario)" in summary.headline
 
 
+def test_an_earlier_scenario_that_fails_in_a_repetition_is_confirmed_too():
+    def fails(names, is_control):
+        culprit = "kill:db" if len(project.runs) == 1 else "kill:api"
+        return fail_after(culprit)(names, is_control)
+
+    project = Model(fails)
+    summary = run_checklist(project, only=("kill",))
+    assert summary.verdict is Verdict.INVALID
+    assert summary.headline.startswith("after `api` was killed, the check failed in 2 of 2 runs")
+
+
 def test_an_accepted_signature_does_not_hide_another_scenario():
     summary, _ = run(fail_after("kill:api", "kill:db"), accept=("failed-check:1@kill.api",))
     assert [(group.scenarios, group.is_accepted) for group in summary.findings] == [
