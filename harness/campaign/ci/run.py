@@ -306,7 +306,7 @@ def _decide_test_outcome(
         return UNKNOWN, NOT_RUN
     if surprising:
         names = dict.fromkeys(finding.name for run in surprising for finding in run.anomalies)
-        return FAILED, f"{', '.join(names)} in {len(surprising)} of {format_count(len(runs), 'run')}"
+        return FAILED, f"{', '.join(names)} in {len(surprising)} of {len(runs)} runs"
     missing = parse_expected_anomalies(test.expect).find_missing_anomalies(tally.found)
     if missing:
         count = format_count(len(runs), "run")
