@@ -161,7 +161,10 @@ class ComposePacer(RunPacer):
             current.close()
         record = current.record
         if load.checks_each_round and not any(self._blocks_checks(each, record) for each in findings):
+            recovered_ns = verifier.recovered_ns
             findings += await verifier.check_data(record, findings)
+            for part in current.parts if verifier.recovered_ns > recovered_ns else ():
+                part.record_recovery(verifier.recovered_ns)
         if not findings and not all(map(self._cluster.running, self._cluster.members)):
             findings += filter(None, [await verifier.wait_for_health(current.list_suspects(), None)])
         return [*await verifier.check_exits(record, current.list_interrupted_starts()), *findings]
