@@ -52,12 +52,15 @@ class PointPlan:
         self._omitted: list[Point] = []
         self._selected: set[tuple[str, str, str]] = set()
         """The action, client and server of each selected scenario."""
-        self._uncommitted: set[tuple[str, str, str]] = set()
+        self._uncommitted = {
+            (seen.point.client, seen.point.server, label)
+            for seen in baseline.points
+            for label in seen.point.shape.transaction
+        }
         """The client, server and label of each statement that has been seen inside a transaction."""
 
     def plan(self) -> list[Scenario]:
         """Return the scenarios of the points that the tests cause: the writes first, then by action."""
-        self._note_transactions(self._baseline.points)
         points = sorted(self._baseline.points, key=lambda each: self._get_priority(each.point))
         scenarios = [each for seen in points for each in self._add(seen, None)]
         actions = list(ACTIONS)
@@ -76,16 +79,10 @@ class PointPlan:
     def _get_priority(self, point: Point) -> tuple[bool, bool]:
         return not self.takes_effect(point), not point.shape.is_write
 
-    def _note_transactions(self, points: Iterable[SeenPoint]) -> None:
-        for seen in points:
-            point = seen.point
-            self._uncommitted.update((point.client, point.server, each) for each in point.shape.transaction)
-
     def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Scenario]:
         """Return the scenarios of the new ones among the requests that followed the faults of `cause`."""
         new = [each for each in points if each.point.name not in self._known]
         self._known.update(each.point.name for each in new)
-        self._note_transactions(new)
         return [each for seen in new if not self._has_twin(seen.point) for each in self._add(seen, cause)]
 
     def _has_twin(self, point: Point) -> bool:

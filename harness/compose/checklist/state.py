@@ -111,7 +111,7 @@ class Checklist:
         self._postponed: list[tuple[list[FindingGroup], list[Scenario]]] = []
         """The failed rounds. One of their scenarios alone is the better explanation, so they wait."""
         self._leads: dict[Confirmation, tuple[list[FindingGroup], Sequence[Scenario]]] = {}
-        """What else has failed last in the repetitions of a confirmation. It is confirmed afterwards."""
+        """The latest other failure in the repetitions of each confirmation, which is confirmed next."""
         self._attempts: Counter[int] = Counter()
         self._controlled: dict[Order, Path] = {}
         """The run with a failed property that each control repeats."""
