@@ -52,7 +52,7 @@ SUMMARY_FILE = "summary.json"
         "Clusters": "--peers --leader",
         "Scenarios": "--exempt --only --skip --outage --hold --max-points --isolate --seed --dry-run",
         "Nemeses": "--nemesis --schedule --time-limit --seeds --vary",
-        "Duration": "--budget --fail-fast --jobs --shard --resume",
+        "Duration": "--budget --fail-fast --select-tests --jobs --port-variable --shard --resume",
         "Timeouts": "--start-timeout --test-timeout --recovery-timeout --set",
         "Expected results": "--accept --strict",
         "Output": "--junit",
@@ -224,12 +224,26 @@ SUMMARY_FILE = "summary.json"
     help="Inject faults at no more than this many distinct requests. With 0, all faults are timed.",
 )
 @click.option(
+    "--select-tests",
+    is_flag=True,
+    help="During a fault at a request, run only the pytest tests that reach it. They must not depend on "
+    "other tests. All tests still verify the recovery.",
+)
+@click.option(
     "--jobs",
     type=int,
     default=1,
     show_default=True,
     metavar="N",
     help="Test this many instances of the project at once, if they can coexist.",
+)
+@click.option(
+    "--port-variable",
+    "port_variables",
+    multiple=True,
+    metavar="NAME",
+    help="Give each instance a free port in this variable, which the Compose files publish and the tests "
+    "read. Can be repeated.",
 )
 @click.option("--shard", default="", metavar="I/N", help="Try only the Ith of N parts of the scenarios.")
 @click.option(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -20,7 +21,7 @@ from ..run.planning.config_parsing import parse_duration_ms, parse_shard
 from ..run.planning.plan import resolve_plan
 from . import settings
 from .point_faults import POINT_NAME, split_point
-from .project.coexistence import list_conflicts
+from .project.coexistence import list_conflicts, list_fixed_ports
 from .project.invocation import Invocation
 from .project.model import TESTS, Project, load_project, parse_scale
 from .project.permissions import Permissions, require_permissions
@@ -36,6 +37,7 @@ from .scenarios import (
     is_selected,
     list_basic_types,
 )
+from .testing.selection import find_pytest
 
 CHECKLIST = "checklist"
 """The name of the checklist for `--nemesis`."""
@@ -53,6 +55,7 @@ _OF_CHECKLIST = (
     "shard",
     "resume",
     "isolate",
+    "select_tests",
     "fail_fast",
     "strict",
 )
@@ -60,6 +63,7 @@ MAX_POINTS = 100
 HOLD_MS = 2_500
 MAX_COPIES = 64
 """The limit of `--parallel` and `--jobs`."""
+MAX_PORT = 65_535
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
@@ -77,6 +81,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     allow_mounts: tuple[str, ...] = ()
     allow_providers: tuple[str, ...] = ()
     show_variables: tuple[str, ...] = ()
+    port_variables: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     run: str = ""
     workloads: tuple[str, ...] = ()
@@ -103,6 +108,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     shard: str = ""
     resume: bool = False
     isolate: bool = False
+    select_tests: bool = False
     fail_fast: bool = False
     strict: bool = False
     accept: tuple[str, ...] = ()
@@ -116,7 +122,15 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
     def has_tests(self) -> bool:
         return bool(self.command or self.run)
 
+    @property
+    def placeholders(self) -> dict[str, str]:
+        """A distinct value for each port variable, with which the project is resolved before any run."""
+        return {name: str(MAX_PORT - index) for index, name in enumerate(dict.fromkeys(self.port_variables))}
+
     def build_invocation(self, directory: Path) -> Invocation:
+        for name in self.port_variables:
+            if not (name.isascii() and name.isidentifier()):
+                raise UserError(f"--port-variable {name}: expected only the name of a variable, such as PORT")
         given = parse_variables(str(self.settings.get(settings.VARIABLES.name, "{}")))
         return Invocation(
             directory=directory.resolve(),
@@ -124,7 +138,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
             profiles=self.profiles,
             env_files=self.env_files,
             project_directory=self.project_directory,
-            variables={name: value for name, value in given.items() if value != MASK},
+            variables={name: value for name, value in given.items() if value != MASK} | self.placeholders,
         )
 
     @property
@@ -148,15 +162,20 @@ class Subject:
         self.outage_ms = _parse_time_ms(request.outage, "--outage", OUTAGE_MS)
         self.hold_ms = _parse_time_ms(request.hold, "--hold", HOLD_MS)
         self.shard = parse_shard(request.shard) if request.shard else (1, 1)
-        self.conflicts = list(list_conflicts(self.project)) if request.jobs > 1 else []
+        self.fixed_ports = list_fixed_ports(self.project, request.placeholders.values())
+        self.conflicts = self._list_conflicts() if request.jobs > 1 else []
         """Why `--jobs` cannot test several instances at once."""
         self.jobs = 1 if self.conflicts else request.jobs
+        self.speedup = min(self.jobs, os.cpu_count() or 1)
+        """By how much the instances shorten the checklist at best."""
+        self.moves_ports = self.jobs > 1 and bool(self.fixed_ports)
         # The signature of a timed scenario also stands for the points that have replaced it.
         points = [f"{each}@*" for each in request.accept if each.count("@") == 1 and not each.endswith("*")]
         self.accepted = (*request.accept, *points)
         self._validate_numbers()
         self._validate_mode()
         self._validate_names()
+        self._validate_port_variables()
         services = self.project.started
         self.variables, self._private_values = self._record_variables()
         self.nodes = [
@@ -181,6 +200,14 @@ class Subject:
     def peers(self) -> list[list[str]]:
         """The groups that `--peers` names."""
         return settings.read_peers({settings.PEERS.name: self._resolve_peers()})
+
+    @property
+    def needs_ports(self) -> bool:
+        """True if a command runs in the host's network, from where it may use the fixed ports."""
+        request = self.request
+        tests = self.project.services[request.run].definition if request.run else {}
+        is_on_host = tests.get("network_mode") == "host" if request.run else bool(request.command)
+        return bool(self.fixed_ports and (is_on_host or request.checks or request.setup or request.leader))
 
     def require_permissions(self) -> None:
         """Raise `UserError` if a run could change something of the user's that no option allows."""
@@ -223,6 +250,20 @@ class Subject:
             accept=self.accepted,
         )
 
+    def _list_conflicts(self) -> list[str]:
+        ports = (f"`{name}` publishes the port {port}" for name, port in self.fixed_ports if self.needs_ports)
+        return [*ports, *list_conflicts(self.project)]
+
+    def _validate_port_variables(self) -> None:
+        definitions = self.project.document["services"].values()
+        published = {str(port.get("published")) for each in definitions for port in each.get("ports") or ()}
+        for name, placeholder in self.request.placeholders.items():
+            if placeholder not in published:
+                raise UserError(
+                    f"--port-variable {name}: no service publishes a port with this variable: "
+                    f'write it as in `ports: ["${{{name}:-8080}}:8080"]`, and let the tests read it too'
+                )
+
     def _validate_numbers(self) -> None:
         request = self.request
         for option, number in (("--parallel", request.parallel), ("--jobs", request.jobs)):
@@ -244,6 +285,7 @@ class Subject:
         """Return the variables as they are shown, and the private values. A value from `--set` is public."""
         invocation = self.project.invocation
         values = record_variables(invocation, self.project.document) | dict(invocation.variables)
+        values = {name: value for name, value in values.items() if name not in self.request.port_variables}
         for name in self.request.show_variables:
             if name not in values:
                 raise make_unknown_name_error("variable for --show-variable", name, values)
@@ -263,6 +305,13 @@ class Subject:
                 )
         if request.schedule and request.nemeses:
             raise UserError("--schedule lists all the faults: remove --nemesis")
+        if request.select_tests and (request.run or not find_pytest(request.command)):
+            raise UserError(
+                "--select-tests needs pytest on the host: start the test command with `pytest` or "
+                "`python -m pytest`, and leave out --run"
+            )
+        if request.select_tests and request.tolerant:
+            raise UserError("--tolerant requires all tests to pass during each fault: remove --select-tests")
         if request.seeds < 1:
             raise UserError(f"--seeds {request.seeds}: expected 1 or more")
 
@@ -318,6 +367,8 @@ class Subject:
             settings.ALLOWED_NETWORKS.name: shlex.join(request.allow_networks),
             settings.ALLOWED_MOUNTS.name: shlex.join(request.allow_mounts),
             settings.ALLOWED_PROVIDERS.name: shlex.join(request.allow_providers),
+            settings.PORT_VARIABLES.name: shlex.join(request.placeholders),
+            settings.MOVE_PORTS.name: self.moves_ports,
             settings.TEST.name: shlex.join(request.command),
             settings.TEST_SERVICE.name: request.run,
             settings.CHECKS.name: settings.join_scripts(request.checks),
@@ -334,6 +385,7 @@ class Subject:
             settings.PEERS.name: self._resolve_peers(),
             settings.LEADER.name: settings.join_scripts(filter(None, [request.leader])),
             settings.MODEL.name: request.model,
+            settings.SELECT.name: request.select_tests,
             settings.TOLERANT.name: request.tolerant,
             settings.PARALLEL.name: request.parallel if request.parallel > 1 else 0,
         }

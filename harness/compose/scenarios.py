@@ -204,7 +204,9 @@ class Scenario(msgspec.Struct, frozen=True, dict=True):
     members: tuple[Scenario, ...] = ()
     """The scenarios of a round."""
     can_chain: bool = False
-    """True if its point occurs so often that a fault at another can follow in the same run of the tests."""
+    """True if its point occurs so often, or has so few tests, that a fault at another can follow it."""
+    selection_s: float = 0.0
+    """About how long the tests take that reach its point, if only they run during its fault."""
     affected: frozenset[str] = frozenset()
     """For an outage, the server and its clients."""
 
@@ -373,7 +375,9 @@ def can_share(first: Scenario, later: Scenario, *, are_tests_slow: bool) -> bool
     if not (first.target and later.target):
         return False
     if first.point or later.point:
-        return are_tests_slow and first.can_chain and _can_follow(first, later)
+        # A run of all tests ends a chain, and a selection lets it go on.
+        has_same_load = bool(first.selection_s) == bool(later.selection_s)
+        return are_tests_slow and first.can_chain and has_same_load and _can_follow(first, later)
     if first.fault_type != later.fault_type:
         return False
     if first.affected:

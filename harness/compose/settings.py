@@ -40,7 +40,17 @@ ALLOWED_PROVIDERS = _project(
 COPY_LIMIT = _project(
     "compose.copy.mb", 2_048, "Size limit of the writable bind mounts, which each run copies", minimum=0
 )
+PORT_VARIABLES = _project(
+    "compose.ports.variables", "", "The variables that get a free port in each run, separated by spaces"
+)
+MOVE_PORTS = _project("compose.ports.move", False, "Let the engine choose the other published ports")
 POWER = _project("compose.power", False, "Keep named volumes on disk images, so that they can lose power")
+MAX_SLOWDOWN = _project(
+    "compose.overload.factor",
+    4,
+    "How many times the recovery timeout a project may get on an overloaded machine",
+    minimum=1,
+)
 HELPER_IMAGE = _project(
     "compose.helper.image",
     "",
@@ -89,7 +99,10 @@ PROJECT_SETTINGS = (
     ALLOWED_MOUNTS,
     ALLOWED_PROVIDERS,
     COPY_LIMIT,
+    PORT_VARIABLES,
+    MOVE_PORTS,
     POWER,
+    MAX_SLOWDOWN,
     HELPER_IMAGE,
     SDK_LIBRARY,
     REQUESTS,
@@ -110,6 +123,9 @@ TEST_TIMEOUT = _tests(
     "compose.test.timeout.ms", 600_000, "Time after which a test, check or setup is stopped", minimum=1
 )
 PARALLEL = _tests("compose.parallel", 1, "How many copies of the tests run at once", minimum=1)
+SELECT = _tests(
+    "compose.test.select", False, "During a fault at a request, run only the pytest tests that reach it"
+)
 TOLERANT = _tests("compose.tolerant", False, "Require the tests to pass during faults too")
 MODEL = _tests("compose.model", "", "The model with which to check the operations in $CHAOS_HISTORY")
 REPEATS = _tests(
@@ -136,6 +152,7 @@ TEST_SETTINGS = (
     WORKLOADS,
     TEST_TIMEOUT,
     PARALLEL,
+    SELECT,
     TOLERANT,
     MODEL,
     REPEATS,

@@ -48,6 +48,8 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
     fault_type: str = ""
     target: Target | None = None
     """With `fault_type`, the cell of the matrix. A scenario that a budget adds has none."""
+    peers: list[str] = []
+    """The nodes that it strikes together, if it strikes a whole group of peers."""
     status: Status = "planned"
     reason: str = ""
     """Why it was not tested, or how it failed."""
@@ -76,9 +78,8 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
 
     def involves(self, service: ServiceRow) -> bool:
         """Return True for a fault of a service, or of one of its links."""
-        return self.target is not None and not {self.target.node, self.target.client}.isdisjoint(
-            service.nodes
-        )
+        ends = (self.target.node, self.target.client) if self.target else ()
+        return not {*ends, *self.peers}.isdisjoint(service.nodes)
 
 
 class PointRow(msgspec.Struct, kw_only=True):

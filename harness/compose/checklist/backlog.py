@@ -82,7 +82,7 @@ class Backlog:
         while taken := rest.take(needs_power=False) or rest.take(needs_power=True):
             members = taken.members or [taken]
             rest.count(passed=len(members))
-            faults_s = (sum if members[0].point else max)(each.seconds for each in members)
+            faults_s = (sum if members[0].point else max)(each.seconds + each.selection_s for each in members)
             seconds += TEST_RUNS * self._test_s + faults_s + OVERHEAD_S
         return seconds
 

@@ -17,7 +17,9 @@ class Journal:
     """A file with a record on each line. Checklists with the same project and options share it."""
 
     def __init__(self, subject: Subject, root: Path) -> None:
-        request = msgspec.structs.replace(subject.request, budget="", jobs=1, fail_fast=False, resume=False)
+        request = msgspec.structs.replace(
+            subject.request, budget="", jobs=1, port_variables=(), fail_fast=False, resume=False
+        )
         identity = mask_secrets_in_text(f"{subject.project.invocation.directory} {request}")
         self._path = root / f"compose-{hashlib.sha256(identity.encode()).hexdigest()[:8]}.journal.jsonl"
 

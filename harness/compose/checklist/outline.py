@@ -12,6 +12,10 @@ from ..summary import ScenarioRow, ServiceRow, Summary, list_names
 from ..testing.records import ObservedLink
 
 TOLERANT_NOTE = "--tolerant adds nothing without tests: the commands of a template must always succeed"
+PORT_VARIABLE_NOTE = (
+    "commands on the host may need the published ports: if they and the Compose files take each port from "
+    "a variable, name it with --port-variable, and every instance gets its own"
+)
 _ROLE_DETAILS = {
     "one-shot": "another service waits for it to complete",
     "tests": "--run",
@@ -27,13 +31,17 @@ def outline_project(subject: Subject) -> Summary:
     for service in project.services.values():
         role = project.get_role(service, subject.request.exempt)
         if service.replicas or role == "tests":
-            detail = _ROLE_DETAILS.get(role) or _describe_service(service)
+            detail = _ROLE_DETAILS.get(role) or _describe_service(service, request.placeholders)
             services.append(ServiceRow(name=service.name, role=role, nodes=service.nodes, detail=detail))
     notes = list(list_project_notes(project, subject.permissions, has_command=bool(request.command)))
     if request.tolerant and not request.has_tests:
         notes.append(TOLERANT_NOTE)
     if subject.conflicts:
         notes.append(f"--jobs tests only one instance at a time, because {list_names(subject.conflicts)}")
+        notes += [PORT_VARIABLE_NOTE] if subject.needs_ports else []
+    if subject.moves_ports:
+        ports = list_names([port for _, port in subject.fixed_ports])
+        notes.append(f"no command runs on the host, so --jobs replaces these ports with free ones: {ports}")
     return Summary(
         project=str(project.document.get("name", "")),
         seed=subject.request.seed,
@@ -43,9 +51,11 @@ def outline_project(subject: Subject) -> Summary:
     )
 
 
-def _describe_service(service: Service) -> str:
+def _describe_service(service: Service, placeholders: Mapping[str, str]) -> str:
     definition = service.definition
+    names = {port: f"${name}" for name, port in placeholders.items()}
     ports = [str(port["published"]) for port in definition.get("ports") or () if port.get("published")]
+    ports = [names.get(port, port) for port in ports]
     parts = [
         f"{service.replicas} replicas" if service.replicas > 1 else "",
         "health check" if (definition.get("healthcheck") or {}).get("test") else "",

@@ -76,6 +76,8 @@ class ScenarioPlan:
         rows = self._plan_timed_rows(obstacles, templates)
         planned = [row for row in rows if row.status == "planned"]
         timed = [self._create_scenario(row.fault_type, row.target) for row in planned if row.target]
+        for row, scenario in zip(planned, timed, strict=True):
+            row.peers = scenario.faults[0].selector.split("+") if scenario.hits_all_peers else []
         self._require_scenarios([*exact, *timed], rows)
         summary.unplanned = self._explain_unplanned([*rows, *map(create_row, exact)])
 

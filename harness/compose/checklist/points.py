@@ -144,6 +144,13 @@ class PointPlan:
             else:
                 why = "its requests were not seen"
             yield f"the link from {quote_node(client)} to `{server}` keeps its timed faults, because {why}"
+        if self._subject.request.select_tests:
+            selected = {seen.point.name for seen in baseline.points if seen.selection_seconds}
+            count = sum(row.name in selected for row in self._summary.points)
+            yield (
+                f"--select-tests applied to {count} of {format_count(len(self._summary.points), 'request')}, "
+                "whose tests take at most a quarter of the time of all"
+            )
         if self._omitted:
             labels = list_names([f"`{label_request(each)}`" for each in self._omitted])
             yield (
@@ -230,7 +237,8 @@ class PointPlan:
             (*earlier, fault),
             ACTIONS[action].fault_type,
             target,
-            can_chain=seen.count >= MIN_CHAIN_COUNT and not cause,
+            can_chain=bool(seen.count >= MIN_CHAIN_COUNT or seen.selection_seconds) and not cause,
+            selection_s=seen.selection_seconds,
         )
 
 

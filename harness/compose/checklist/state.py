@@ -288,7 +288,7 @@ class Checklist:
                 self._backlog.scenarios.remove(scenario)
                 self._learn(scenario, record)
                 self._tally.add_resumed(record)
-        minutes = max(1, round(self._backlog.estimate_seconds() / self._subject.jobs / 60))
+        minutes = max(1, round(self._backlog.estimate_seconds() / self._subject.speedup / 60))
         count = format_count(len(self._backlog.scenarios), "scenario")
         self.announcements.append(
             f"{count} planned, for about {format_count(minutes, 'minute')} if none fails"

@@ -19,6 +19,7 @@ from ...api.topology import Topology
 from ...clusters.client_tasks import TaskHost
 from ...clusters.run_id import RUN_ID_VARIABLE
 from ...files.server_logs import LOG_TIMES, LogGrowth
+from .. import settings
 from .containers import Containers, Exit
 from .network import Network
 from .overload import measure_slowdown
@@ -205,7 +206,9 @@ class Instance:
         elapsed_s = (self.now_ns() - began_ns) / 1e9
         if elapsed_s < timeout_s:
             return False
-        if elapsed_s >= timeout_s * measure_slowdown():
+        if elapsed_s >= timeout_s * min(
+            measure_slowdown(), self.workspace.config[settings.MAX_SLOWDOWN.name]
+        ):
             return True
         self.notes.append("the machine was overloaded, so chaos waited longer than --recovery-timeout")
         return False

@@ -6,9 +6,8 @@ import os
 
 TASKS_PER_CORE = 2
 """The load up to which timeouts stay as they are. A project and its tests may well cause that much."""
-MAX_SLOWDOWN = 4.0
 
 
 def measure_slowdown() -> float:
     """Return the factor by which to extend a timeout that is about to end, from the last minute's load."""
-    return min(MAX_SLOWDOWN, max(1.0, os.getloadavg()[0] / (TASKS_PER_CORE * (os.cpu_count() or 1))))
+    return max(1.0, os.getloadavg()[0] / (TASKS_PER_CORE * (os.cpu_count() or 1)))

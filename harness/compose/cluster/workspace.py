@@ -21,9 +21,11 @@ from ...clusters.disk_images.node_disk import ImageDisk
 from ...clusters.docker.engine import connect, convert_docker_errors
 from ...clusters.docker.leftovers import remove_docker_resources_of_run
 from ...clusters.leftovers import NAMESPACE, Leftover
+from ...clusters.local.ports import PortReservations
 from ...clusters.run_id import LABEL, get_short_run_id, new_run_id
 from ...nodes.operating_system import is_linux
 from .. import settings
+from ..project.coexistence import build_port_override
 from ..project.model import load_configured_project
 from ..project.mounts import MountCopies
 from ..project.override import write_override
@@ -58,7 +60,11 @@ class Workspace:
         self.config = config
         self.folder = folder
         self.run = new_run_id()
-        self.project = load_configured_project(config, f"chaos-{get_short_run_id(self.run)}")
+        self._reservations = PortReservations()
+        names = settings.read_words(config, settings.PORT_VARIABLES.name)
+        ports = self._reservations.reserve_free_ports(len(names))
+        self._ports = dict(zip(names, map(str, ports), strict=True))
+        self.project = load_configured_project(config, f"chaos-{get_short_run_id(self.run)}", self._ports)
         self._permissions = Permissions.from_settings(config, self.project.invocation.directory)
         require_permissions(self.project, self.project.usable, self._permissions)
         self.scratch = name_scratch(list_parents()[0], self.run)
@@ -99,6 +105,8 @@ class Workspace:
         path = self._wrapper.start(invocation.environment.get("PATH", os.defpath))
         self._change_invocation(variables={**invocation.variables, "PATH": path})
         self._add_file(override)
+        if self.config[settings.MOVE_PORTS.name]:
+            self.add_override(build_port_override(self.project, self._ports.values()))
 
     def add_override(self, override: Mapping[str, Any]) -> None:
         """Add to the services, for all later commands of Docker Compose."""
@@ -134,6 +142,7 @@ class Workspace:
     def remove(self) -> None:
         """Remove everything, even if one step fails. Calling this again does no harm."""
         with contextlib.ExitStack() as steps:
+            steps.callback(self._reservations.close)
             steps.callback(remove_scratch, self.scratch, self.run, self.config[settings.HELPER_IMAGE.name])
             steps.callback(_remove_images, self.client, self.run)
             if self._isolator:

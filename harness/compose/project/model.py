@@ -182,19 +182,20 @@ def resolve_project(invocation: Invocation, test_service: str = "") -> Project:
     return Project(invocation, services, document)
 
 
-def load_configured_project(config: Mapping[str, Any], name: str) -> Project:
-    """Resolve the project that a run's settings describe, under the project name `name`."""
+def load_configured_project(config: Mapping[str, Any], name: str, ports: Mapping[str, str]) -> Project:
+    """Resolve the project that a run's settings describe, with its own name and its own port variables."""
     directory = Path(config[settings.DIRECTORY.name])
     if not directory.is_dir():
         directory = Path()  # The run was recorded in another checkout.
     invocation = Invocation.from_arguments(
         directory.resolve(), settings.read_words(config, settings.ARGUMENTS.name)
     )
+    invocation = msgspec.structs.replace(invocation, variables=ports)
     variables = restore_variables(
         parse_variables(config[settings.VARIABLES.name]), config[settings.VARIABLES_ID.name], invocation
     )
     return load_project(
-        msgspec.structs.replace(invocation, name=name, variables=variables),
+        msgspec.structs.replace(invocation, name=name, variables={**variables, **ports}),
         parse_scale(settings.read_words(config, settings.SCALE.name)),
         config[settings.TEST_SERVICE.name],
         settings.read_words(config, settings.SERVICES.name),

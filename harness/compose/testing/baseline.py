@@ -66,9 +66,13 @@ async def establish_baseline(
         test_seconds=last.seconds, failed_starts=len(failed), can_delay=cluster.network.can_delay
     )
     ended_ns = cluster.now_ns()
-    await survey.observe_tests(
-        baseline, max(began_ns, ended_ns - int(last.seconds * 1e9) - START_MARGIN_NS), ended_ns
-    )
+    last_began_ns = max(began_ns, ended_ns - int(last.seconds * 1e9) - START_MARGIN_NS)
+    await survey.observe_tests(baseline, last_began_ns, ended_ns)
+    if selector := commands.selector:
+        selector.learn(cluster.tap.log, last_began_ns, cluster.now_ns(), last.seconds)
+        for seen in baseline.points:
+            if selection := selector.selections.get(seen.point):
+                seen.selection_seconds = round(selection.seconds, 3)
     await _repeat_tests(cluster, commands, baseline, repeats=repeats, deadline_ns=deadline_ns)
     # From here on, what comes from outside the project is the traffic of the checks.
     await cluster.network.sync()

@@ -12,6 +12,7 @@ import msgspec
 
 from ...api.checker import CheckContext
 from ...api.errors import UserError
+from ...api.formatting import format_count
 from ...api.masking import mask_registered_secrets, mask_secrets_in_text
 from ...api.workload import Completion, fail, ok
 from ...histories.mapping.model import HistoryMapping
@@ -24,6 +25,7 @@ from ..cluster.scratch import build_compose_mount
 from ..cluster.workspace import Workspace
 from . import records
 from .operations import Operations
+from .selection import Selection, Selector, find_pytest
 
 HISTORY_VARIABLE = "CHAOS_HISTORY"
 HISTORY_IN_CONTAINER = "/chaos-history.jsonl"
@@ -62,14 +64,21 @@ class Commands:
         """The timeout of the tests, which is lowered once their usual duration is known."""
         if self.model:
             cluster.processes.environment[HISTORY_VARIABLE] = str(self._history)
+        self.selector: Selector | None = None
+        if config[settings.SELECT.name] and find_pytest(self._test):
+            directory = cluster.workspace.scratch / "selection"
+            self.selector = Selector(self._test, directory, cluster.processes.environment)
 
     @property
     def starts_containers(self) -> bool:
         return bool(self._service)
 
-    async def run_tests(self) -> CommandResult:
+    async def run_tests(self, selection: Selection | None = None) -> CommandResult:
         name = self._service or shlex.join(self._test)
-        copies = (self._perform(records.TEST, name, self._run_tests) for _ in range(self._copies))
+        if selection:
+            name += f" (only {format_count(len(selection.tests), 'test')})"
+        work = partial(self._run_tests, selection)
+        copies = (self._perform(records.TEST, name, work) for _ in range(self._copies))
         # The result of several copies is that of one that failed, or else of the slowest.
         return max(await asyncio.gather(*copies), key=lambda result: (not result.passed, result.seconds))
 
@@ -83,9 +92,13 @@ class Commands:
     ) -> CommandResult:
         return await self._operations.perform(f, mask_secrets_in_text(name), work, _to_completion)
 
-    async def _run_tests(self) -> CommandResult:
+    async def _run_tests(self, selection: Selection | None) -> CommandResult:
         if self._service:
             return await self._run_test_service()
+        if (selector := self.selector) and (selection or selector.is_learning):
+            return await self._run(
+                selector.build_command(selection), self.test_timeout_s, selector.environment
+            )
         return await self._run(self._test, self.test_timeout_s)
 
     async def _run_test_service(self) -> CommandResult:
@@ -100,9 +113,11 @@ class Commands:
         command = invocation.build_command("run", *options, self._service, *self._test)
         return await self._run(command, self.test_timeout_s)
 
-    async def _run(self, command: Sequence[str], timeout_s: float) -> CommandResult:
+    async def _run(
+        self, command: Sequence[str], timeout_s: float, environment: Mapping[str, str] | None = None
+    ) -> CommandResult:
         began_ns = self._cluster.now_ns()
-        result = await self._cluster.processes.run(command, timeout_s)
+        result = await self._cluster.processes.run(command, timeout_s, environment)
         if result.code is None:
             await self._cluster.containers.kill_commands(since_ns=began_ns)
         if not result.passed:

@@ -16,7 +16,7 @@ from .baseline import establish_baseline
 from .commands import Commands
 from .operations import Operations
 from .records import Baseline, ScenarioFinding
-from .rounds import POLL_S, UNOBSERVED, Round
+from .rounds import MAX_SELECTED_RUNS, POLL_S, UNOBSERVED, Round
 from .survey import Survey
 from .verification import Verifier
 
@@ -80,7 +80,10 @@ class TestLoad(Load):
         self._cluster = context.cluster
         self._commands = context.commands
         self._verifier = context.verifier
+        self._is_control: bool = context.config[settings.CONTROL.name]
         self._results: list[CommandResult] = []
+        self._was_selected = False
+        """True if the latest run had only some of the tests."""
         self._ended_ns = 0
         """When the latest run of the tests ended."""
         self._has_repeated = False
@@ -123,7 +126,7 @@ class TestLoad(Load):
         # Tests that went on to use the targets after the last fault, and passed, have shown the recovery.
         has_resumed = all(part.resumed_ns < self._ended_ns for part in current.parts)
         is_shown = self._results[-1].passed and (has_resumed or not current.touches)
-        self._has_repeated = bool(findings) or not is_shown
+        self._has_repeated = bool(findings) or not is_shown or self._was_selected
         if not illness and self._has_repeated:
             # The tests may reset the data, so the checks must see it first.
             findings = findings or await verifier.run_checks()
@@ -149,11 +152,8 @@ class TestLoad(Load):
         checked = 0
         await current.wait_until_ready()
         while True:
-            self._verifier.activity = "the faults to meet traffic"
-            self._results.append(await self._commands.run_tests())
-            self._ended_ns = self._cluster.now_ns()
-            await self._cluster.tap.sync()
-            current.count_test_run()
+            self._verifier.activity = "the tests" if self._is_control else "the faults to meet traffic"
+            await self._run_tests(current)
             if not self._results[-1].passed and not current.is_finished:
                 is_outage = current.has_long_fault and current.is_striking
                 await asyncio.sleep(PAUSE_IN_OUTAGE_S if is_outage else PAUSE_AFTER_FAILURE_S)
@@ -170,6 +170,23 @@ class TestLoad(Load):
             await current.wait_until_ready()
             if current.is_finished:
                 return
+
+    async def _run_tests(self, current: Round) -> None:
+        """Run the tests that reach the point of the round's latest scenario, or else all of them."""
+        part = current.parts[-1]
+        selector = self._commands.selector
+        selection = selector.selections.get(part.lead) if selector and part.lead else None
+        # A control must show whether the data survives a selection that runs as often as for any fault.
+        for _ in range(MAX_SELECTED_RUNS if selection and self._is_control else 1):
+            result = await self._commands.run_tests(selection)
+        self._results.append(result)
+        self._was_selected = selection is not None
+        self._ended_ns = self._cluster.now_ns()
+        await self._cluster.tap.sync()
+        if selection:
+            current.count_selected_run(part, passed=result.passed)
+        else:
+            current.count_test_run()
 
     async def _check_between_runs(self, current: Round) -> list[ScenarioFinding]:
         self._verifier.activity = "the services to become healthy"

@@ -72,6 +72,8 @@ class SeenPoint(msgspec.Struct):
     """True if the server sends it without a request."""
     successor: str = ""
     """The name of the point that its client sent next, for the same piece of work."""
+    selection_seconds: float = 0.0
+    """About how long the tests take that reach it, if only they run during its faults."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):

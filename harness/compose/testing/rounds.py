@@ -16,6 +16,7 @@ from ..cluster.cluster import ComposeCluster
 from ..cluster.network import ClientLink
 from ..point_faults import KIND, get_point
 from ..project.model import TESTS
+from ..requests.points import Point
 from ..scenarios import MANY_HITS, Target, describe_faults, join_names
 from .records import Baseline, ScenarioRecord
 from .striker import Order, ScheduledFault, Striker, list_links
@@ -27,6 +28,8 @@ AnyStriker = Striker | Trap | Timetable
 POLL_S = 0.02
 RECURRENCES = 2
 """How often a request must recur before a chain goes on. The first time may only be a retry."""
+MAX_SELECTED_RUNS = 3
+"""How often the tests that reach a point run for its fault, before all tests take over."""
 NOT_REACHED = "the request was not sent again"
 NO_TRAFFIC = "the fault met no traffic"
 UNOBSERVED = "the service has no network of its own to observe, and the tests did not notice the fault"
@@ -92,10 +95,18 @@ class Part:
         self.targets = list(dict.fromkeys(step.target for step in steps))
         self.links = [link for target in self.targets for link in list_links(target, baseline)]
         self.record = create_record(steps)
+        self.selected_runs = 0
+        self.has_passed = False
+        """True if the tests that reach its point have passed, and its faults had ended by then."""
         self.began_ns = 0
         self.healed_ns = 0
         self.resumed_ns = math.inf
         """When, after the last fault, its request had recurred or its links had all carried a response."""
+
+    @property
+    def lead(self) -> Point | None:
+        """The point that the tests must reach first, unless selecting tests for it has not helped."""
+        return get_point(self.steps[0].fault) if self.selected_runs < MAX_SELECTED_RUNS else None
 
     def record_recovery(self, recovered_ns: float) -> None:
         """Note when the project was found to work again. An earlier time means that nothing measured it."""
@@ -178,6 +189,11 @@ class Round:
     def _strikers(self) -> list[AnyStriker]:
         return [striker for part in self.parts for striker in part.strikers]
 
+    @property
+    def _is_ready(self) -> bool:
+        is_next_due = bool(self._waiting) and self.parts[-1].has_passed
+        return not is_next_due and all(each.is_ready for each in self._strikers)
+
     def list_interrupted_starts(self) -> list[str]:
         """Return the nodes that chaos stopped before a fault at recovery code, which may be their start."""
         nodes = []
@@ -220,9 +236,17 @@ class Round:
         for part in self.parts:
             part.count_test_run()
 
+    def count_selected_run(self, part: Part, *, passed: bool) -> None:
+        """Record the end of a run of only the tests that reach a part's point. A chain goes on after it."""
+        self.test_ends_ns.append(self._cluster.now_ns())
+        part.selected_runs += 1
+        part.has_passed = passed and all(each.is_done for each in part.strikers)
+        if passed and not all(self._cluster.tap.hit(step.position) for step in part.steps):
+            part.selected_runs = MAX_SELECTED_RUNS
+
     async def wait_until_ready(self) -> None:
         """Wait until a run of the tests may start, which is when the faults at points have been armed."""
-        while not (self.is_finished or all(each.is_ready for each in self._strikers)):  # noqa: ASYNC110
+        while not (self.is_finished or self._is_ready):  # noqa: ASYNC110
             await asyncio.sleep(POLL_S)
 
     def stop(self, reason: str) -> None:
@@ -256,7 +280,7 @@ class Round:
         last = self.parts[-1]
         goal = self._count_requests(last) + RECURRENCES
         while self._waiting and not self._stop_reason:
-            if self._count_requests(last) >= goal:
+            if last.has_passed or self._count_requests(last) >= goal:
                 return True
             await asyncio.sleep(POLL_S)
         return False

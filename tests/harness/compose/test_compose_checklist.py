@@ -288,6 +288,12 @@ def test_all_peers_stop_at_once_if_each_has_a_volume(durable, options, expected)
     assert list_names(summary, "kill-all", "power-all") == expected
 
 
+def test_a_fault_of_all_peers_counts_for_each():
+    services = {node: {"volumes": [{"type": "volume", "source": node}]} for node in "abc"}
+    summary, _ = run(model=CLUSTER | {"services": services}, only=("kill-all",))
+    assert summary.coverage[0] == "1 of 1 scenario tested, with faults on 3 of 3 services"
+
+
 def test_a_repetition_goes_through_the_peers_because_the_leader_may_be_another():
     def fails(names, is_control):
         leader = "b" if len(project.runs) == 1 else "c"
@@ -394,12 +400,45 @@ def test_two_jobs_try_each_scenario_once_and_reach_the_same_verdict():
     assert (summary.verdict, summary.count("passed")) == (Verdict.INVALID, 11)
 
 
-def test_jobs_say_why_instances_cannot_coexist():
-    summary, runs = run(
-        model={"services": {"api": {"ports": [{"published": "80", "target": 80}]}, "db": {}}}, jobs=2
-    )
+def publish(port, **tester):
+    return {"services": {"api": {"ports": [{"published": port, "target": 80}]}, "db": {}, "tester": tester}}
+
+
+@pytest.mark.parametrize(
+    ("options", "tester"),
+    [
+        ({}, {}),
+        ({"run": "tester", "checks": ("true",)}, {}),
+        ({"run": "tester", "setup": ("true",)}, {}),
+        ({"run": "tester"}, {"network_mode": "host", "scale": 0}),
+    ],
+)
+def test_jobs_say_why_instances_cannot_coexist(options, tester):
+    summary, runs = run(model=publish("80", **tester), jobs=2, **options)
     assert "--jobs tests only one instance at a time, because `api` publishes the port 80" in summary.notes
+    assert any("--port-variable" in note for note in summary.notes)
     assert len(runs) == 1
+
+
+def test_jobs_move_the_ports_that_no_command_on_the_host_can_need():
+    summary, _ = run(model=publish("80", scale=0), jobs=2, run="tester")
+    assert [note for note in summary.notes if "--jobs" in note] == [
+        "no command runs on the host, so --jobs replaces these ports with free ones: 80"
+    ]
+
+
+def test_a_port_from_a_variable_is_no_conflict():
+    summary, _ = run(model=publish("65535"), jobs=2, port_variables=("PORT",))
+    assert [note for note in summary.notes if "--jobs" in note] == []
+    assert summary.services[0].detail == "publishes $PORT"
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("PORT", "no service publishes"), ("PORT=80", "only the name")]
+)
+def test_a_port_variable_must_be_published(name, expected):
+    with pytest.raises(UserError, match=f"--port-variable {name}: .*{expected}"):
+        run(model=publish("80"), port_variables=(name,))
 
 
 @pytest.mark.parametrize(

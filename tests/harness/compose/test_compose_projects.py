@@ -162,6 +162,7 @@ def test_a_port_in_use_is_named(ledger):
         (["-f", "missing.yaml"], "missing.yaml"),
         (["-f", "ledger.py"], "rejects the project"),
         (["--budget", "soon"], "--budget"),
+        (["--port-variable", "VARIANT"], "no service publishes"),
     ],
 )
 def test_bad_options_are_rejected(ledger, options, expected):
@@ -395,6 +396,29 @@ class TestSlowly:
         else:
             assert process.returncode == 130
         assert list_leftovers(engine, process.pid) == []
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("has_variable", [True, False])
+def test_two_jobs_test_a_project_with_a_published_port(ledger, has_variable):
+    on_host = ["--port-variable", "PORT", "--", "sh", "-c", f"{shlex.join(ledger.test[1:-1])} $PORT"]
+    code, summary = ledger.run(
+        "--jobs",
+        "2",
+        "--outage",
+        "10s",
+        "--only",
+        "outage",
+        "--only",
+        "pause",
+        "--only",
+        "kill",
+        test=on_host if has_variable else ["--run", "tester"],
+    )
+
+    assert (code, set(get_statuses(summary).values())) == (0, {"passed"})
+    assert [run["purpose"] for run in summary["runs"]].count("test") == 1
+    assert sum(run["seconds"] for run in summary["runs"]) > summary["seconds"]
 
 
 @pytest.mark.campaign

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 from compose_fakes import make_project
 
+from chaos_harness.harness.compose import settings
 from chaos_harness.harness.compose.cluster import instance
 from chaos_harness.harness.compose.cluster.cluster import ComposeCluster
 from chaos_harness.harness.compose.cluster.containers import Container, Containers, Exit
@@ -31,8 +32,9 @@ def set_load(monkeypatch):
     return set_load
 
 
-def make_cluster(now_s, **members):
-    cluster = SimpleNamespace(now_ns=lambda: now_s() * 10**9, notes=[], **members)
+def make_cluster(now_s, factor=settings.MAX_SLOWDOWN.default, **members):
+    workspace = SimpleNamespace(config={settings.MAX_SLOWDOWN.name: factor})
+    cluster = SimpleNamespace(now_ns=lambda: now_s() * 10**9, notes=[], workspace=workspace, **members)
     cluster.has_expired = partial(instance.Instance.has_expired, cluster)
     return cluster
 
@@ -46,6 +48,12 @@ def test_an_overloaded_machine_gets_up_to_four_times_the_timeout(monkeypatch, se
     verifier = verification.Verifier(cluster, SimpleNamespace(checks=["false"], run_script=run_script), 90)
     assert len(asyncio.run(verifier.run_checks())) == 1
     assert (run_script.call_count, bool(cluster.notes)) == (attempts, load > 4)
+
+
+def test_a_factor_of_1_keeps_the_timeout_on_an_overloaded_machine(set_load):
+    set_load(100)
+    cluster = make_cluster(lambda: 90, factor=1)
+    assert (cluster.has_expired(0, 91), cluster.has_expired(0, 90), cluster.notes) == (False, True, [])
 
 
 @pytest.mark.parametrize(
