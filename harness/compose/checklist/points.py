@@ -24,6 +24,7 @@ from ..requests.points import Point
 from ..scenarios import Scenario, Target
 from ..summary import PointRow, ScenarioRow, Summary, list_names
 from ..testing.records import Baseline, SeenPoint
+from ..testing.selection import MAX_SHARE
 
 MIN_CHAIN_COUNT = 4
 """A point must occur this often in a run of the tests for another fault to follow it in the same run."""
@@ -149,7 +150,7 @@ class PointPlan:
             count = sum(row.name in selected for row in self._summary.points)
             yield (
                 f"--select-tests applied to {count} of {format_count(len(self._summary.points), 'request')}, "
-                "whose tests take at most a quarter of the time of all"
+                f"whose tests take at most {MAX_SHARE:.0%} of the time of all"
             )
         if self._omitted:
             labels = list_names([f"`{label_request(each)}`" for each in self._omitted])
