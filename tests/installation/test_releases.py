@@ -1,4 +1,4 @@
-"""Programs written against releases 0.2 to 0.6, and the data that they stored, still work."""
+"""Programs written against releases 0.2 to 0.7, and the data that they stored, still work."""
 
 import os
 import subprocess
@@ -36,14 +36,24 @@ def test_program_search_of_0_6():
     assert run_checks("0.6", "program_search") == ["ok      check_program_search", "0 of 1 failed"]
 
 
+def test_stored_run_of_0_7():
+    assert run_checks("0.7", "stored")[-1] == "0 of 1 failed"
+
+
+@pytest.mark.skipif(not os.access("/dev/fuse", os.W_OK), reason="needs /dev/fuse")
+def test_suite_of_programs_of_0_7():
+    assert run_checks("0.7", "programs") == ["ok      check_suite_of_programs", "0 of 1 failed"]
+
+
 @pytest.mark.campaign
 @pytest.mark.heavy
 @pytest.mark.timeout(1800)
-def test_compose_project_of_0_6():
+@pytest.mark.parametrize(("release", "checks"), [("0.6", 3), ("0.7", 4)])
+def test_compose_project(release, checks):
     """The project needs Redis, which the image of CI lacks. `make check-released` runs this test."""
     if not os.environ.get("BASE_IMAGE"):
         pytest.skip("set BASE_IMAGE to a Docker image that has redis-server and redis-cli")
-    assert [line.split()[0] for line in run_checks("0.6", "check_compose")[:-1]] == ["ok"] * 3
+    assert [line.split()[0] for line in run_checks(release, "check_compose")[:-1]] == ["ok"] * checks
 
 
 def test_the_sqlite_driver_of_0_4(tmp_path):
