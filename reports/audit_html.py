@@ -12,8 +12,8 @@ from urllib.parse import quote
 from markupsafe import Markup
 from msgspec.structs import replace
 
-from ..harness.audit.experiments.audit import AuditResult
 from ..harness.audit.experiments.fixes import format_settings_change
+from ..harness.audit.run import AuditResult
 from ..harness.files.atomic_write import write_atomically
 from . import audit_text
 from .audit_verdict import find_cause_and_remedy, list_limits, name_topics

@@ -13,11 +13,11 @@ from pathlib import Path
 
 from ..harness.api.registry import is_simulated
 from ..harness.api.results import Verdict
-from ..harness.audit.config import Configuration, Patch, Setting
 from ..harness.audit.experiments.assessment import RiskResult, TopicResult
-from ..harness.audit.experiments.audit import AuditResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
 from ..harness.audit.experiments.table import Cell, Row
+from ..harness.audit.model import Inputs, Patch, Setting
+from ..harness.audit.run import AuditResult
 from .audit_verdict import MAX_NAMED_TOPICS as MAX_NAMED_TOPICS
 from .audit_verdict import describe_unresolved as describe_unresolved
 from .audit_verdict import format_headline, list_limits, name_topics
@@ -52,7 +52,7 @@ MAX_LISTED_TOPICS = 50
 MAX_SUMMARY_LINES = 30
 
 
-def format_audit_inputs(configuration: Configuration | None, assumptions: Sequence[str]) -> str:
+def format_audit_inputs(configuration: Inputs | None, assumptions: Sequence[str]) -> str:
     """Return text that describes how the audited configuration files were read, the status of each
     setting, and the audit's assumptions.
     """
@@ -74,7 +74,7 @@ def format_audit_inputs(configuration: Configuration | None, assumptions: Sequen
     return _join_lines_for_terminal([*lines, *_format_section("Assumptions", assumptions)][1:])
 
 
-def _format_settings(configuration: Configuration) -> list[str]:
+def _format_settings(configuration: Inputs) -> list[str]:
     files = (
         (file.path, f"{file.format}: {', '.join(file.roles)}", f"({file.reason})")
         for file in configuration.files
@@ -209,7 +209,7 @@ def _shorten_path(path: Path) -> str:
     return os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)
 
 
-def group_settings(configuration: Configuration) -> list[tuple[str, list[Setting]]]:
+def group_settings(configuration: Inputs) -> list[tuple[str, list[Setting]]]:
     groups = [
         (title, [setting for setting in configuration.settings if setting.status == status])
         for status, title in STATUSES.items()

@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ..harness.api.results import Verdict
-from ..harness.audit.config import RiskName, Unresolved
 from ..harness.audit.experiments.assessment import RiskResult
-from ..harness.audit.experiments.audit import AuditResult
 from ..harness.audit.experiments.fixes import format_settings_change
-from ..harness.audit.experiments.kafka_subject import SAFE_REPLICAS
+from ..harness.audit.kafka.subject import SAFE_REPLICAS
+from ..harness.audit.model import RiskName, Unresolved
+from ..harness.audit.run import AuditResult
 
 MAX_NAMED_TOPICS = 3
 

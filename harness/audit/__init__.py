@@ -1,3 +1,5 @@
-"""Audits that determine whether a configuration can lose data. The `config` package reads the
-configuration files, and `experiments` tests their settings.
+"""Audits that determine whether a configuration can lose data.
+
+`files` and `experiments` serve every product. `kafka` and `quorum` each provide a `Subject`, which `request`
+chooses and `run` audits.
 """

@@ -16,20 +16,11 @@ from ...reports import audit_html, audit_text
 from ..api.errors import UserError
 from ..api.registry import is_simulated
 from ..api.results import Verdict
-from ..audit.config import ReadOptions, RiskName
-from ..audit.config.live_cluster import take_snapshot, write_snapshot
-from ..audit.experiments.audit import (
-    BACKENDS,
-    DEFAULT_ROOT,
-    MAX_SEEDS,
-    REAL_SEEDS,
-    SIMULATED_SEEDS,
-    SYSTEMS,
-    Audit,
-    AuditRequest,
-    AuditResult,
-)
 from ..audit.experiments.runner import AuditProgress
+from ..audit.kafka.config.live_cluster import take_snapshot, write_snapshot
+from ..audit.model import ReadOptions, RiskName
+from ..audit.request import BACKENDS, SYSTEMS, AuditRequest
+from ..audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
 from ..run.stored import store

@@ -15,7 +15,7 @@ from ..campaign.engine import Engine
 from ..run.planning.config_parsing import convert_config_data_to_type
 
 if TYPE_CHECKING:
-    from ..audit.experiments.audit import Audit
+    from ..audit.run import Audit
 
 OUTCOMES = {Verdict.VALID: PASSED, Verdict.INVALID: FAILED, Verdict.UNKNOWN: UNKNOWN}
 
@@ -28,8 +28,8 @@ def load_suite_audits(suite: Suite, path: Path) -> list[tuple[str, Audit]]:
     if not suite.audits:
         return []
     # Imported here, because most suites have no audit.
-    from ..audit.experiments.audit import Audit
-    from ..audit.experiments.suite_entry import AuditEntry
+    from ..audit.run import Audit
+    from ..audit.suite_entry import AuditEntry
 
     audits: dict[str, Audit] = {}
     for number, given in enumerate(suite.audits):

@@ -27,6 +27,8 @@ MEMBERS: dict[str, dict[str, str]] = {}
 """Current module -> `Class.old_name` -> the current name of the method or property."""
 FIELDS: dict[str, dict[str, str]] = {}
 """Current module -> `Class.old_name` -> the current name of the instance attribute."""
+FUNCTIONS: dict[str, dict[str, str]] = {}
+"""Current module -> `Class.old_name` -> the function that has replaced the method, as `module:name`."""
 
 
 def _read_member_aliases() -> None:
@@ -35,7 +37,7 @@ def _read_member_aliases() -> None:
         for line in file:
             if line.strip() and not line.startswith("#"):
                 module, old, current, *marks = line.split()
-                table = FIELDS if marks == ["field"] else MEMBERS
+                table = {"field": FIELDS, "function": FUNCTIONS}[marks[0]] if marks else MEMBERS
                 table.setdefault(module, {})[old] = current
 
 
@@ -185,6 +187,9 @@ def attach_old_names(module: ModuleType) -> None:
     for old, current in FIELDS.get(name, {}).items():
         owner, _, field = old.rpartition(".")
         _attach_old_field(vars(module)[owner], field, current)
+    for old, current in FUNCTIONS.get(name, {}).items():
+        owner, _, member = old.rpartition(".")
+        setattr(vars(module)[owner], member, _OldMethod(current))
     fallback = vars(module).get("__getattr__")
 
     def get_attribute(attribute: str) -> Any:
@@ -289,6 +294,16 @@ class _OldMember:
 
     def __set__(self, instance: object, value: object) -> None:
         setattr(instance, self.current, value)
+
+
+class _OldMethod:
+    """A method that has become a function of another module. Imports that module when it is first used."""
+
+    def __init__(self, current: str) -> None:
+        self.module, _, self.name = current.partition(":")
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        return getattr(import_module(PREFIX + self.module), self.name).__get__(instance, owner)
 
 
 class _OldOverride:

@@ -155,6 +155,15 @@ def test_a_catalogue_file_is_still_a_module():
     assert not hasattr(catalogue, "no_such_file")
 
 
+def test_a_method_that_became_a_function_is_still_a_method():
+    from chaos_harness.harness.audit.config.formats.assignments import parse_properties
+    from chaos_harness.harness.audit.config.source import Source
+
+    (assignment,) = parse_properties(Source("a.properties", "acks=1"))
+    entry = assignment.to_kafka_setting_entry("producer", "acks")
+    assert (entry.role, entry.value, str(entry.origin)) == ("producer", "1", "a.properties:1")
+
+
 def test_an_old_field_name_works_as_a_keyword_and_as_an_attribute():
     from chaos_harness.harness.audit.config.precedence import Resolution
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.audit.config import Patch
-from chaos_harness.harness.audit.experiments.audit import AuditResult
 from chaos_harness.harness.audit.experiments.fixes import Cost, Fix
 from chaos_harness.harness.audit.experiments.table import Cell, Row
+from chaos_harness.harness.audit.model import Patch
+from chaos_harness.harness.audit.run import AuditResult
 from chaos_harness.reports.audit_html import render_audit_html_page
 from chaos_harness.reports.audit_text import format_audit_result_for_terminal
 

@@ -8,18 +8,15 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from ...api.results import Verdict
-from ..config import Origin, Risk, RiskName, Unresolved
-from .bounds import can_simulate, choose_bound, find_loss
+from ..model import Origin, Risk, RiskName, Unresolved
 from .failures import ScenarioGroup
 from .fixes import Fix
-from .kafka_subject import KafkaSubject
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row, run_scenarios
 
 RiskState = Literal["found", "inconclusive", "not-tested", "not-found", "accepted"]
 """Ordered from the most to the least serious."""
-SHOWN_SETTINGS = ("replication.factor", "min.insync.replicas", "unclean.leader.election.enable")
 _CAN_BE_HARMLESS = (RiskName.OFFSETS_REPLICATION, RiskName.LAST_REPLICA)
 """Other settings can make up for these risks. For the rest, a run without a loss was only lucky."""
 _OF_ONE_TOPIC = (RiskName.UNCLEAN_ELECTION, RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
@@ -91,7 +88,7 @@ def assess(
     failures = select_failures(subject.list_failures({}), names)
     rows = run_scenarios(runner, failures, seeds)
     verdict = compute_audit_verdict([row for row in rows if row.failure in tolerated])
-    if not isinstance(subject, KafkaSubject):
+    if subject.configuration is None:
         return Assessment(verdict, rows, [], ())
     risks = [
         RiskResult(name=risk.name, state=state, origin=risk.origin, problem=risk.problem, advice=risk.advice)
@@ -108,7 +105,7 @@ def assess(
 
 
 def summarize_topics(
-    subject: KafkaSubject, runner: Runner, assessment: Assessment, tolerated: Collection[str], seeds: int
+    subject: Subject, runner: Runner, assessment: Assessment, tolerated: Collection[str], seeds: int
 ) -> TopicResult:
     """Return the result for the topics of an assessed subject. All runs come from the runner's cache."""
     rows = run_scenarios(runner, select_failures(subject.without_risks().list_failures({}), tolerated), seeds)
@@ -118,7 +115,7 @@ def summarize_topics(
     verdict = compute_audit_verdict(rows)
     return TopicResult(
         topics=subject.topics,
-        settings={name: subject.configuration.chaos_settings[name] for name in SHOWN_SETTINGS},
+        settings=subject.list_group_settings(),
         verdict=Verdict.UNKNOWN if assessment.unresolved or (risks and verdict is Verdict.VALID) else verdict,
         lost=tuple(row.failure for row in rows if row.loses_data),
         risks=risks,
@@ -132,14 +129,13 @@ def find_cause(
 
     All runs come from the runner's cache.
     """
-    plain = subject.without_risks() if isinstance(subject, KafkaSubject) else subject
+    plain = subject.without_risks()
     rows = run_scenarios(runner, select_failures(plain.list_failures({}), tolerated), seeds)
     if not (failures := tuple(row.failure for row in rows if row.loses_data)):
         return None
     change = fix.change if fix else subject.list_edits()
-    if not isinstance(subject, KafkaSubject):
-        return Cause(topics=(), failures=failures, settings={}, change=change, verified=bool(fix))
-    weak = subject.list_weak_settings(failures)
+    if (weak := subject.list_weak_settings(failures)) is None:
+        return Cause(topics=subject.topics, failures=failures, settings={}, change=change, verified=bool(fix))
     return Cause(
         topics=subject.topics,
         failures=failures,
@@ -177,19 +173,31 @@ def _get_risk_state(
 
 
 def _find_decisive(
-    subject: KafkaSubject, runner: Runner, verdict: Verdict, names: Collection[str], seeds: int
+    subject: Subject, runner: Runner, verdict: Verdict, names: Collection[str], seeds: int
 ) -> tuple[Unresolved, ...]:
     """Return the unresolved settings that could overturn `verdict`, or nothing if it holds for all their
     plausible values.
     """
-    configuration = subject.configuration
+    unresolved = subject.configuration.unresolved if subject.configuration else ()
     is_invalid = verdict is Verdict.INVALID
-    candidates = tuple(
-        item for item in configuration.unresolved if (item.safer if is_invalid else item.weaker)
-    )
-    bound = choose_bound(configuration, safest=is_invalid)
-    if not candidates or verdict is Verdict.UNKNOWN or not (is_invalid or can_simulate(bound)):
+    candidates = tuple(item for item in unresolved if (item.safer if is_invalid else item.weaker))
+    if not candidates or verdict is Verdict.UNKNOWN:
+        return candidates
+    if (extreme := subject.list_extreme_failures(safest=is_invalid)) is None:
         return candidates
     runner.step = f"testing the {'safest' if is_invalid else 'weakest'} values of the unresolved settings"
-    failures = select_failures(subject.list_bound_failures(bound), names)
+    failures = select_failures(extreme, names)
     return () if find_loss(runner, failures, seeds) is is_invalid else candidates
+
+
+def find_loss(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int) -> bool | None:
+    """Run scenarios until one loses data. Return None if none did, but one was inconclusive."""
+    is_conclusive = True
+    # The harshest failures and scenarios come last.
+    for failure in reversed(failures):
+        for scenario in reversed(failure.scenarios):
+            (runs,) = runner.run_trials([Trial(failure, scenario)], seeds)
+            if any("lost" in run.harms for run in runs):
+                return True
+            is_conclusive &= not failure.doubts.get("lost") and not all(run.doubt for run in runs)
+    return False if is_conclusive else None

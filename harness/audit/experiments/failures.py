@@ -17,6 +17,8 @@ Harm = Literal["lost", "duplicated", "reordered"]
 SINGLE_NODE = "single-node"
 ALL = "all"
 MAX_REPLICAS = 9
+PARTITION = "orders/0"
+"""The partition that the scenarios of a log write to, and whose replicas `Scenario.in_sync` counts."""
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True):

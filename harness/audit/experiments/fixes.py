@@ -13,7 +13,7 @@ from itertools import combinations
 import msgspec
 
 from ...api.errors import UserError
-from ..config import Patch
+from ..model import Patch
 from .failures import Scenario, ScenarioGroup
 from .runner import Runner, Trial
 from .subject import Subject

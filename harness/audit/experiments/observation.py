@@ -18,8 +18,7 @@ from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
 from ...run.stored import store
-from .failures import Harm, Scenario
-from .kafka_scenarios import PARTITION
+from .failures import PARTITION, Harm, Scenario
 
 WRITES = frozenset({"send", "add", "write", "put", "delete", "txn"})
 PROBED_FRACTION = 0.4

@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
+from types import MappingProxyType
 from typing import Protocol
 
-from ..config import Change, Configuration, Patch
+from ..model import Change, Inputs, Patch
 from .failures import ScenarioGroup
 
 
 class Subject(Protocol):
-    """A configuration of Kafka or of the quorum store, and the changes that could make it safer."""
+    """The configuration of a product, and the changes that could make it safer.
 
-    @property
-    def configuration(self) -> Configuration | None:
-        """The configuration that was read from the user's files, or None if the audit has no files."""
+    The members with a default concern groups, risks and unresolved settings, which only a subject with files
+    has.
+    """
+
+    configuration: Inputs | None = None
+    """The configuration that was read from the user's files, or None if the audit has no files."""
+    topics: tuple[str, ...] = ()
+    """The names of the topics or tables that this subject stands for, because they have equal settings."""
+    companions: Change = MappingProxyType({})
+    """For a key of `list_edits`, another key that every fix changes together with it."""
 
     def list_assumptions(self) -> tuple[str, ...]: ...
 
@@ -35,3 +44,31 @@ class Subject(Protocol):
         """Return the additional steps that a change of settings requires from the user, such as changing
         the application's code.
         """
+
+    def list_other_groups(self) -> Sequence[Subject]:
+        """Return a subject for each other group of topics or tables with equal safety settings."""
+        return ()
+
+    def list_group_settings(self) -> dict[str, str]:
+        """Return the settings that the report shows beside `topics`."""
+        return {}
+
+    def without_risks(self, *, keep_fixable: bool = False) -> Subject:
+        """Return a subject that tests no named risk, or only those that a change of settings removes."""
+        return self
+
+    def list_prerequisites(self, risks: Collection[str]) -> dict[str, str]:
+        """Return the settings that every fix includes, such as those that remove `risks`."""
+        return {}
+
+    def list_weak_settings(self, failures: Collection[str]) -> dict[str, str] | None:
+        """Return the current value of each setting that has a safer one and can matter under `failures`,
+        or None if any of `list_edits` can matter.
+        """
+        return None
+
+    def list_extreme_failures(self, *, safest: bool) -> tuple[ScenarioGroup, ...] | None:
+        """Return the simulated failures with every unresolved setting at its safest, or its weakest,
+        plausible value. Return None if runs cannot show the effect of those values.
+        """
+        return None

@@ -7,10 +7,11 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.audit.config import ReadOptions, read_configuration
 from chaos_harness.harness.audit.experiments.assessment import assess
-from chaos_harness.harness.audit.experiments.kafka_subject import KafkaSubject
 from chaos_harness.harness.audit.experiments.runner import Runner
+from chaos_harness.harness.audit.kafka.config import read_configuration
+from chaos_harness.harness.audit.kafka.subject import KafkaSubject
+from chaos_harness.harness.audit.model import ReadOptions
 from chaos_harness.harness.campaign.process_pool import ProcessPool
 
 ROOT = Path(__file__).with_name("cases")

@@ -11,12 +11,13 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.audit.config import ReadOptions
-from chaos_harness.harness.audit.config.snapshot import Broker, Partition, Snapshot, Topic
-from chaos_harness.harness.audit.experiments.audit import Audit, AuditRequest, AuditResult
-from chaos_harness.harness.audit.experiments.kafka_subject import KafkaSubject
 from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.runner import Runner
+from chaos_harness.harness.audit.kafka.config.snapshot import Broker, Partition, Snapshot, Topic
+from chaos_harness.harness.audit.kafka.subject import KafkaSubject
+from chaos_harness.harness.audit.model import ReadOptions
+from chaos_harness.harness.audit.request import AuditRequest
+from chaos_harness.harness.audit.run import Audit, AuditResult
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.reports.audit_html import render_audit_html_page
 from chaos_harness.reports.audit_text import format_audit_result_for_terminal, format_audit_summary

@@ -10,8 +10,8 @@ import pytest
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.audit.experiments.failures import Scenario, ScenarioGroup
-from chaos_harness.harness.audit.experiments.kafka_scenarios import LEADER, LOG_HARMS, PRODUCE_SETTINGS
 from chaos_harness.harness.audit.experiments.observation import read_findings_of_finished_run
+from chaos_harness.harness.audit.kafka.scenarios import LEADER, LOG_HARMS, PRODUCE_SETTINGS
 from chaos_harness.harness.run.execution.execute import execute_spec
 
 SCENARIO = Scenario(

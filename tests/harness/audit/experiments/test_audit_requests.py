@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from chaos_harness.harness.audit.config import ReadOptions
-from chaos_harness.harness.audit.experiments.kafka_subject import KafkaSubject
-from chaos_harness.harness.audit.experiments.quorum_subject import QuorumSubject
+from chaos_harness.harness.audit.kafka.subject import KafkaSubject
+from chaos_harness.harness.audit.model import ReadOptions
+from chaos_harness.harness.audit.quorum.subject import QuorumSubject
 from chaos_harness.harness.cli.group import chaos
 
 SAFE = "default.replication.factor=3\nmin.insync.replicas=2\n"

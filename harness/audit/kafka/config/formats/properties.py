@@ -1,0 +1,88 @@
+"""Reads a properties file of a broker, a topic or a client, including librdkafka and Python clients."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from functools import partial
+
+from ....files.assignments import Assignment, insert_after_assignment, parse_properties
+from ....files.source import Edit, Source
+from ....model import ReadOptions
+from ..defaults import DEFAULT_LOG_DIR, LOG_DIRS, find_any_definition
+from ..document import CLIENT_SETTINGS, Ambiguity, Document, Entry, Level, Slot, make_entry
+from ..names import accepting_roles
+from .nodes import restrict_to_node
+from .roles import CLIENT_ROLES, applicable_roles, classify_file
+
+
+def read_properties(source: Source, options: ReadOptions) -> Document:
+    assignments = parse_properties(source)
+    keys = [each.key for each in assignments]
+    # Python clients write every name with underscores. One such name among others is a typing error.
+    is_python = not any("." in key for key in keys) and any(
+        "_" in key and accepting_roles(key.replace("_", ".")) for key in keys
+    )
+    roles, reason = classify_file(
+        source.path, [key.replace("_", ".") if is_python else key for key in keys], options
+    )
+    is_python = is_python and set(roles) <= set(CLIENT_ROLES)
+    worker = next((each for each in assignments if each.key.startswith("offset.storage.")), None)
+    if worker is not None and source.path not in options.roles:
+        roles = CLIENT_ROLES
+        reason = "a Kafka Connect worker"
+    document = Document(source.path, "properties", reason)
+    if is_python:
+        document.client = "aiokafka" if "max_batch_size" in keys else "kafka-python"
+    for each in assignments:
+        own_roles, name = applicable_roles(each.key.replace("_", ".") if is_python else each.key, roles)
+        document.entries += [make_entry(each, role, name) for role in own_roles]
+    for entry in document.entries:
+        entry.level = Level.TOPIC if entry.role == "topic" else Level.FILE
+        if worker is not None and entry.spelling == entry.name:
+            entry.ignored = "this setting configures the Connect worker, not its producers or consumers"
+    if worker is not None:
+        document.warnings += [
+            f"{each.origin}: this internal topic of the Connect worker has one replica, "
+            f"so one lost disk erases it: set {each.key}=3"
+            for each in assignments
+            if re.fullmatch(r"(offset|config|status)\.storage\.replication\.factor", each.key)
+            and each.value.strip() == "1"
+        ]
+        document.ambiguities.append(
+            Ambiguity(
+                worker.origin,
+                "the connectors of a Connect worker can override its client settings",
+                "pass the worker's log",
+                CLIENT_SETTINGS,
+            )
+        )
+    for role in roles:
+        prefix = (
+            f"{role}." if worker or any(e.spelling == f"{role}.{e.name}" for e in document.entries) else ""
+        )
+        document.slots.append(
+            Slot(role, partial(_build_edit_adding_property, source, assignments, prefix, is_python))
+        )
+    # A file with an ID is the whole configuration of a node, whereas any other can be an excerpt.
+    identity = next((each for each in assignments if each.key in ("node.id", "broker.id")), None)
+    if identity is not None and roles == ("broker",) and not {LOG_DIRS, "log.dir"} & set(keys):
+        note = "the file sets no directory, so Kafka's default applies"
+        document.entries.append(
+            Entry("broker", "log.dir", "log.dir", DEFAULT_LOG_DIR, identity.origin, layer=-1, note=note)
+        )
+    restrict_to_node(document)
+    old = next(
+        (each for each in assignments if each.key == "broker.id" or each.key.startswith("zookeeper.")), None
+    )
+    if old is not None and "process.roles" not in keys:
+        document.add_version_ambiguity(old.origin, "this setting suggests a cluster with ZooKeeper")
+    return document
+
+
+def _build_edit_adding_property(
+    source: Source, assignments: Sequence[Assignment], prefix: str, is_python: bool, name: str, value: str
+) -> Edit:
+    related = [each for each in assignments if find_any_definition(each.key)] or assignments
+    key = (prefix + name).replace(".", "_") if is_python else prefix + name
+    return insert_after_assignment(source, related[-1] if related else None, f"{key}={value}")

@@ -1,0 +1,153 @@
+"""Reads Strimzi's `Kafka`, `KafkaNodePool` and `KafkaTopic` resources. Other resources are skipped."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+from .....api.errors import UserError
+from ....files.placeholders import expand_placeholders
+from ....files.source import Edit, Source
+from ....files.yaml_tree import Tree, parse_yaml
+from ....model import ReadOptions, Risk, RiskName
+from ..defaults import LOG_DIRS
+from ..document import Ambiguity, Document, Level, NodeGroup, Slot, make_entry
+from .nodes import parse_kafka_version
+
+
+def read_strimzi_resources(source: Source, options: ReadOptions) -> Document:
+    document = Document(source.path, "strimzi", "resource kinds")
+    for root in parse_yaml(source):
+        items = root.find_node_at_path("items")
+        for resource in items.list_sequence_items() if items else [root]:
+            kind = resource.find_text_at_path("kind")
+            name = resource.find_text_at_path("metadata", "name")
+            cluster = (
+                name
+                if kind == "Kafka"
+                else resource.find_text_at_path("metadata", "labels", "strimzi.io/cluster")
+            )
+            spec = (
+                resource.find_node_at_path("spec", "kafka")
+                if kind == "Kafka"
+                else resource.find_node_at_path("spec")
+            )
+            if spec is None or not spec.is_mapping:
+                continue
+            if kind == "Kafka":
+                _read_kafka_resource(document, name, spec)
+                if zookeeper := resource.find_node_at_path("spec", "zookeeper"):
+                    document.zookeeper = zookeeper.origin
+                    _read_storage(document, zookeeper)
+                    if zookeeper.find_text_at_path("replicas") == "1":
+                        problem = "one ZooKeeper server holds the only copy of the cluster's metadata"
+                        document.risks.append(
+                            Risk(RiskName.SINGLE_CONTROLLER, zookeeper.origin, problem, "Run three servers")
+                        )
+                if (
+                    resource.find_text_at_path("metadata", "annotations", "strimzi.io/node-pools")
+                    == "enabled"
+                ):
+                    document.needs_pools = spec.origin
+            if kind == "KafkaTopic":
+                _read_topic_resource(document, spec.find_text_at_path("topicName") or name, spec)
+            elif kind in ("Kafka", "KafkaNodePool"):
+                _read_node_count_and_storage(
+                    document, cluster, spec, options, is_pool=kind == "KafkaNodePool"
+                )
+    return document
+
+
+def _read_kafka_resource(document: Document, name: str, spec: Tree) -> None:
+    config = spec.find_node_at_path("config")
+    for each in config.flatten_to_dotted_keys() if config else ():
+        entry = make_entry(each, "broker", each.key)
+        entry.node = name
+        document.entries.append(entry)
+    document.slots.append(Slot("broker", partial(_build_edit_adding_setting, spec), node=name))
+    for key in ("version", "metadataVersion"):
+        if (node := spec.find_node_at_path(key)) and (version := parse_kafka_version(node.text)):
+            document.set_version(version, node.origin)
+    if parse_kafka_version(spec.find_text_at_path("version")) is None:
+        origin = (spec.find_node_at_path("version") or spec).origin
+        document.add_version_ambiguity(
+            origin, "the resource does not name the version of Kafka, so it depends on the operator"
+        )
+    if spec.find_node_at_path("replicas") is None:
+        document.needs_pools = spec.origin
+
+
+def _read_topic_resource(document: Document, topic: str, spec: Tree) -> None:
+    config = spec.find_node_at_path("config")
+    replicas = spec.find_node_at_path("replicas")
+    entries = [
+        make_entry(each, "topic", each.key) for each in (config.flatten_to_dotted_keys() if config else ())
+    ]
+    if replicas is not None:
+        entries.insert(
+            0,
+            make_entry(replicas.to_key_value_assignment("replicas"), "topic", "replication.factor"),
+        )
+    for entry in entries:
+        entry.level = Level.TOPIC
+        entry.topic = topic
+    document.entries += entries
+    document.slots.append(Slot("topic", partial(_build_edit_adding_setting, spec), topic=topic))
+
+
+def _read_node_count_and_storage(
+    document: Document, cluster: str, spec: Tree, options: ReadOptions, *, is_pool: bool
+) -> None:
+    replicas = spec.find_node_at_path("replicas")
+    roles = spec.find_text_at_path("roles") or "broker"
+    if replicas is not None:
+        count = expand_placeholders(replicas.text, options.variables)[0]
+        if re.fullmatch(r"[0-9]{1,4}", count):
+            group = NodeGroup(
+                cluster, int(count), replicas.origin, "broker" in roles, "controller" in roles, is_pool
+            )
+            document.node_groups.append(group)
+        elif options.brokers is None:
+            raise UserError(
+                f"{replicas.origin}: 'replicas' is not a number: correct the value, or pass --brokers"
+            )
+    _read_storage(document, spec)
+
+
+def _read_storage(document: Document, spec: Tree) -> None:
+    storage = spec.find_node_at_path("storage")
+    if storage is None:
+        if spec.find_node_at_path("roles") is not None:
+            problem = "this node pool does not show its storage"
+            document.ambiguities.append(
+                Ambiguity(spec.origin, problem, "pass the complete resource", {LOG_DIRS: ()})
+            )
+        return
+    volumes = storage.find_node_at_path("volumes")
+    types = {
+        each.find_text_at_path("type")
+        for each in [storage, *(volumes.list_sequence_items() if volumes else ())]
+    }
+    if types - {"ephemeral", "persistent-claim", "jbod"}:
+        document.ambiguities.append(
+            Ambiguity(
+                storage.origin, "the type of storage is unclear", "render the template first", {LOG_DIRS: ()}
+            )
+        )
+    if "ephemeral" in types:
+        document.risks.append(
+            Risk(
+                RiskName.EPHEMERAL_STORAGE,
+                storage.origin,
+                "storage is ephemeral, so every pod that is replaced loses its disk, "
+                "also in a rolling restart",
+                "Use `type: persistent-claim`, in a new node pool or cluster, "
+                "because Strimzi cannot change the type in place",
+            )
+        )
+
+
+def _build_edit_adding_setting(spec: Tree, name: str, value: str) -> Edit:
+    return spec.build_edit_adding_value_at_path(
+        ("replicas",) if name == "replication.factor" else ("config", name), value
+    )

@@ -1,0 +1,85 @@
+"""The data types that describe an operator's Kafka configuration to an audit. They never hold secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+import msgspec
+
+from ...model import ConfigFile, Risk, Setting, Unresolved
+
+Format = Literal["properties", "spring", "describe", "env", "compose", "strimzi", "log", "snapshot"]
+Role = Literal["broker", "topic", "producer", "consumer"]
+Client = Literal["java", "librdkafka", "kafka-python", "aiokafka"]
+
+
+class ScaledTimeout(msgspec.Struct, frozen=True):
+    """A timeout from the user's configuration that the audit shortens in its test runs, so that a fault of
+    a few seconds exceeds the timeout.
+    """
+
+    name: str
+    configured_ms: int
+    tested_ms: int
+
+
+class Configuration(msgspec.Struct, frozen=True):
+    """The effective configuration of one topic, its brokers, its producer and its consumer."""
+
+    files: tuple[ConfigFile, ...]
+    settings: tuple[Setting, ...]
+    assumptions: tuple[str, ...]
+    """Sentences; each names the option that overrides it. They include the scaled timeouts."""
+    warnings: tuple[str, ...]
+    client: Client
+    topic: str | None
+    brokers: int
+    replication_factor: int
+    chaos_settings: Mapping[str, str]
+    """The settings of the bundled broker and its clients, as for `--set`. Includes `replication.factor`."""
+    scaled_timeouts: tuple[ScaledTimeout, ...] = ()
+    controllers: int | None = None
+    """Number of KRaft voters, if the files say."""
+    combined_controllers: bool = False
+    """Whether the controllers run in the broker processes, so that two brokers down can also be two
+    controllers down.
+    """
+    auto_commit: bool = True
+    """Whether the consumer commits offsets in the background. It has no chaos setting."""
+    commits_before_processing: bool = False
+    """Whether the consumer can commit the offset of a record that the application has not finished
+    (librdkafka's default).
+    """
+    offsets_replication_factor: int = 3
+    """Replicas of `__consumer_offsets`."""
+    transactional: bool = False
+    """Whether the producer has a `transactional.id`."""
+    transactions_replication_factor: int = 3
+    """Replicas of `__transaction_state`."""
+    consumer_client: Client = "java"
+    kafka_version: str | None = None
+    """The major and minor version of the brokers, if it is known."""
+    supports_elr: bool = True
+    """Whether the cluster has, or can enable, eligible leader replicas."""
+    has_producer: bool = True
+    """False if no input configures a producer, so that the client's defaults are assumed."""
+    conditions: tuple[str, ...] = ()
+    """The assumptions on which a `valid` verdict depends, as clauses such as "the producers use acks=all"."""
+    unresolved: tuple[Unresolved, ...] = ()
+    risks: tuple[Risk, ...] = ()
+    topic_groups: tuple[tuple[str, ...], ...] = ()
+    """The topics of the files, grouped by equal safety settings. The group of `topic` is the first."""
+
+    def find_setting(self, name: str) -> Setting | None:
+        """Return the effective setting with the given name, which may be the name in chaos or the name in
+        Kafka.
+        """
+        return next(
+            (
+                setting
+                for setting in self.settings
+                if setting.effective and name in (setting.chaos_name, setting.name)
+            ),
+            None,
+        )

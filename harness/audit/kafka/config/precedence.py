@@ -1,0 +1,358 @@
+"""Applies Kafka's precedence rules to find the effective value of each setting for one topic."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from ....api.errors import UserError, make_unknown_name_error
+from ...files.placeholders import expand_placeholders, find_first_referenced_variable, has_placeholder
+from ...model import Origin
+from .defaults import (
+    CLIENT_LABELS,
+    FLUSH,
+    MIN_ISR,
+    REPLICATION,
+    RETENTION_BYTES,
+    RETENTION_MS,
+    RULES,
+    UNCLEAN,
+    UNIT_ALIASES,
+    Rule,
+    find_setting_definition,
+    get_setting_default,
+)
+from .disclosure import quote_first_word_of_value
+from .document import Ambiguity, Component, Entry, Level, component_of_role
+from .files import Files
+from .formats.roles import CLIENT_ROLES
+from .formats.spring_names import convert_spring_value
+from .strength import SCALES, rank
+from .values import describe_valid_values, is_untestable, parse_kafka_setting_value
+
+
+@dataclass(frozen=True)
+class Value:
+    """The effective value of a Kafka setting. `entry` is the assignment that sets it, or None if the
+    default applies.
+    """
+
+    text: str
+    origin: Origin
+    entry: Entry | None = None
+    note: str = ""
+
+    def __int__(self) -> int:
+        return int(self.text)
+
+
+@dataclass
+class Resolution:
+    """The effective values of the broker, topic and client settings for one topic."""
+
+    files: Files
+    topic: str | None
+    values: dict[str, Value] = field(default_factory=dict)
+    unusable: dict[Entry, str] = field(default_factory=dict)
+    """Deciding entries whose value could not be used, with the reason."""
+    assumptions: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    ambiguities: list[Ambiguity] = field(default_factory=list)
+
+    def describe_setting_with_origin(self, name: str) -> str:
+        """Return a setting with its value and origin, for a message."""
+        value = self.values[name]
+        shown = "" if RULES[name].minimum is None else f"={value.text}"
+        return (
+            f"{value.entry.name if value.entry and value.entry.role == 'topic' else name}{shown} "
+            f"({value.origin})"
+        )
+
+
+class Precedence:
+    """An index of all setting assignments in the configuration files, used to find which assignment of a
+    setting takes precedence.
+    """
+
+    def __init__(self, files: Files) -> None:
+        self.files = files
+        self._entries: dict[tuple[Rule, str | None], list[Entry]] = defaultdict(list)
+        self._position: dict[Entry, int] = {}
+        self._durability: dict[str, tuple[int, ...]] = {}
+        self._nodes: dict[Component, list[str]] = defaultdict(list)
+        configured: set[tuple[Component, str | None]] = set()
+        for position, entry in enumerate(files.list_setting_assignments()):
+            self._position[entry] = position
+            if (rule := self.assigned_definition(entry)) and not entry.ignored:
+                self._entries[rule, entry.topic].append(entry)
+                configured.add((rule.component, entry.node))
+        for slot in files.insertion_points():
+            if slot.node is not None and slot.node not in self._nodes[component_of_role(slot.role)]:
+                self._nodes[component_of_role(slot.role)].append(slot.node)
+        if (service := files.options.service) is not None:
+            self._keep_only_settings_of_service(service)
+        # A service without producer settings is probably a consumer, and the other way around.
+        for role in CLIENT_ROLES:
+            nodes = self._nodes[component_of_role(role)]
+            nodes[:] = [node for node in nodes if (component_of_role(role), node) in configured] or nodes
+
+    def _keep_only_settings_of_service(self, service: str) -> None:
+        known = {node for nodes in self._nodes.values() for node in nodes}
+        known |= {client.name for document in self.files.documents for client in document.clients}
+        if service not in known:
+            raise make_unknown_name_error("service", service, known)
+        for nodes in self._nodes.values():
+            if service in nodes:
+                nodes[:] = [service]
+
+    def assigned_definition(self, entry: Entry) -> Rule | None:
+        return find_setting_definition(
+            entry.role, entry.name, self.files.clients[component_of_role(entry.role)]
+        )
+
+    def component_nodes(self, component: Component) -> list[str | None]:
+        return [*self._nodes[component]] or [None]
+
+    def winning_assignment(self, rule: Rule, topic: str | None, node: str | None) -> Entry | None:
+        entries = self._entries.get((rule, None), []) + (
+            self._entries.get((rule, topic), []) if topic else []
+        )
+        return max(
+            (entry for entry in entries if entry.node in (None, node)),
+            key=self._get_precedence_sort_key,
+            default=None,
+        )
+
+    def _get_precedence_sort_key(self, entry: Entry) -> tuple[int, ...]:
+        # `log.dir` yields to `log.dirs`, as a larger unit yields to a smaller one.
+        unit_ms = UNIT_ALIASES.get(entry.name, ("", 1 + (entry.name == "log.dir")))[1]
+        is_above_broker = entry.level >= Level.TOPIC
+        return (
+            is_above_broker * entry.level,
+            -unit_ms,
+            entry.specificity,
+            entry.level,
+            entry.layer,
+            self._position[entry],
+        )
+
+    def list_topics(self) -> list[str]:
+        topics = list(dict.fromkeys(slot.topic for slot in self.files.insertion_points() if slot.topic))
+        return [topic for topic in topics if not topic.startswith("__")] or topics
+
+    def choose_topic_to_audit(self) -> str | None:
+        """Return the topic given with `--topic`, or else the topic with the least durable replication
+        settings.
+        """
+        given = self.files.options.topic
+        topics = self.list_topics()
+        if given is None:
+            return (
+                min(topics, key=self._get_topic_durability_sort_key, default=None)
+                if topics[1:]
+                else next(iter(topics), None)
+            )
+        if topics and given not in {slot.topic for slot in self.files.insertion_points()}:
+            raise make_unknown_name_error("topic", given, topics)
+        return given
+
+    def group_topics(self, first: str | None) -> list[list[str]]:
+        """Group the topics whose safety settings are equal.
+
+        The group of `first` leads, and the weaker ones follow.
+        """
+        if first is None or self.files.options.topic is not None:
+            return [[first]] if first else []
+        groups: dict[tuple[int, ...], list[str]] = defaultdict(list)
+        for topic in self.list_topics():
+            groups[self._get_topic_durability_sort_key(topic)].append(topic)
+        return sorted((groups[key] for key in sorted(groups)), key=lambda group: first not in group)
+
+    def _get_topic_durability_sort_key(self, topic: str) -> tuple[int, ...]:
+        if topic not in self._durability:
+            resolution = Resolution(self.files, topic)
+
+            inherited = []
+
+            def resolve(name: str) -> str:
+                value = self._resolve_effective_value(RULES[name], resolution)
+                inherited.append(value.entry is None or value.entry.level < Level.TOPIC)
+                return value.text
+
+            replicas, min_isr, clean, flushes, *retains = (
+                rank(name, resolve(name))
+                for name in (REPLICATION, MIN_ISR, UNCLEAN, FLUSH, RETENTION_MS, RETENTION_BYTES)
+            )
+            is_shrunk = any(
+                partition.is_shrunk
+                for document in self.files.documents
+                for partition in document.partitions.get(topic, ())
+            )
+            keeps_records = all(retains) or "delete" not in resolve("log.cleanup.policy")
+            self._durability[topic] = (
+                replicas > 1,
+                min(replicas, min_isr, 2),
+                clean,
+                replicas,
+                min(replicas, min_isr),
+                flushes,
+                keeps_records,
+                not is_shrunk,
+                # The first topic stands for its group, so the same settings must be open to doubt in
+                # all of them.
+                not any(
+                    ambiguity.origin in self._list_topic_origins(topic)
+                    for ambiguity in resolution.ambiguities
+                ),
+                *(not each for each in inherited[:3]),
+            )
+        return self._durability[topic]
+
+    def _list_topic_origins(self, topic: str) -> list[Origin]:
+        return [entry.origin for rule in RULES.values() for entry in self._entries.get((rule, topic), ())]
+
+    def _find_rival_assignments(self, resolution: Resolution) -> Iterator[Ambiguity]:
+        """Yield an ambiguity for each safety setting that only the order of the inputs overrides.
+
+        Kafka does not merge files, so two of them can just as well configure two brokers or two applications.
+        """
+        formats = {document.path: document.format for document in self.files.documents}
+        for name in (name for name in RULES if name in SCALES):
+            rule = RULES[name]
+            winner = resolution.values[name].entry
+            if winner is None or winner.origin.file is None:
+                continue
+            for entry in self._entries.get((rule, winner.topic), ()):
+                paths = entry.origin.file or "", winner.origin.file
+                kinds = {formats.get(path, "compose") for path in paths}
+                is_layered = kinds == {"compose"} or (
+                    kinds == {"spring"} and Path(paths[0]).parent == Path(paths[1]).parent
+                )
+                if (
+                    paths[0] == paths[1]
+                    or is_layered
+                    or (entry.level, entry.node) != (winner.level, winner.node)
+                ):
+                    continue
+                text = expand_placeholders(entry.value, {**entry.variables, **self.files.options.variables})[
+                    0
+                ]
+                value = parse_kafka_setting_value(rule, entry.name, text, self.files.clients[rule.component])
+                yield Ambiguity(
+                    entry.origin,
+                    f"{winner.origin} overrides {name} only because that file was passed later",
+                    "audit the files separately if they configure different programs",
+                    {name: (value,) if value else ()},
+                    is_beyond_broker=True,
+                    may_override_topic=True,
+                    only_weakens=True,
+                    may_be_unreported=True,
+                )
+
+    def resolve(self, topic: str | None) -> Resolution:
+        resolution = Resolution(self.files, topic)
+        for name, rule in RULES.items():
+            resolution.values[name] = self._resolve_effective_value(rule, resolution)
+        resolution.ambiguities += self._find_rival_assignments(resolution)
+        return resolution
+
+    def _resolve_effective_value(self, rule: Rule, resolution: Resolution) -> Value:
+        nodes = self.component_nodes(rule.component)
+        values = [
+            self._parse_value_or_use_default(
+                rule, self.winning_assignment(rule, resolution.topic, node), resolution
+            )
+            for node in nodes
+        ]
+        for node, value in zip(nodes, values, strict=True):
+            if value.text != values[0].text and rule.use != "context":
+                problem = (
+                    f"{(value if value.entry else values[0]).origin}: {rule.name} is {values[0].text} for "
+                    f"{nodes[0]} ({values[0].origin}) but {value.text} for {node} ({value.origin})"
+                )
+                if rule.use == "safety":
+                    raise UserError(f"{problem}: make them equal, or choose one with --service '{node}'")
+                resolution.warnings.append(f"{problem}; the audit uses {values[0].text}")
+        return (
+            min(values, key=lambda value: rank(rule.name, value.text)) if rule.name in SCALES else values[0]
+        )
+
+    def _parse_value_or_use_default(self, rule: Rule, entry: Entry | None, resolution: Resolution) -> Value:
+        client = self.files.clients[rule.component]
+        owner = "Kafka" if rule.component == "broker" else CLIENT_LABELS[client]
+        default = Value(get_setting_default(rule, client), Origin(source=f"default of {owner}"))
+        if entry is None:
+            return default
+        variables = {**entry.variables, **self.files.options.variables}
+        text, defaulted = expand_placeholders(
+            entry.value, variables, spring=entry.spelling.startswith("spring.")
+        )
+        if entry.is_spring_boot_property:
+            text = convert_spring_value(replace(entry, value=text))
+        value = parse_kafka_setting_value(rule, entry.name, text, client)
+        if value is not None:
+            # A placeholder inside a list of directories or voters changes neither their root nor
+            # their number.
+            is_open = (
+                bool(defaulted)
+                if rule.minimum is not None
+                else any(map(has_placeholder, (each.strip()[:2] for each in entry.value.split(","))))
+                and bool(defaulted or has_placeholder(text))
+            )
+            if is_open and rule.name in SCALES:
+                variable = defaulted[0] if defaulted else find_first_referenced_variable(text)
+                _add_placeholder_ambiguity(resolution, rule, entry, variable)
+            elif defaulted and rule.minimum is not None:
+                resolution.assumptions.append(
+                    f"{defaulted[0]} is not set, so {rule.name} is {value}, "
+                    f"the default in {entry.origin} (pass --var to set the variable)."
+                )
+            return Value(value, entry.origin, entry, entry.note)
+        if has_placeholder(text):
+            variable = find_first_referenced_variable(text)
+            option = (
+                f"--var {variable}=VALUE"
+                if variable
+                else f"--set {rule.setting_name_in_chaos or rule.name}=VALUE"
+            )
+            problem = f"{entry.spelling} has an unresolved placeholder"
+            fix = f"pass {option}"
+            if rule.use == "safety":
+                raise UserError(f"{entry.origin}: {problem}: {fix}")
+            if rule.name in SCALES:
+                _add_placeholder_ambiguity(resolution, rule, entry, variable)
+        elif is_untestable(rule, text):
+            problem = f"chaos does not model this value of {entry.spelling}"
+            fix = "choose another with --set"
+        else:
+            hint = " (a comment must be on its own line)" if re.search(r"\s[#!]", text) else ""
+            hint = hint or (" (quotes are part of the value)" if text.startswith(("'", '"')) else "")
+            raise UserError(
+                f"{entry.origin}: {entry.spelling} is {quote_first_word_of_value(entry.value)}{hint}: "
+                f"expected {describe_valid_values(rule)}"
+            )
+        resolution.unusable[entry] = problem
+        resolution.warnings.append(f"{entry.origin}: {problem}, so the audit uses {default.text}: {fix}")
+        return default
+
+
+def _add_placeholder_ambiguity(
+    resolution: Resolution, rule: Rule, entry: Entry, variable: str | None
+) -> None:
+    # A default that loses data is a loss in the file as it stands, so only weaker values count.
+    resolution.ambiguities.append(
+        Ambiguity(
+            entry.origin,
+            f"{rule.name} depends on {f'the variable {variable}' if variable else 'a placeholder'}, "
+            "which no input sets",
+            f"pass {f'--var {variable}' if variable else f'--set {rule.name}'}=VALUE, or a startup log",
+            {rule.name: ()},
+            is_beyond_broker=True,
+            may_override_topic=True,
+            only_weakens=True,
+            may_be_unreported=True,
+        )
+    )

@@ -1,0 +1,153 @@
+"""Builds the `Configuration` of an audit from its files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....api.masking import mask_secrets_in_text
+from ...model import ConfigFile
+from .client_rules import apply_implied_defaults
+from .cluster import Cluster, infer_cluster
+from .contradictions import check_for_contradictory_settings
+from .defaults import ELR, KAFKA_VERSION, REPLICATION, TRANSACTIONS_REPLICATION
+from .files import Files
+from .listing import find_configuration_mistakes, list_settings_for_audit_report
+from .model import Configuration
+from .precedence import Precedence, Resolution
+from .risks import list_current_values, list_risks
+from .translation import Translation, translate_settings
+from .unresolved import list_unresolved
+
+
+def build_configuration(files: Files) -> Configuration:
+    precedence = Precedence(files)
+    resolution = precedence.resolve(precedence.choose_topic_to_audit())
+    apply_implied_defaults(resolution)
+    cluster = infer_cluster(resolution)
+    check_for_contradictory_settings(resolution, cluster)
+    translation = translate_settings(resolution, cluster)
+    values = resolution.values
+    consumer = files.clients["consumer"]
+    auto_commit = values["enable.auto.commit"].text == "true"
+    # The Java client and kafka-python commit inside poll, after the application has processed the
+    # previous records.
+    commits_in_background = consumer == "aiokafka" or (
+        consumer == "librdkafka" and values["enable.auto.offset.store"].text == "true"
+    )
+    warnings = [
+        *(warning for document in files.documents for warning in document.warnings),
+        *find_configuration_mistakes(precedence, resolution),
+        *resolution.warnings,
+    ]
+    current = list_current_values(resolution, cluster)
+    version = files.find_version()
+    return Configuration(
+        files=tuple(
+            ConfigFile(each.path, each.format, each.roles or ("broker",), each.reason)
+            for each in files.documents
+        ),
+        settings=tuple(list_settings_for_audit_report(precedence, resolution, translation)),
+        assumptions=tuple(dict.fromkeys(_list_audit_assumptions(resolution, cluster, translation))),
+        warnings=tuple(dict.fromkeys(map(mask_secrets_in_text, warnings))),
+        client=files.clients["producer"],
+        topic=resolution.topic,
+        brokers=cluster.brokers,
+        replication_factor=int(values[REPLICATION]),
+        chaos_settings=translation.settings,
+        scaled_timeouts=tuple(translation.scaled),
+        controllers=cluster.controllers,
+        combined_controllers=cluster.combined,
+        auto_commit=auto_commit,
+        commits_before_processing=auto_commit and commits_in_background,
+        offsets_replication_factor=int(values["offsets.topic.replication.factor"]),
+        transactional=values["transactional.id"].text != "",
+        transactions_replication_factor=int(values[TRANSACTIONS_REPLICATION]),
+        consumer_client=consumer,
+        kafka_version=".".join(map(str, version[0])) if version else None,
+        supports_elr=cluster.supports_elr,
+        has_producer=files.has_producer(),
+        conditions=tuple(_list_conditions(resolution, cluster)),
+        unresolved=tuple(list_unresolved(resolution, current)),
+        risks=tuple(list_risks(resolution, cluster, current)),
+        topic_groups=tuple(map(tuple, precedence.group_topics(resolution.topic))),
+    )
+
+
+def _list_conditions(resolution: Resolution, cluster: Cluster) -> Iterator[str]:
+    files = resolution.files
+    if not files.has_producer():
+        yield f"the producers use acks={resolution.values['acks'].text}"
+    if not files.has_consumer():
+        yield "the consumers use auto.offset.reset=earliest"
+    if not any("topic" in document.roles for document in files.documents):
+        yield "the topics have no weaker settings of their own"
+    if not _shows_disks(files):
+        yield "the disks are persistent"
+    if not cluster.without_elr and _assumes_elr(files) and files.find_version():
+        yield "the cluster was not upgraded with eligible leader replicas left off"
+
+
+def _shows_disks(files: Files) -> bool:
+    return any(each.containers or (each.format == "strimzi" and each.node_groups) for each in files.documents)
+
+
+def _assumes_elr(files: Files) -> bool:
+    return ELR not in files.options.overrides and all(each.has_elr is None for each in files.documents)
+
+
+def _list_audit_assumptions(
+    resolution: Resolution, cluster: Cluster, translation: Translation
+) -> Iterator[str]:
+    files = resolution.files
+    yield (
+        f"The cluster has {cluster.brokers} broker{'s' * (cluster.brokers != 1)}: "
+        f"{cluster.evidence} (--brokers)."
+    )
+    yield from files.assumptions
+    roles = {role for document in files.documents for role in document.roles}
+    if "topic" not in roles:
+        replicas = resolution.values[REPLICATION]
+        yield (
+            f"The topic has no settings of its own, and its replication factor is {replicas.text}: "
+            f"{replicas.origin} (pass the output of kafka-topics --describe, or --set replication.factor)."
+        )
+    elif resolution.topic is not None:
+        yield f"The table is for the topic {resolution.topic} (--topic selects another)."
+    if not files.has_producer():
+        yield (
+            f"No input configures a producer, so it has the default acks={resolution.values['acks'].text} "
+            "(pass its file or its startup log)."
+        )
+    if not files.has_consumer():
+        yield (
+            "No input configures a consumer, so it has the default settings, "
+            "and its group already has committed offsets (pass its file or its startup log)."
+        )
+    if cluster.without_elr:
+        yield (
+            f"Eligible leader replicas are off: {cluster.without_elr}. To test with them, pass --set {ELR}=1."
+        )
+    elif _assumes_elr(files) and (version := files.find_version()):
+        yield (
+            f"The cluster was created with Kafka {version[0][0]}.{version[0][1]} ({version[1]}), "
+            "so eligible leader replicas are on. "
+            f"If it was upgraded from an older version and still has them off, pass --set {ELR}=0."
+        )
+    elif _assumes_elr(files):
+        yield (
+            f"The table is for Kafka {KAFKA_VERSION} with eligible leader replicas "
+            "(for another version, pass --kafka-version)."
+        )
+    if not _shows_disks(files) and "topic" not in files.effective:
+        yield (
+            "The inputs do not show the brokers' disks. "
+            "The audit assumes persistent disks that fail independently."
+        )
+    for document in files.documents:
+        yield from document.assumptions
+    yield from resolution.assumptions
+    if translation.scaled:
+        scaled = ", ".join(
+            f"{each.name} {each.configured_ms} to {each.tested_ms}" for each in translation.scaled
+        )
+        yield f"The test runs change these timeouts so that faults of a few seconds exceed them: {scaled}."

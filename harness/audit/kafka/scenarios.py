@@ -1,0 +1,354 @@
+"""The fault scenarios of a Kafka audit. They target the leader of a topic that has one partition.
+
+A failure at a random moment rarely meets the few milliseconds in which a record exists on one broker only.
+The scenarios therefore widen that window: the failing broker first loses contact with its followers, either
+briefly or until they have left the ISR. Only that broker is at fault, so this is still the failure of a
+single node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from ...api.schedule import Fault
+from ..experiments.failures import PARTITION, Harm, Scenario, ScenarioGroup
+from .config.defaults import GROUP_TIMEOUTS_MS
+
+LEADER = f"leader({PARTITION})"
+FOLLOWER = f"one-of(followers({PARTITION}))"
+START_MS = 1_500
+UNANSWERED_MS = 600
+"""How long one producer gets no responses before the failure, so that it must retry records that
+were written.
+"""
+UNREPLICATED_MS = 700
+SETTLE_MS = 1_500
+MAX_SHRINKABLE_REPLICAS = 5
+"""The largest replication factor for which selectors can leave exactly two replicas in the ISR."""
+BALANCED_RECOVERY = (
+    "the bundled broker compared the logs of the replicas to elect a leader; "
+    "Apache Kafka elects the last known leader, which may have lost data"
+)
+LOG_HARMS: Mapping[str, Harm] = {
+    "lost-write": "lost",
+    "duplicate": "duplicated",
+    "nonmonotonic-send": "reordered",
+    "int-nonmonotonic-send": "reordered",
+}
+GROUP_HARMS: Mapping[str, Harm] = {
+    "lost-write": "lost",
+    "consume-lost": "lost",
+    "consume-duplicate": "duplicated",
+}
+PRODUCE_SETTINGS = {
+    "produce.partitions": 1,
+    "produce.batch.records": 3,
+    "batch.size": 1,
+    "linger.ms": 0,
+    "log.cleanup.policy": "delete",
+}
+"""Each record is a batch of its own, so that a producer has several batches in flight, as it does
+under load.
+"""
+OFFLINE_TIMEOUTS = {"recovery.timeout.ms": 20_000, "final.timeout.ms": 15_000}
+"""Apache Kafka can leave a partition offline if its only replica returns with an empty disk, so a long wait
+is pointless.
+"""
+GROUP_SETTINGS = {
+    "log.cleanup.policy": "delete",
+    "group.partitions": 2,
+    "group.crash.probability": 0.12,
+    "group.stall.probability": 0,
+    "group.leave.probability": 0,
+    "group.away.max.ms": 300,
+    "group.record.ms": 20,
+    "auto.commit.interval.ms": 500,
+    "auto.offset.reset": "earliest",
+    **GROUP_TIMEOUTS_MS,
+}
+
+
+class KafkaScenarios(msgspec.Struct, frozen=True):
+    """Builds the scenarios for one cluster.
+
+    `config` holds its resolved settings, and `policy` is a value of `group.policy`.
+    """
+
+    config: Mapping[str, Any]
+    brokers: int
+    policy: str
+    simulated: bool
+
+    def list_failures(self) -> tuple[ScenarioGroup, ...]:
+        isolation = {"shape": "isolate"}
+        return (
+            ScenarioGroup(
+                "broker-crash",
+                "A broker crashes",
+                True,
+                self._build_leader_failure_scenarios("kill", "crashes"),
+            ),
+            ScenarioGroup(
+                "isolated-leader",
+                "The leader is isolated",
+                True,
+                self._build_leader_failure_scenarios("partition", "is isolated", isolation),
+            ),
+            ScenarioGroup(
+                "rolling-restart", "Rolling restart", True, (self._build_rolling_restart_scenario(),)
+            ),
+            ScenarioGroup(
+                "power-loss-one-node",
+                "One broker loses power",
+                True,
+                self._build_leader_failure_scenarios("power", "loses power"),
+            ),
+            ScenarioGroup(
+                "lost-disk",
+                "One broker loses its disk",
+                True,
+                self._build_leader_failure_scenarios("wipe", "loses its disk"),
+            ),
+            ScenarioGroup(
+                "two-brokers-down",
+                "Two brokers are down",
+                False,
+                self._two_broker_scenarios(),
+                "" if self.brokers > 1 else "there is only one broker",
+            ),
+            ScenarioGroup(
+                "power-loss-everywhere",
+                "All brokers lose power",
+                False,
+                (self._build_power_outage_scenario(),),
+            ),
+            ScenarioGroup(
+                "consumer-crash", "A consumer crashes", True, (self._build_consumer_crash_scenario(),)
+            ),
+        )
+
+    @property
+    def _replication_factor(self) -> int:
+        return int(self.config["replication.factor"])
+
+    @property
+    def _extra_time_for_real_brokers_ms(self) -> int:
+        """The extra milliseconds that a scenario allows if the brokers are real processes, which compete
+        for the CPU.
+        """
+        return 0 if self.simulated else 3_000
+
+    @property
+    def _fault_start_ms(self) -> int:
+        return START_MS + self._extra_time_for_real_brokers_ms
+
+    @property
+    def _leader_election_duration_ms(self) -> int:
+        """The milliseconds from a leader's failure until a new leader has been elected and has accepted
+        writes.
+        """
+        return int(self.config["broker.session.timeout.ms"]) + 2_000 + self._extra_time_for_real_brokers_ms
+
+    @property
+    def _outage_duration_ms(self) -> int:
+        """A fault duration in milliseconds that is long enough for producers to time out, find the new
+        leader and write to it.
+        """
+        return self._leader_election_duration_ms + 2 * int(self.config["request.timeout.ms"])
+
+    @property
+    def _isr_shrink_duration_ms(self) -> int:
+        """The time until a stalled follower has left the ISR and more writes have followed.
+
+        Leaders check twice per lag time.
+        """
+        return (
+            int(self.config["replica.lag.time.max.ms"]) * 3 // 2
+            + 1_500
+            + self._extra_time_for_real_brokers_ms
+        )
+
+    def _build_leader_failure_scenarios(
+        self, kind: str, verb: str, params: dict[str, Any] | None = None
+    ) -> tuple[Scenario, ...]:
+        def make_leader_fault(at_ms: int, duration_ms: int) -> Fault:
+            return Fault(
+                at_ms=at_ms, kind=kind, selector=LEADER, duration_ms=duration_ms, params=params or {}
+            )
+
+        start = self._fault_start_ms
+        unreplicated_ms = min(UNREPLICATED_MS, int(self.config["replica.lag.time.max.ms"]) // 2)
+        end = start + UNANSWERED_MS + unreplicated_ms
+        unanswered = self._make_dropped_responses_fault()
+        if self._replication_factor == 1:
+            faults = (unanswered, make_leader_fault(end, self._leader_election_duration_ms))
+            scenario = self._producer_scenario(f"the only replica {verb}", *faults, victims=1, outage=1)
+            if kind == "wipe":
+                settings = {**scenario.settings, **OFFLINE_TIMEOUTS}
+                scenario = msgspec.structs.replace(scenario, erases_only_copy=True, settings=settings)
+            return (scenario,)
+        alone = start + self._isr_shrink_duration_ms
+        return (
+            self._producer_scenario(
+                f"the leader {verb} while its latest writes are not replicated or not yet acknowledged",
+                unanswered,
+                _make_leader_partition_fault(end - unreplicated_ms, end, {"shape": "peers"}),
+                make_leader_fault(end, self._outage_duration_ms),
+                victims=1,
+                outage=2,
+            ),
+            self._producer_scenario(
+                "the leader loses contact with its followers until it is the only in-sync "
+                f"replica, and then {verb}",
+                _make_leader_partition_fault(start, alone, {"shape": "peers"}),
+                make_leader_fault(alone, self._leader_election_duration_ms - 1_000),
+                victims=1,
+                in_sync=(1, 1),
+            ),
+        )
+
+    def _build_rolling_restart_scenario(self) -> Scenario:
+        # A real broker takes an unpredictable time to start, so only the restart that matters is scheduled:
+        # the leader's.
+        restarted = self._replication_factor if self.simulated else 1
+        away_ms = self._leader_election_duration_ms
+        start = self._fault_start_ms
+        length = restarted * (away_ms + 3_000)
+        lag = Fault(
+            at_ms=start - 1_000,
+            kind="slow",
+            selector="brokers",
+            duration_ms=length,
+            params={"latency_ms": 150, "to": "brokers"},
+        )
+        selector = f"replicas({PARTITION})" if self.simulated else LEADER
+        restart = Fault(
+            at_ms=start,
+            kind="rolling-restart",
+            selector=selector,
+            duration_ms=length,
+            params={"away_ms": away_ms},
+        )
+        faults = (lag, restart) if self._replication_factor > 1 else (restart,)
+        who = "each replica in turn is" if self.simulated else "the leader is"
+        description = (
+            f"{who} shut down cleanly and restarted, while replication lags by a fraction of a second"
+        )
+        return self._producer_scenario(description, *faults, victims=restarted, outage=len(faults) - 1)
+
+    def _two_broker_scenarios(self) -> tuple[Scenario, ...]:
+        if self.brokers < 2:
+            return ()
+        start = self._fault_start_ms
+        outage = (
+            self._outage_duration_ms if self._replication_factor > 2 else self._leader_election_duration_ms
+        )
+        other = FOLLOWER if self._replication_factor > 1 else f"one-of(brokers-{LEADER})"
+        # The other broker fails first, while the leader is still known. Both return together.
+        end = start + UNANSWERED_MS + UNREPLICATED_MS
+        unanswered = self._make_dropped_responses_fault()
+        lagging = (
+            (_make_leader_partition_fault(end - UNREPLICATED_MS, end, {"shape": "peers"}),)
+            if self._replication_factor > 1
+            else ()
+        )
+        first = Fault(at_ms=end - 1, kind="kill", selector=other, duration_ms=outage + 1)
+        both = Fault(at_ms=end, kind="kill", selector=LEADER, duration_ms=outage)
+        scenarios = [
+            self._producer_scenario(
+                "the leader and another broker crash together",
+                unanswered,
+                *lagging,
+                first,
+                both,
+                victims=2,
+                outage=2 + len(lagging),
+            )
+        ]
+        if 1 < self._replication_factor <= MAX_SHRINKABLE_REPLICAS:
+            # All but two replicas (one of two) fall behind. They return only when the others are down.
+            lagging_followers = (
+                FOLLOWER if self._replication_factor <= 3 else f"majority(followers({PARTITION}))"
+            )
+            stall = Fault(
+                at_ms=start,
+                kind="pause",
+                selector=lagging_followers,
+                duration_ms=self._isr_shrink_duration_ms + 300,
+            )
+            crash = Fault(
+                at_ms=start + self._isr_shrink_duration_ms,
+                kind="kill",
+                selector=f"isr({PARTITION})",
+                duration_ms=self._leader_election_duration_ms - 500,
+            )
+            left = min(2, self._replication_factor - 1)
+            description = (
+                f"the ISR shrinks to {left} of {self._replication_factor} replicas, "
+                "and then the replicas that are in sync crash"
+            )
+            scenarios.append(
+                self._producer_scenario(
+                    description, stall, crash, victims=self._replication_factor, in_sync=(1, left)
+                )
+            )
+        return tuple(scenarios)
+
+    def _build_power_outage_scenario(self) -> Scenario:
+        end = self._fault_start_ms + UNANSWERED_MS
+        unanswered = self._make_dropped_responses_fault()
+        power = Fault(at_ms=end, kind="power", selector="all", duration_ms=self._leader_election_duration_ms)
+        return self._producer_scenario(
+            "all brokers and controllers lose power at the same moment", unanswered, power, outage=1
+        )
+
+    def _build_consumer_crash_scenario(self) -> Scenario:
+        return Scenario(
+            description=(
+                "members of a consumer group crash before, during and after processing, and are replaced"
+            ),
+            workload="group",
+            time_limit_ms=25_000,
+            rate=30,
+            clients=3,
+            harms=GROUP_HARMS,
+            settings={**GROUP_SETTINGS, "group.policy": self.policy},
+            client_crashes=True,
+        )
+
+    def _make_dropped_responses_fault(self) -> Fault:
+        """Return a fault that withholds the leader's responses from one producer until that producer's
+        requests have timed out.
+        """
+        end = self._fault_start_ms + UNANSWERED_MS + int(self.config["request.timeout.ms"])
+        return _make_leader_partition_fault(self._fault_start_ms, end, {"to": "client-0", "direction": "out"})
+
+    def _producer_scenario(self, description: str, *faults: Fault, **expected: Any) -> Scenario:
+        kinds = {fault.kind for fault in faults}
+        forgets = "wipe" in kinds or (
+            "power" in kinds and int(self.config["log.flush.interval.messages"]) != 1
+        )
+        return Scenario(
+            description=description,
+            workload="produce",
+            time_limit_ms=max(fault.at_ms + (fault.duration_ms or 0) for fault in faults) + SETTLE_MS,
+            rate=30,
+            clients=3,
+            harms=LOG_HARMS,
+            faults=faults,
+            settings=PRODUCE_SETTINGS,
+            distrusted={"recovery": BALANCED_RECOVERY} if forgets else {},
+            **expected,
+        )
+
+
+def _make_leader_partition_fault(start_ms: int, end_ms: int, params: dict[str, Any]) -> Fault:
+    """Return a network partition fault that cuts off the leader from `start_ms` until just after `end_ms`,
+    when the scenario's next fault begins.
+    """
+    return Fault(
+        at_ms=start_ms, kind="partition", selector=LEADER, duration_ms=end_ms - start_ms + 100, params=params
+    )

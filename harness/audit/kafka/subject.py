@@ -1,0 +1,454 @@
+"""A Kafka configuration under audit: the test clusters that model it, and the settings that could be made
+safer.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import msgspec
+
+from ...api import registry
+from ...api.errors import UserError
+from ...api.fault_kind import get_fault_kind
+from ...api.spec import Spec
+from ...run.planning.plan import resolve_plan
+from ..experiments.failures import MAX_REPLICAS, PARTITION, Harm, Scenario, ScenarioGroup
+from ..experiments.subject import Subject
+from ..files.source import Source
+from ..model import Change, Patch, ReadOptions, RiskName
+from .bounds import apply_bound, can_simulate, choose_bound
+from .config import Configuration
+from .config.changes import ChangedFiles, apply_to_copies
+from .config.defaults import (
+    AUTO_COMMIT,
+    ELR,
+    FLUSH,
+    MAX_LONG,
+    OFFSET_RESET,
+    OFFSET_STORE,
+    OFFSETS_REPLICATION,
+)
+from .config.diffs import format_changed_files_as_diffs
+from .config.files import read_and_parse_config_files
+from .config.reading import build_configuration
+from .risk_scenarios import list_risk_scenarios
+from .scenarios import GROUP_SETTINGS, MAX_SHRINKABLE_REPLICAS, PRODUCE_SETTINGS, KafkaScenarios
+
+BUNDLED = "broker"
+APACHE = "kafka"
+SAFE_REPLICAS = 3
+SHOWN_SETTINGS = ("replication.factor", "min.insync.replicas", "unclean.leader.election.enable")
+REAL_SETTINGS = {"ready.timeout.ms": 240_000, "setup.timeout.ms": 120_000, "recovery.timeout.ms": 240_000}
+"""Several JVMs on a small machine can take minutes to start."""
+
+COMPANION_EDITS = {"min.insync.replicas": "replication.factor"}
+"""A fix that raises the minimum also adds a third replica if it can, because writes would otherwise stop when
+one replica fails.
+"""
+REQUIREMENTS = {
+    ELR: (
+        "Enabling eligible leader replicas replaces each broker's min.insync.replicas with the controller's, "
+        "so set it there or on the topic first."
+    ),
+    "auto.offset.reset": "A new consumer group then starts with the oldest retained record.",
+    AUTO_COMMIT: "The application must then commit each offset after it has processed the record.",
+    OFFSET_STORE: "The application must then store each offset after it has processed the record.",
+}
+
+
+class KafkaSubject(Subject):
+    """A Kafka configuration under audit, read from the user's files and tested on the given `system` and
+    `backend`. `extra` holds settings that only that system has, and `sources` holds inputs that are
+    already loaded.
+    """
+
+    configuration: Configuration
+    companions = COMPANION_EDITS
+
+    def __init__(
+        self,
+        options: ReadOptions,
+        system: str,
+        backend: str,
+        extra: Mapping[str, str],
+        sources: Mapping[str, Source] | None = None,
+    ) -> None:
+        self._system = system
+        self._backend = backend
+        self._extra = extra
+        # The files are loaded once, because a log can be very large.
+        self._files = read_and_parse_config_files(options, sources or {})
+        self.configuration = _annotate_overrides(build_configuration(self._files))
+        if (replicas := self.configuration.replication_factor) > MAX_REPLICAS:
+            raise UserError(
+                f"an audit tests at most {MAX_REPLICAS} replicas, not {replicas}: "
+                f"pass --set replication.factor={MAX_REPLICAS}"
+            )
+        self.topics = next(iter(self.configuration.topic_groups), ())
+        """The audited topic, and the others that have the same safety settings."""
+        self._risks = {risk.name for risk in self.configuration.risks if not risk.accepted}
+        """The risks whose scenarios are run."""
+        if RiskName.LAST_REPLICA not in options.accepted:
+            self._risks.add(RiskName.LAST_REPLICA)
+        self._failures: dict[tuple[bytes, bool], tuple[ScenarioGroup, ...]] = {}
+
+    def list_other_groups(self) -> list[KafkaSubject]:
+        """Return a subject for each other group of topics with equal safety settings."""
+        subjects = []
+        for topics in self.configuration.topic_groups[1:]:
+            options = msgspec.structs.replace(self._files.options, topic=topics[0])
+            subjects.append(
+                KafkaSubject(options, self._system, self._backend, self._extra, self._files.sources)
+            )
+            subjects[-1].topics = topics
+        return subjects
+
+    def without_risks(self, *, keep_fixable: bool = False) -> KafkaSubject:
+        """Return a copy that tests no named risk, or only those that a change of settings removes."""
+        fixable = {risk.name for risk in self.configuration.risks if risk.change}
+        if self.configuration.supports_elr:
+            fixable.add(RiskName.LAST_REPLICA)
+        other = copy.copy(self)
+        other._risks = self._risks & fixable if keep_fixable else set()
+        other._failures = {}
+        return other
+
+    def list_prerequisites(self, risks: Collection[str]) -> dict[str, str]:
+        """Return the settings that every fix includes: those that remove `risks`, and those that keep a fix
+        from breaking something else.
+        """
+        edits = self.list_edits()
+        # Before Kafka 3.7, a min.insync.replicas above the replicas of the offsets topic makes every
+        # commit fail.
+        may_be_old = not self.configuration.supports_elr or self.configuration.kafka_version is None
+        could_break_commits = may_be_old and "min.insync.replicas" in edits and not self.topics
+        return {
+            key: value
+            for risk in self.configuration.risks
+            for key, value in risk.change.items()
+            if risk.name in risks or (key == OFFSETS_REPLICATION and could_break_commits)
+        }
+
+    def list_assumptions(self) -> tuple[str, ...]:
+        configuration = self.configuration
+        assumptions = [
+            *configuration.assumptions,
+            (
+                f"The test runs write to one partition, which they call {PARTITION}, "
+                "with one record per batch and without retention or compaction."
+            ),
+            (
+                "In the test runs, automatic commits happen every "
+                f"{GROUP_SETTINGS['auto.commit.interval.ms']} ms."
+            ),
+            "In the test runs, the controllers are separate from the brokers.",
+        ]
+        if (nodes := _choose_test_cluster_size(configuration)) < configuration.brokers:
+            assumptions.append(
+                f"The runs use {nodes} of the {configuration.brokers} brokers, "
+                "because the others hold no replica of that partition."
+            )
+        return tuple(assumptions)
+
+    def list_edits(self) -> dict[str, str]:
+        config = _resolve_test_cluster_spec(self.configuration, BUNDLED, "sim", {}).config
+        replicas = min(SAFE_REPLICAS, self.configuration.brokers)
+        stores_offsets = self.configuration.find_setting(OFFSET_STORE) is not None
+        candidates = (
+            (
+                OFFSET_STORE if stores_offsets else AUTO_COMMIT,
+                "false",
+                self.configuration.commits_before_processing,
+            ),
+            ("acks", "all", str(config["acks"]) != "all"),
+            ("unclean.leader.election.enable", "false", config["unclean.leader.election.enable"]),
+            ("replication.factor", str(replicas), config["replication.factor"] < replicas),
+            ("min.insync.replicas", "2", config["min.insync.replicas"] < 2 <= replicas),
+            ("eligible.leader.replicas.version", "1", config[ELR] < 1 and self.configuration.supports_elr),
+            ("log.flush.interval.messages", "1", config["log.flush.interval.messages"] != 1),
+        )
+        for_risks = {
+            key: value
+            for risk in self.configuration.risks
+            for key, value in risk.change.items()
+            if key != ELR
+        }
+        return for_risks | {key: value for key, value, applies in candidates if applies}
+
+    def list_weak_settings(self, failures: Collection[str]) -> dict[str, str]:
+        """Return the current value of each setting that has a safer one, and that can matter under
+        `failures`.
+        """
+        current = self.configuration.chaos_settings
+        names = []
+        if {*failures} - {"consumer-crash"}:
+            names += ["acks", "replication.factor", "min.insync.replicas", "unclean.leader.election.enable"]
+        if "power-loss-everywhere" in failures:
+            names.append(FLUSH)
+        if "consumer-crash" in failures:
+            names += [AUTO_COMMIT, OFFSET_STORE]
+        edits = self.list_edits()
+        defaults = {FLUSH: MAX_LONG, AUTO_COMMIT: "true", OFFSET_STORE: "true"}
+        return {name: (defaults | {**current})[name] for name in names if name in edits}
+
+    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
+        key = msgspec.json.encode(change, order="sorted"), simulated
+        if key not in self._failures:
+            configuration = build_configuration(self._apply(change).after) if change else self.configuration
+            failures = self._add_risks(
+                _build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration
+            )
+            if not simulated and not registry.is_simulated(self._backend):
+                real = _build_failures_to_test(configuration, self._system, self._backend, self._extra)
+                failures = tuple(
+                    map(_fall_back_to_simulation, self._add_risks(real, configuration), failures)
+                )
+            self._failures[key] = failures
+        return self._failures[key]
+
+    def list_group_settings(self) -> dict[str, str]:
+        return {name: self.configuration.chaos_settings[name] for name in SHOWN_SETTINGS}
+
+    def list_extreme_failures(self, *, safest: bool) -> tuple[ScenarioGroup, ...] | None:
+        bound = choose_bound(self.configuration, safest=safest)
+        return self.list_bound_failures(bound) if safest or can_simulate(bound) else None
+
+    def list_bound_failures(self, bound: dict[str, str]) -> tuple[ScenarioGroup, ...]:
+        """Return the simulated failures with the unresolved settings at the values in `bound`."""
+        configuration = apply_bound(self.configuration, bound)
+        return self._add_risks(_build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration)
+
+    def build_patches(self, change: Change) -> tuple[Patch, ...]:
+        return format_changed_files_as_diffs(self._apply(change))
+
+    def list_requirements(self, change: Change) -> tuple[str, ...]:
+        after = build_configuration(self._apply(change).after)
+        remaining = (
+            f"The next audit passes only with --accept {risk.name}, "
+            f"because that risk remains and was left out of the verification: {risk.problem}. {risk.advice}."
+            for risk in after.risks
+            if not risk.accepted and risk.name not in self._risks
+        )
+        unresolved = (
+            "Still unresolved, so the next audit can be unknown: "
+            f"{f'{item.origin}: ' * bool(item.origin.file)}{item.problem}: {item.option}."
+            for item in after.unresolved
+            if item.weaker
+        )
+        return (
+            *(text for key, text in REQUIREMENTS.items() if key in self._complete(change)),
+            *remaining,
+            *unresolved,
+        )
+
+    def _apply(self, change: Change) -> ChangedFiles:
+        return apply_to_copies(self._files, self._complete(change), self.topics)
+
+    def _complete(self, change: Change) -> Change:
+        """Add the start offset that the runs assume, if `change` is the first thing to configure a
+        consumer.
+        """
+        is_first = change.keys() & {AUTO_COMMIT, OFFSET_STORE} and not self._files.has_consumer()
+        return {**change, OFFSET_RESET: "earliest"} if is_first else change
+
+    def _add_risks(
+        self, failures: tuple[ScenarioGroup, ...], configuration: Configuration
+    ) -> tuple[ScenarioGroup, ...]:
+        """Add the scenarios of the risks that are tested, and remove those of the others."""
+        settings = configuration.chaos_settings
+        is_at_limit = settings[ELR] == "0" and int(settings["min.insync.replicas"]) > 1
+        extra = list(list_risk_scenarios(configuration, _choose_commit_policy(configuration)))
+
+        def list_scenarios(failure: ScenarioGroup) -> tuple[Scenario, ...]:
+            scenarios = [
+                msgspec.structs.replace(scenario, risk=RiskName.LAST_REPLICA)
+                if is_at_limit and scenario.in_sync and failure.name in ("power-loss-one-node", "lost-disk")
+                else scenario
+                for scenario in failure.scenarios
+            ]
+            if registry.is_simulated(failure.cluster.backend):
+                scenarios += [scenario for name, scenario in extra if name == failure.name]
+            return tuple(
+                scenario for scenario in scenarios if not scenario.risk or scenario.risk in self._risks
+            )
+
+        return tuple(
+            msgspec.structs.replace(failure, scenarios=list_scenarios(failure)) for failure in failures
+        )
+
+
+def _choose_commit_policy(configuration: Configuration) -> str:
+    if configuration.commits_before_processing:
+        return "auto-commit-async"
+    return "auto-commit" if configuration.auto_commit else "commit-after"
+
+
+def _annotate_overrides(configuration: Configuration) -> Configuration:
+    """Return the configuration with a note on each setting that the audit's test runs override with a
+    value of their own.
+    """
+    replaced = {key: str(value) for key, value in {**PRODUCE_SETTINGS, **GROUP_SETTINGS}.items()}
+    if any(risk.name == RiskName.OFFSET_RESET and not risk.accepted for risk in configuration.risks):
+        del replaced["auto.offset.reset"]
+    settings = tuple(
+        msgspec.structs.replace(setting, note=f"tested as {replaced[setting.chaos_name]}")
+        if setting.effective
+        and setting.chaos_name is not None
+        and replaced.get(setting.chaos_name, setting.value) != setting.value
+        else setting
+        for setting in configuration.settings
+    )
+    return msgspec.structs.replace(configuration, settings=settings)
+
+
+def _choose_test_cluster_size(configuration: Configuration) -> int:
+    return min(configuration.brokers, max(configuration.replication_factor, SAFE_REPLICAS))
+
+
+def _resolve_test_cluster_spec(
+    configuration: Configuration, system: str, backend: str, extra: Mapping[str, str]
+) -> Spec:
+    """Return the resolved specification of the cluster.
+
+    Raises `UserError` if the system rejects its settings.
+    """
+    settings: dict[str, Any] = dict(configuration.chaos_settings)
+    if system == APACHE:
+        declared = {setting.name for setting in registry.load("systems", APACHE).settings}
+        settings = {key: value for key, value in settings.items() if key in declared} | {
+            "process.roles": "broker"
+        }
+    if not registry.is_simulated(backend):
+        settings |= REAL_SETTINGS
+    asked = Spec(
+        system=system,
+        backend=backend,
+        workload="produce",
+        nodes=_choose_test_cluster_size(configuration),
+        settings=settings | dict(extra),
+    )
+    return resolve_plan(asked).spec
+
+
+def _build_failures_to_test(
+    configuration: Configuration, system: str, backend: str, extra: Mapping[str, str]
+) -> tuple[ScenarioGroup, ...]:
+    resolved = _resolve_test_cluster_spec(configuration, system, backend, extra)
+    cluster = Spec(system=system, backend=backend, nodes=resolved.nodes, settings=resolved.settings)
+    policy = _choose_commit_policy(configuration)
+    failures = KafkaScenarios(
+        resolved.config, resolved.nodes, policy, registry.is_simulated(backend)
+    ).list_failures()
+    doubts: dict[Harm, str] = {
+        "lost": _explain_retention_risk(configuration),
+        **_explain_retry_risks(resolved.config),
+    }
+    return tuple(
+        msgspec.structs.replace(
+            failure,
+            cluster=cluster,
+            doubts=doubts,
+            caveats=_list_untested_risks(failure.name, configuration, resolved.config),
+        )
+        for failure in failures
+    )
+
+
+def _fall_back_to_simulation(real: ScenarioGroup, simulated: ScenarioGroup) -> ScenarioGroup:
+    """Return the version of a failure that runs on the real cluster. Return the simulated version instead
+    if Apache Kafka does not support its faults, such as power loss.
+    """
+    kinds = {fault.kind for scenario in real.scenarios for fault in scenario.faults}
+    if real.cluster.system == APACHE and any(get_fault_kind(kind).needs_our_node for kind in kinds):
+        note = "Simulated on the bundled broker, because cutting the power of Apache Kafka needs root."
+        return msgspec.structs.replace(simulated, caveats=(note, *simulated.caveats))
+    return real
+
+
+def _explain_retry_risks(config: Mapping[str, Any]) -> dict[Harm, str]:
+    """Return a warning for each problem (duplicates, reordering) that producer retries can cause under
+    this configuration, even if no run happens to show it.
+    """
+    acks = str(config["acks"])
+    if acks == "0" or not config["retries"] or (acks == "all" and config["enable.idempotence"]):
+        return {}
+    risks: dict[Harm, str] = {
+        "duplicated": (
+            "duplicates were not seen in these runs, but without idempotence any retry can duplicate a record"
+        )
+    }
+    if config["max.in.flight.requests.per.connection"] > 1:
+        risks["reordered"] = (
+            "reordering was not seen in these runs, but without idempotence a retried request can be "
+            "written after a later request"
+        )
+    return risks
+
+
+def _explain_retention_risk(configuration: Configuration) -> str:
+    """Return a warning if the retention settings let Apache Kafka delete the records of an open
+    transaction. The test runs cannot show this loss, because the bundled broker never deletes such
+    records.
+    """
+    found = [configuration.find_setting(name) for name in ("log.retention.ms", "transaction.timeout.ms")]
+    retention_ms, timeout_ms = (
+        int(each.value) if each is not None and each.value.isdecimal() else None for each in found
+    )
+    if (
+        configuration.transactional
+        and retention_ms is not None
+        and timeout_ms is not None
+        and retention_ms < timeout_ms
+    ):
+        return (
+            f"retention ({retention_ms} ms) is shorter than the transaction timeout ({timeout_ms} ms), "
+            "so Apache Kafka can delete the first records of a transaction that commits later"
+        )
+    return ""
+
+
+def _list_untested_risks(
+    failure: str, configuration: Configuration, config: Mapping[str, Any]
+) -> tuple[str, ...]:
+    """Return the risks that the scenarios of a failure do not cover for this configuration."""
+
+    caveats = (
+        (
+            failure == "two-brokers-down" and config["log.flush.interval.messages"] != 1,
+            "Both brokers keep their page cache. If one loses power or its disk while "
+            "no third replica is in sync, Apache Kafka can lose acknowledged records: "
+            "it elects the last known leader, whereas the bundled broker elects the longest log.",
+        ),
+        (
+            failure == "two-brokers-down" and configuration.replication_factor > MAX_SHRINKABLE_REPLICAS,
+            (
+                f"With more than {MAX_SHRINKABLE_REPLICAS} replicas, "
+                "the audit does not test a crash of all in-sync replicas after the ISR has shrunk."
+            ),
+        ),
+        (
+            failure == "two-brokers-down"
+            and configuration.combined_controllers
+            and (configuration.controllers or configuration.brokers) < 5,
+            (
+                "Your controllers run in the brokers, so this scenario can also stop leader elections, "
+                "which the runs do not show."
+            ),
+        ),
+        (
+            failure == "lost-disk" and configuration.brokers == 1,
+            (
+                "No setting protects the disk of the only broker, so add brokers first. "
+                "Pass --brokers 3 to see what a larger cluster needs."
+            ),
+        ),
+        (
+            failure == "consumer-crash" and not configuration.commits_before_processing,
+            "Assumes that the application finishes each record before it "
+            + ("polls again." if configuration.auto_commit else "commits its offset."),
+        ),
+    )
+    return tuple(text for applies, text in caveats if applies)

@@ -1,0 +1,167 @@
+"""The data types that describe an operator's configuration to an audit. They never hold secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Literal, Protocol
+
+import msgspec
+
+Status = Literal["tested", "irrelevant", "not-modelled"]
+
+Change = Mapping[str, str]
+"""New values by chaos setting, as for `--set`: `{"acks": "all", "min.insync.replicas": "2"}`.
+
+The key `brokers` is not a setting.
+"""
+
+
+class Origin(msgspec.Struct, frozen=True):
+    """The source of a setting's value: a line of a file, a command-line option, or a default."""
+
+    file: str | None = None
+    line: int | None = None
+    source: str = ""
+    """Used if there is no file: "default of Kafka", "default of librdkafka", "--set"."""
+
+    def __str__(self) -> str:
+        return (
+            self.source
+            if self.file is None
+            else self.file
+            if self.line is None
+            else f"{self.file}:{self.line}"
+        )
+
+
+class ConfigFile(msgspec.Struct, frozen=True):
+    """An audited configuration file, with the format and roles that were detected for it."""
+
+    path: str
+    format: str
+    roles: tuple[str, ...]
+    reason: str
+    """Why it has these roles, such as "file name" or "given with --role"."""
+
+
+class Setting(msgspec.Struct, frozen=True):
+    """One setting in the audit report. It is either set in a file, or is the default of a relevant
+    setting that no file sets.
+    """
+
+    name: str
+    """The product's name for it, or the name in the file if the product has no such setting."""
+    role: str
+    value: str
+    """The value in the unit of `name`. Masked if it could be a secret."""
+    origin: Origin
+    status: Status
+    spelling: str = ""
+    """The name as written in the file; empty for a default."""
+    note: str = ""
+    """The reason for the status, such as "overridden by topic.txt:1"."""
+    effective: bool = True
+    """False if another line takes precedence."""
+    chaos_name: str | None = None
+    """The key in `Configuration.chaos_settings` that this setting determines."""
+
+
+class Patch(msgspec.Struct, frozen=True):
+    """The edits that a change of settings makes to one configuration file."""
+
+    path: str
+    """The file as given by the user, or the name of a new file if none of theirs can hold the setting."""
+    diff: str
+    """A unified diff. Context is shortened where it would show a secret."""
+    commands: tuple[str, ...] = ()
+    """Commands that make the change on a cluster, if the file is the output of `--describe`."""
+    note: str = ""
+    """What else the change requires, such as reassigning the partitions of existing topics."""
+    new_file: bool = False
+
+
+class Unresolved(msgspec.Struct, frozen=True):
+    """Something in the files that could change a safety setting, and that the audit did not resolve."""
+
+    origin: Origin
+    problem: str
+    option: str
+    """How the user can settle it."""
+    weaker: Mapping[str, str] = {}
+    """The weakest plausible value of each setting that could be weaker than it was read."""
+    safer: Mapping[str, str] = {}
+    """The safest plausible value of each setting that could be safer than it was read."""
+
+
+class RiskName(StrEnum):
+    """The risks that `--accept` takes."""
+
+    EPHEMERAL_STORAGE = "ephemeral-storage"
+    OFFSETS_REPLICATION = "offsets-replication"
+    TRANSACTION_LOG_REPLICATION = "transaction-log-replication"
+    SINGLE_CONTROLLER = "single-controller"
+    OFFSET_RESET = "offset-reset"
+    LAST_REPLICA = "last-replica"
+    UNCLEAN_ELECTION = "unclean-election"
+    TEMPORARY_LOG_DIRECTORY = "temporary-log-directory"
+    SHORT_RETENTION = "short-retention"
+    SHRUNK_ISR = "shrunk-isr"
+    SHARED_RACK = "shared-rack"
+
+
+class Risk(msgspec.Struct, frozen=True):
+    """A known way in which the configuration can lose data."""
+
+    name: RiskName
+    origin: Origin
+    problem: str
+    advice: str
+    change: Change = {}
+    """The settings that remove the risk, if there are any."""
+    accepted: bool = False
+
+
+class ReadOptions(msgspec.Struct, frozen=True):
+    """The user's options for reading the configuration files. See `read_configuration`."""
+
+    paths: tuple[str, ...]
+    roles: Mapping[str, str] = {}
+    formats: Mapping[str, str] = {}
+    client: str | None = None
+    topic: str | None = None
+    brokers: int | None = None
+    service: str | None = None
+    profiles: tuple[str, ...] = ()
+    variables: Mapping[str, str] = {}
+    overrides: Mapping[str, str] = {}
+    kafka_version: str | None = None
+    accepted: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
+
+
+class Inputs(Protocol):
+    """The part of a configuration that every product has, and that the experiments and the reports use."""
+
+    @property
+    def files(self) -> tuple[ConfigFile, ...]: ...
+
+    @property
+    def settings(self) -> tuple[Setting, ...]: ...
+
+    @property
+    def warnings(self) -> tuple[str, ...]: ...
+
+    @property
+    def conditions(self) -> tuple[str, ...]:
+        """The assumptions on which a `valid` verdict depends, as clauses."""
+
+    @property
+    def unresolved(self) -> tuple[Unresolved, ...]: ...
+
+    @property
+    def risks(self) -> tuple[Risk, ...]: ...
+
+    @property
+    def topic_groups(self) -> tuple[tuple[str, ...], ...]:
+        """The topics or tables of the files, grouped by equal safety settings."""

@@ -1,0 +1,1 @@
+"""The audit of the bundled quorum store, whose settings come from options."""

@@ -1,0 +1,229 @@
+"""A complete audit: test the configuration, search for fixes, and store the result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from pathlib import Path
+from typing import get_args
+
+import msgspec
+
+from ..api.errors import UserError
+from ..api.registry import is_simulated
+from ..api.results import Verdict
+from ..campaign.executors import Executor
+from ..files.atomic_write import write_atomically
+from ..run.stored import store
+from .experiments.assessment import (
+    Assessment,
+    Cause,
+    RiskResult,
+    RiskState,
+    TopicResult,
+    assess,
+    combine_verdicts,
+    find_cause,
+    select_failures,
+    summarize_topics,
+)
+from .experiments.failures import ALL, SINGLE_NODE, select_failure_types_by_name
+from .experiments.fixes import Fix, FixSearch
+from .experiments.runner import AuditProgress, Runner
+from .experiments.subject import Subject
+from .experiments.table import Row, run_scenarios
+from .kafka.config import Configuration
+from .kafka.config.live_cluster import write_snapshot
+from .kafka.subject import APACHE
+from .model import Unresolved
+from .request import AuditRequest, load_subject
+
+DEFAULT_ROOT = Path("chaos-audits")
+RESULT = "audit.json"
+RUNS = "runs"
+SNAPSHOT = "cluster.json"
+SIMULATED_SEEDS = 2
+REAL_SEEDS = 1
+MAX_SEEDS = 1_000
+
+
+class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of an audit. Stored as `audit.json`, and printed by `--json`."""
+
+    verdict: Verdict
+    """`invalid` if a tolerated failure loses data.
+
+    `unknown` if one of them is inconclusive, if a risk was not tested, or if the answer depends on an
+    unresolved setting.
+    """
+    system: str
+    backend: str
+    seed: int
+    seeds: int
+    runs: int
+    tolerated: tuple[str, ...]
+    omitted: tuple[str, ...]
+    """The failures that `--only` left out."""
+    rows: tuple[Row, ...]
+    fixes: tuple[Fix, ...]
+    unfixed: tuple[str, ...]
+    """The failures for whose loss the search found no fix."""
+    assumptions: tuple[str, ...]
+    configuration: Configuration | None
+    dir: str
+    version: int = 1
+    risks: tuple[RiskResult, ...] = ()
+    unresolved: tuple[Unresolved, ...] = ()
+    """The unresolved settings on which the verdict depends."""
+    topics: tuple[TopicResult, ...] = ()
+    interrupted: bool = False
+    causes: tuple[Cause, ...] = ()
+
+    def iter_run_directories(self) -> Iterator[str]:
+        """Yield the directories of the runs that the audit's result table links to."""
+        rows = [*self.rows, *(row for fix in self.fixes for row in fix.rows)]
+        cells = [cell for row in rows for cell in row.cells.values()]
+        yield from dict.fromkeys(cell.run for cell in cells if cell.run is not None)
+
+
+class Audit:
+    """An audit that is ready to run. Creating it validates the files and options, and raises `UserError`
+    before anything is run or written.
+    """
+
+    def __init__(self, request: AuditRequest) -> None:
+        self._request = request
+        self.backend = request.backend or ("local" if request.system == APACHE else "sim")
+        self.subject = load_subject(request, self.backend)
+        self._others = self.subject.list_other_groups()
+        self._every = self.subject.list_failures({})
+        chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
+        self._failures = [failure for failure in self._every if failure.name in chosen]
+        self._tolerated = tuple(
+            name
+            for name in select_failure_types_by_name((SINGLE_NODE, *request.tolerate), self._every)
+            if name in chosen
+        )
+
+    def run(self, root: Path, executor: Executor, observe: Callable[[AuditProgress], None]) -> AuditResult:
+        """Run the audit in a new directory under `root`. Only the runs that the result links to are kept.
+
+        After Ctrl-C, it stores and returns the result of the finished runs, with `interrupted` set.
+        """
+        request = self._request
+        folder = _create_audit_directory(root)
+        seeds = request.seeds or (SIMULATED_SEEDS if is_simulated(self.backend) else REAL_SEEDS)
+        runner = Runner(executor, folder / RUNS, request.seed, observe)
+        if request.snapshot is not None:
+            write_snapshot(request.snapshot, folder / SNAPSHOT)
+        subjects = [self.subject, *self._others]
+        fixes: list[Fix] = []
+        required: list[Fix | None] = [None] * len(subjects)
+        try:
+            assessments, topics = self._assess_all(runner, seeds)
+            for place, (subject, assessment) in enumerate(zip(subjects, assessments, strict=True)):
+                # A fix for a configuration that was only guessed would mislead.
+                if request.fixes and not assessment.unresolved:
+                    found = self._find_fixes(subject, assessment, runner, seeds)
+                    required[place] = next((fix for fix in found if fix.required), None)
+                    # A change to a client or to the cluster is the same for every group of topics.
+                    fixes += [
+                        fix for fix in found if not any(fix.patches == other.patches for other in fixes)
+                    ]
+        except KeyboardInterrupt:
+            runner.is_stopped = True
+            assessments, topics = self._assess_all(runner, seeds)
+        rows = assessments[0].rows
+        fixed = {name for fix in fixes for name in fix.prevents}
+        has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
+        risks = sorted(
+            (risk for each in assessments for risk in each.risks),
+            key=lambda risk: get_args(RiskState).index(risk.state),
+        )
+        inputs = self.subject.configuration
+        result = AuditResult(
+            verdict=combine_verdicts(
+                [
+                    Verdict.UNKNOWN if runner.is_stopped else Verdict.VALID,
+                    *(each.verdict for each in assessments),
+                ]
+            ),
+            risks=tuple(
+                risk for risk in risks if risk is next(each for each in risks if each.name == risk.name)
+            ),
+            unresolved=tuple(
+                {
+                    (item.origin, item.problem): item for each in assessments for item in each.unresolved
+                }.values()
+            ),
+            topics=tuple(topics),
+            interrupted=runner.is_stopped,
+            causes=tuple(
+                cause
+                for subject, assessment, fix in zip(subjects, assessments, required, strict=True)
+                if assessment.verdict is Verdict.INVALID
+                and (cause := find_cause(subject, runner, fix, self._tolerated, seeds))
+            ),
+            system=request.system,
+            backend=self.backend,
+            seed=request.seed,
+            seeds=seeds,
+            runs=runner.runs,
+            tolerated=self._tolerated,
+            omitted=tuple(failure.name for failure in self._every if failure not in self._failures),
+            rows=tuple(rows),
+            fixes=tuple(fixes),
+            unfixed=tuple(
+                row.failure for row in rows if has_searched and row.loses_data and row.failure not in fixed
+            ),
+            assumptions=self.subject.list_assumptions(),
+            configuration=inputs if isinstance(inputs, Configuration) else None,
+            dir=str(folder),
+        )
+        runner.delete_unneeded_run_directories(keep=set(result.iter_run_directories()))
+        try:
+            write_atomically(folder / RESULT, store.encode_pretty_json(result))
+        except OSError as error:
+            raise UserError(f"cannot write {folder / RESULT}: {error.strerror}") from None
+        return result
+
+    def _assess_all(self, runner: Runner, seeds: int) -> tuple[list[Assessment], list[TopicResult]]:
+        """Test the weakest group of topics under all failures, and the other groups under those that decide
+        the verdict.
+        """
+        assessments = []
+        topics = []
+        for number, subject in enumerate([self.subject, *self._others], 1):
+            runner.step = (
+                f"testing group {number} of {len(self._others) + 1} of the topics"
+                if self._others
+                else "testing the configuration"
+            )
+            names = [failure.name for failure in self._failures] if number == 1 else self._tolerated
+            assessments.append(assess(subject, runner, names, self._tolerated, seeds))
+            if subject.topics:
+                topics.append(summarize_topics(subject, runner, assessments[-1], self._tolerated, seeds))
+        return assessments, topics
+
+    def _find_fixes(self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int) -> list[Fix]:
+        # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.
+        subject = subject.without_risks(keep_fixable=True)
+        names = [row.failure for row in assessment.rows]
+        rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
+        base = subject.list_prerequisites(
+            [risk.name for risk in assessment.risks if risk.state in ("found", "inconclusive", "not-tested")]
+        )
+        fixes = FixSearch(subject, runner, rows, seeds, dict(subject.companions)).find_fixes(
+            self._tolerated, base
+        )
+        return [msgspec.structs.replace(fix, topics=subject.topics) for fix in fixes]
+
+
+def _create_audit_directory(root: Path) -> Path:
+    try:
+        root.mkdir(parents=True, exist_ok=True)
+        return store.create_unique_directory(root.resolve() / f"{datetime.now():%Y%m%dT%H%M%S}")
+    except OSError as error:
+        raise UserError(
+            f"cannot write to {root}: {error.strerror}: choose another directory with --out"
+        ) from None
