@@ -1,0 +1,1 @@
+"""Reads the files of a Cassandra or ScyllaDB cluster and its clients."""

@@ -1,0 +1,88 @@
+"""The effective configuration of a Cassandra or ScyllaDB cluster. It never holds secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+import msgspec
+
+from ...model import ConfigFile, Origin, Risk, Setting, Unresolved
+
+Product = Literal["cassandra", "scylla"]
+Level = Literal["ANY", "ONE", "LOCAL_ONE", "TWO", "THREE", "LOCAL_QUORUM", "QUORUM", "EACH_QUORUM", "ALL"]
+
+
+class Server(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of `cassandra.yaml` or `scylla.yaml`. If nodes differ, each has its weakest value."""
+
+    auto_bootstrap: bool = True
+    hinted_handoff_enabled: bool = True
+    """False also if hints are disabled for the local data center."""
+    max_hint_window_ms: int = 10_800_000
+    commitlog_sync: Literal["periodic", "group", "batch"] = "periodic"
+    commitlog_sync_period_ms: int = 10_000
+    endpoint_snitch: str = "SimpleSnitch"
+    """The name of the class, without its package."""
+
+
+class DataCenter(msgspec.Struct, frozen=True, kw_only=True):
+    name: str
+    nodes: int
+    replicas: int
+    """The replication factor of the audited keyspace here, which can be 0."""
+    racks: Mapping[str, int] = {}
+    """The number of nodes in each rack. Empty if no input shows the nodes, so that `nodes` is assumed."""
+
+
+class Keyspace(msgspec.Struct, frozen=True, kw_only=True):
+    name: str = ""
+    """Empty if no input has a schema."""
+    strategy: Literal["SimpleStrategy", "NetworkTopologyStrategy"] = "NetworkTopologyStrategy"
+    """`SimpleStrategy` ignores racks and data centers. All nodes then count as one data center."""
+    durable_writes: bool = True
+    """False if writes skip the commit log."""
+
+
+class Table(msgspec.Struct, frozen=True, kw_only=True):
+    gc_grace_seconds: int = 864_000
+    read_repair: Literal["BLOCKING", "NONE"] = "BLOCKING"
+    only_purge_repaired_tombstones: bool = False
+    tombstone_gc: Literal["timeout", "repair", "immediate", "disabled"] = "timeout"
+    """The mode of ScyllaDB. Cassandra always has `timeout`."""
+
+
+class Configuration(msgspec.Struct, frozen=True, kw_only=True):
+    """The effective configuration of a group of tables with equal settings, their nodes and their clients."""
+
+    product: Product = "cassandra"
+    version: str | None = None
+    """The major and minor version, if it is known."""
+    server: Server = Server()
+    data_centers: tuple[DataCenter, ...] = (DataCenter(name="datacenter1", nodes=3, replicas=3),)
+    """The first one is local to the clients."""
+    keyspace: Keyspace = Keyspace()
+    table: Table = Table()
+    read_consistency: Level = "LOCAL_QUORUM"
+    write_consistency: Level = "LOCAL_QUORUM"
+    repair_interval_ms: int | Literal["never"] | None = None
+    """The longest time between two completed repairs of a replica, or None if the user has not given it."""
+    files: tuple[ConfigFile, ...] = ()
+    settings: tuple[Setting, ...] = ()
+    assumptions: tuple[str, ...] = ()
+    """Sentences; each names the option that overrides it."""
+    warnings: tuple[str, ...] = ()
+    conditions: tuple[str, ...] = ()
+    """The assumptions on which a `valid` verdict depends, as clauses."""
+    unresolved: tuple[Unresolved, ...] = ()
+    risks: tuple[Risk, ...] = ()
+    topic_groups: tuple[tuple[str, ...], ...] = ()
+    """The tables, grouped by equal safety settings. This record describes the first group."""
+
+    def find_setting(self, name: str) -> Setting | None:
+        """Return the effective setting with the name that `--set` takes, such as `max_hint_window`."""
+        return next((each for each in self.settings if each.effective and each.chaos_name == name), None)
+
+    def find_origin(self, name: str) -> Origin:
+        setting = self.find_setting(name)
+        return setting.origin if setting else Origin(source="default")
