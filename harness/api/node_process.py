@@ -49,6 +49,8 @@ class NodeFile(msgspec.Struct, frozen=True, kw_only=True):
     """
     members: tuple[str, ...] = ()
     """The members of the cluster when this process started, including this node."""
+    advanced_ms: float = 0.0
+    """How far `advance-time` had moved all wall clocks when this process started."""
 
     @property
     def credentials(self) -> Credentials:

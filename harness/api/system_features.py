@@ -318,8 +318,9 @@ class Observation:
 
     @property
     def can_read_wall_clock(self) -> bool:
-        """True if the subclass implements `read_wall_clock`."""
-        return type(self).read_wall_clock is not Observation.read_wall_clock
+        """True if the subclass implements `read_wall_clock`, or runs from `jars`: chaos asks a JVM itself."""
+        is_java = getattr(self, "jars", None) is not None
+        return is_java or type(self).read_wall_clock is not Observation.read_wall_clock
 
 
 class Instrumentation:

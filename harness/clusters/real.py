@@ -11,6 +11,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast
 
+from ..api import client_clock
+from ..api.active_fault import combine_fault_effect_evidence
 from ..api.cluster import ClientFactory, Cluster, CutMode, Evidence, LinkQuality, Scenario
 from ..api.credentials import Credentials, generate_secrets
 from ..api.data_files import DataFiles
@@ -50,6 +52,9 @@ T = TypeVar("T")
 Node = TypeVar("Node", bound=NodeHandle)
 SUPERVISOR_EXIT_S = 5.0
 
+CLIENT_LAG_S = 0.25
+"""The longest time for which the clients' clock stays behind after `advance-time` has reached the servers."""
+
 READY_MS = 60_000
 LAST_LOG_LINES = 8
 PORT_IN_USE_MESSAGE = "address already in use"
@@ -79,6 +84,13 @@ def run_scenario(scenario: Scenario[T], cluster: Cluster) -> T:
             runner.close()
         else:
             loop.close()
+
+
+async def _read_jvm_clock(node: NodeHandle) -> float:
+    clock: float | str = await node.ask("read_jvm_clock")
+    if isinstance(clock, str):
+        raise ConnectionError(clock)
+    return clock
 
 
 class RealCluster(Generic[Node]):
@@ -134,6 +146,9 @@ class RealCluster(Generic[Node]):
         """The disks of the nodes that keep their data on an image or on the disk layer."""
         self._set_up_ns = 0
         """The wall clock time at which the cluster and the workload were set up."""
+        self._advanced_ms = 0.0
+        self._skews: dict[str, control.Clock] = {}
+        """Each node's clock fault, relative to the advanced time. Its drift is measured by the harness."""
         if uses_disk_images(system, config):
             check_disk_image_support()
         if uses_disk_layer(system, config):
@@ -201,6 +216,7 @@ class RealCluster(Generic[Node]):
         await self._client_processes.start(
             count, Assignment(spec.system, spec.workload, self.topology, self._config, *run)
         )
+        await self._client_processes.advance_time(self._advanced_ms)
         return partial(self._client_processes.create_client, observe=workload.observe_remote_completion)
 
     def erase_credentials(self) -> None:
@@ -301,6 +317,7 @@ class RealCluster(Generic[Node]):
             seed=self._seed,
             founder=self._members[name],
             members=self.members,
+            advanced_ms=self._advanced_ms,
         )
         await node.start(self._files[name])
         self._news.set_expected_running(name, up=True)
@@ -468,13 +485,42 @@ class RealCluster(Generic[Node]):
             return Evidence(
                 offset_ms == 0 and rate == 1, f"{node} uses the harness's clock, which cannot be skewed"
             )
+        self._skews[node] = control.Clock(offset_ms, rate, time.monotonic_ns())
+        return await self._update_clock(node)
+
+    async def advance_time(self, by_ms: float) -> Evidence:
+        self._advanced_ms += by_ms
+        updates = [asyncio.ensure_future(self._update_clock(name)) for name in self._nodes]
+        # The servers go first, because they may reject timestamps from the future.
+        await asyncio.wait(updates, timeout=CLIENT_LAG_S)
+        client_clock.advance(by_ms)
+        await self._client_processes.advance_time(by_ms)
+        return combine_fault_effect_evidence(await asyncio.gather(*updates))
+
+    async def _update_clock(self, node: str) -> Evidence:
+        """Set a node's clock to the advanced time plus its skew, including the drift so far."""
+        now_ns = time.monotonic_ns()
+        skew = self._skews.get(node, control.Clock(0.0, 1.0, now_ns))
+        drifted_ms = (now_ns - skew.since_ns) / 1e6 * (skew.rate - 1.0)
+        return await self._set_clock(node, self._advanced_ms + skew.offset_ms + drifted_ms, skew.rate)
+
+    async def _set_clock(self, node: str, offset_ms: float, rate: float) -> Evidence:
+        """Set a node's clock relative to the true time, and verify it."""
         there = self._nodes[node]
         since_ns = time.monotonic_ns()
         asked = control.Clock(offset_ms, rate, since_ns + there.clock_ahead_ns)
         await there.request(asked)
-        if self._foreign:
-            return await faketime.verify_clock_offset(self._system, self, node, offset_ms=offset_ms)
-        return await self._news.proofs.verify_clock_offset_and_rate(there, asked, since_ns)
+        if not self._foreign:
+            return await self._news.proofs.verify_clock_offset_and_rate(there, asked, since_ns)
+        if not there.hears():
+            return Evidence(True, f"the clock of {node} is {offset_ms / 1000:+.3f} s ahead, once it runs")
+        read = partial(_read_jvm_clock, there) if self._system.jars is not None else None
+        evidence = await faketime.verify_clock_offset(
+            self._system, self, node, offset_ms=offset_ms, read=read
+        )
+        if evidence.verified is False and there.standing.current_clock_request is not asked:
+            return Evidence(None, f"another fault changed the clock of {node} before it was read")
+        return evidence
 
     # ── faults of links ──────────────────────────────────────────────────────────────────────────────
 

@@ -109,8 +109,8 @@ def decode(line: bytes) -> Request:
 class SkewedClock:
     """The `WallClock` of a real process, with an adjustable offset and drift."""
 
-    def __init__(self) -> None:
-        self._state = Clock(0.0, 1.0, time.monotonic_ns())
+    def __init__(self, offset_ms: float = 0.0) -> None:
+        self._state = Clock(offset_ms, 1.0, time.monotonic_ns())
 
     def set(self, state: Clock) -> None:
         self._state = state

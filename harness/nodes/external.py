@@ -35,6 +35,7 @@ from .end_with_parent import become_subreaper, resume_self_when_parent_exits
 from .faketime import SETTING as FAKETIME
 from .faketime import FakedClock
 from .forked_module import ForkedModule, can_fork
+from .jvm_clock import LISTEN_OPTION
 from .node_file import read_node_environment_file
 from .process import ControlProtocol, NodeEventWriter, parse_environment_path
 from .server_options import NOBODY, USER, parse_arguments, parse_environment
@@ -70,9 +71,10 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode], *, unprivileg
             if (unprivileged or file.config.get(USER.name) == NOBODY) and "setpriv" not in command:
                 command = wrap_server_command(file, command)
         version = str(getattr(node, "version", ""))
-        clock = (
-            FakedClock(Path(file.events).with_name("faketime")) if file.config.get(FAKETIME.name) else None
-        )
+        clock = None
+        if file.config.get(FAKETIME.name):
+            offsets = Path(file.events).with_name("faketime")
+            clock = FakedClock(offsets, file.advanced_ms, is_java=LISTEN_OPTION in command)
     except UserError as error:
         sys.exit(f"{WRAPPER_FAILED}{error}")
     become_subreaper()

@@ -13,7 +13,9 @@ from urllib.request import Request, urlopen
 from ..api.events import Event
 from ..api.node_process import NodeFile
 from .external import POLL_TIMEOUT_S, detect_version
+from .faketime import SETTING as FAKETIME
 from .jars import Jars, build_java_command
+from .jvm_clock import LISTEN_OPTION
 
 
 class ServerNode:
@@ -66,4 +68,5 @@ class JavaNode(ServerNode):
 
     def build_java_command(self, *words: str, memory_mb: int = 256) -> tuple[str, ...]:
         """Return the `java` command line. `words` holds JVM options, the main class and its arguments."""
-        return (*build_java_command(self._class_path, memory_mb=memory_mb), *words)
+        options = [LISTEN_OPTION] if self.config.get(FAKETIME.name) else []
+        return (*build_java_command(self._class_path, memory_mb=memory_mb), *options, *words)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
 from ..api.capabilities import DefiniteFailure
@@ -19,7 +19,7 @@ from ..api.errors import UserError
 from ..api.schedule import Schedule
 from ..api.settings import Setting
 from ..api.system import System
-from . import control
+from . import control, jvm_clock
 from .operating_system import get_operating_system_name, is_linux
 
 LIBRARY_DIRECTORIES = (Path("/usr/lib"), Path("/usr/local/lib"))
@@ -30,6 +30,9 @@ APPLY_DELAY_S = 0.1
 PID_FILE = "faketime.pid"
 SHARED_MEMORY_PREFIXES = ("/dev/shm/faketime_shm_", "/dev/shm/sem.faketime_sem_")
 """libfaketime creates these files, followed by the process id, and removes them only on a normal exit."""
+LEFTOVER_PREFIXES = (*SHARED_MEMORY_PREFIXES, jvm_clock.SOCKET_PREFIX)
+CLOCK_KINDS = frozenset({"clock", "advance-time"})
+"""The kinds of fault that change a server's clock."""
 RECORD_PID = 'echo $$ > "$0"; rm -f {}$$ {}$$; exec "$@"'.format(*SHARED_MEMORY_PREFIXES)
 """A shell script that records its process id, removes the files of an earlier process with that id, and then
 becomes the server.
@@ -39,7 +42,8 @@ SETTING = Setting(
     name="faketime",
     default=False,
     scope="harness",
-    doc="Start the server under libfaketime, which clock faults require (not used on the sim backend)",
+    doc="Start the server under libfaketime, which clock faults require. "
+    "A Java server gets it automatically for them.",
 )
 
 
@@ -67,7 +71,7 @@ def reject_unsupported_clock_faults(
     """Raise `UserError` if the schedule has clock faults for a third-party server whose clock this run
     cannot change.
     """
-    if "clock" not in schedule.kinds or system.programs is None:
+    if not schedule.kinds & CLOCK_KINDS or system.programs is None:
         return
     fakeable = SETTING.name in config and system.can_read_wall_clock
     if fakeable and not is_linux() and "clock" not in backend.get_capabilities_for(system):
@@ -91,12 +95,13 @@ def reject_unsupported_clock_faults(
 class FakedClock:
     """The libfaketime clock of one node. The server reads its offset from `file`."""
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, offset_ms: float = 0.0, *, is_java: bool = False) -> None:
         self._file = file
+        self._is_java = is_java
         self._library = find_libfaketime()
         if self._library is None:
             raise UserError("libfaketime is not installed: apt-get install libfaketime")
-        self._state = control.Clock(0.0, 1.0, 0)
+        self._state = control.Clock(offset_ms, 1.0, 0)
         self.update()
 
     def set(self, state: control.Clock) -> None:
@@ -131,32 +136,46 @@ class FakedClock:
             f"FAKETIME_TIMESTAMP_FILE={self._file}",
             "FAKETIME_NO_CACHE=1",
             "FAKETIME_DONT_FAKE_MONOTONIC=1",
+            # With this workaround, the JVM's timed waits return at once, so its idle threads spin.
+            *(["FAKETIME_FORCE_MONOTONIC_FIX=0"] if self._is_java else []),
         )
         shell = ("sh", "-c", RECORD_PID, str(self._file.with_name(PID_FILE)))
         return [*shell, *words[:at], "env", *environment, *words[at:]]
 
 
-async def verify_clock_offset(system: System, cluster: Cluster, node: str, *, offset_ms: float) -> Evidence:
-    """Query the server's time and return evidence of whether its clock is ahead by `offset_ms`."""
+async def verify_clock_offset(
+    system: System,
+    cluster: Cluster,
+    node: str,
+    *,
+    offset_ms: float,
+    read: Callable[[], Awaitable[float]] | None = None,
+) -> Evidence:
+    """Query the server's time and return evidence of whether its clock is ahead by `offset_ms`.
+
+    `read` replaces the system's `read_wall_clock`.
+    """
     try:
         # Give the supervisor time to apply the new offset.
         await asyncio.sleep(APPLY_DELAY_S)
-        clock = await system.read_wall_clock(cluster, node)
+        asked = time.time()
+        clock = await (read() if read else system.read_wall_clock(cluster, node))
     except (OSError, DefiniteFailure) as error:
         return Evidence(None, f"{node} did not report its time: {type(error).__name__}: {error}")
     if clock is None:
         return Evidence(None, f"{node} has no way to report its time")
     ahead_s = clock - time.time()
-    return Evidence(
-        abs(ahead_s - offset_ms / 1000) <= TOLERANCE_S, f"the clock of {node} is {ahead_s:+.3f} s ahead"
-    )
+    # The server read its clock at some time between the request and the response.
+    is_right = ahead_s - TOLERANCE_S <= offset_ms / 1000 <= clock - asked + TOLERANCE_S
+    return Evidence(is_right, f"the clock of {node} is {ahead_s:+.3f} s ahead")
 
 
 async def verify_libfaketime_affects_nodes(system: System, cluster: Cluster, nodes: Sequence[str]) -> None:
     """Raise `UserError` if libfaketime has no effect on these nodes. Their clocks are reset before the
     function returns.
     """
-    if not system.can_read_wall_clock:
+    if not system.can_read_wall_clock or system.jars is not None:
+        # The JVM is known to work, and a probe would expire sessions and leave timestamps in the future.
         return
     for node in nodes:
         evidence = await cluster.skew(node, offset_ms=PROBE_S * 1000)

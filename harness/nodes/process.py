@@ -59,7 +59,7 @@ class ProcessEnvironment:
         self.topology = file.topology
         data = Path(file.data)
         self.disk = PowerLossDisk(data, Path(file.beside)) if file.beside else DirectoryDisk(data)
-        self.wall_clock = control.SkewedClock()
+        self.wall_clock = control.SkewedClock(file.advanced_ms)
         self._armed: dict[str, None] = {}
         self.random = random.Random(f"{file.seed}:{file.name}:{file.incarnation}")
         self.config: Mapping[str, Any] = file.config

@@ -7,6 +7,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from ...harness.api.settings import Scope
+from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import Jars
 from ..broker.protocol.request_matching import API_KEYS
 from ..broker.settings import AS_KAFKA, BROKER
@@ -34,4 +35,4 @@ LATE_REQUEST = Scope("harness")(
     "The type of request that `--nemesis late-requests` delays",
     choices=tuple(API_KEYS),
 )
-SETTINGS = (JARS.setting, ROLES, LATE_REQUEST, *KAFKA, *CLIENT_SETTINGS)
+SETTINGS = (JARS.setting, ROLES, LATE_REQUEST, *KAFKA, *CLIENT_SETTINGS, FAKETIME)

@@ -10,6 +10,7 @@ from ...harness.api.failures import IntentionalExit
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope
 from ...harness.api.topology import NodeInfo
+from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ..clients.cql.system import CLIENT_SETTINGS, CqlSystem
 
@@ -54,7 +55,7 @@ class CassandraSystem(CqlSystem):
             "cassandra.yaml: disk_failure_policy and commit_failure_policy",
         ),
     )
-    settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS)
+    settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, FAKETIME)
     node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000})
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:

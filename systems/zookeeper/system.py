@@ -10,6 +10,7 @@ from ...harness.api.cluster import Cluster
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.settings import Scope, Value
 from ...harness.api.topology import NodeInfo
+from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ...harness.nodes.server_options import ENVIRONMENT
 from ..clients.zookeeper.system import CLIENT_SETTINGS, KeeperSystem
@@ -54,7 +55,7 @@ class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
     description = "Apache ZooKeeper: linearizable writes, reads from any server (cannot be simulated)"
     programs = JAVA
     jars = JARS
-    settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS)
+    settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, FAKETIME)
     explored_settings: Mapping[str, Sequence[Value]] = {
         "tickTime": (200,),
         ENVIRONMENT.name: ("", "JAVA_TOOL_OPTIONS=-Dzookeeper.snapCount=100"),

@@ -15,7 +15,7 @@ import sys
 from multiprocessing.connection import Connection
 from typing import Any, cast
 
-from ...api import registry
+from ...api import client_clock, registry
 from ...api.cluster import Cluster
 from ...api.workload import Client, Completion, Invocation, Test, Workload
 from ...client_log import CURRENT_HOST
@@ -111,6 +111,9 @@ async def serve_harness(run: Assignment, operations: socket.socket, queries: Con
             client = clients[number] = HostedClient(number, channel, host)
             served = client.host.spawn(client.serve(workload, test, slot, process))
             served.add_done_callback(client.report_end_of_task)
+        elif kind == messages.ADVANCE:
+            client_clock.advance(payload)
+            channel.send(messages.RETURNED, number)
         elif kind == messages.KILL:
             clients.pop(number).host.kill_immediately()
         else:

@@ -19,6 +19,8 @@ OPEN, INVOKE, CLOSE, KILL = range(4)
 """The kinds of request from the harness. Each except `KILL` gets one response."""
 RETURNED, COMPLETED, RAISED, LOGGED = range(4, 8)
 """The kinds of message from a client process."""
+ADVANCE: Final = 8
+"""The request that moves the clock of all clients of the process forward. It gets one response."""
 STARTUP: Final = 0
 """The client number of the response that reports whether the process has started."""
 

@@ -194,6 +194,13 @@ class ClientProcessPool:
         running = [each for each in self._processes if not each.has_ended]
         return RemoteClient(running[slot % len(running)], (slot, process, host), observe) if running else None
 
+    async def advance_time(self, by_ms: float) -> None:
+        """Move the clients' clock forward in every process, and wait until all have done so."""
+        running = [each for each in self._processes if not each.has_ended]
+        responses = [each.request(messages.ADVANCE, each.allocate_client_number(), by_ms) for each in running]
+        # The clients of a process that ends meanwhile report its exit.
+        await asyncio.gather(*responses, return_exceptions=True)
+
     def stop(self) -> None:
         while self._processes:
             self._processes.pop().stop()

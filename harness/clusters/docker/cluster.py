@@ -49,6 +49,7 @@ CAPABILITIES = frozenset(
         "disk-full",
         "slow-disk",
         "clock",
+        "advance-time",
         "cpu",
         "memory",
         *CORRUPTION_KINDS,

@@ -52,6 +52,7 @@ CAPABILITIES = frozenset(
         "disk-full",
         "slow-disk",
         "clock",
+        "advance-time",
         "crash-at",
         *CORRUPTION_KINDS,
         REQUEST_DELAY,
@@ -65,7 +66,9 @@ CAPABILITIES = frozenset(
 )
 INSTRUMENTED_FAULTS = THROUGH_ENVIRONMENT - {"power", "slow-disk"}
 """Fault kinds that only work on nodes that use `NodeEnvironment`."""
-LINUX_ONLY_FAULTS = frozenset({"clock", "disk-full", "slow-disk", DISK_STALL, *DISK_LAYER_KINDS})
+LINUX_ONLY_FAULTS = frozenset(
+    {"clock", "advance-time", "disk-full", "slow-disk", DISK_STALL, *DISK_LAYER_KINDS}
+)
 """Fault kinds that work on third-party servers only on Linux, because they preload a library, trace
 system calls or need FUSE.
 """

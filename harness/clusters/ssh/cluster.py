@@ -35,6 +35,7 @@ CAPABILITIES = frozenset(
         "disk-full",
         "slow-disk",
         "clock",
+        "advance-time",
         "join",
         "leave",
         "replace",
@@ -128,14 +129,14 @@ class SshCluster(RealCluster[SshNode]):
         for node in self._nodes.values():
             node.close_ssh_connection()
 
-    async def skew(self, node: str, *, offset_ms: float, rate: float = 1.0) -> Evidence:
-        """Skew a node's clock. For an external program on a disposable host, this sets the host's system
+    async def _set_clock(self, node: str, offset_ms: float, rate: float) -> Evidence:
+        """Set a node's clock. For an external program on a disposable host, this sets the host's system
         clock.
         """
-        there = self._nodes.get(node)
+        there = self._nodes[node]
         fakes = faketime.is_faketime_enabled(self._system, self._config)
-        if there is None or not self._foreign or fakes or not there.host.disposable:
-            return await super().skew(node, offset_ms=offset_ms, rate=rate)
+        if not self._foreign or fakes or not there.host.disposable:
+            return await super()._set_clock(node, offset_ms, rate)
         ahead_ms = float(await there.ask("set_clock", offset_ms=offset_ms, rate=rate))
         return Evidence(
             abs(ahead_ms - offset_ms) <= HOST_CLOCK_TOLERANCE_MS,

@@ -29,7 +29,8 @@ from ...api.topology import Topology
 from ...api.workload import Workload
 from ...faults.conditions import explain_unobservable
 from ...faults.injector import validate_fault_schedule
-from ...nodes.faketime import can_skew_clocks, reject_unsupported_clock_faults
+from ...nodes.faketime import CLOCK_KINDS, can_skew_clocks, reject_unsupported_clock_faults
+from .clocks import enable_faketime_if_needed, reject_clocks_left_behind
 from .disk_images import needs_disk_images, needs_disk_layer
 from .fault_frequency import schedule_at_frequency
 from .nemesis_names import normalize_nemesis_names
@@ -119,7 +120,10 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         kinds = schedule.kinds.union(*(one.needs - one.optional for _, one in _load_nemeses(nemesis)))
         _check_system_supports_faults(self.spec, self.system, self.topology, schedule, kinds)
         _check_client_faults(self.spec.backend, self.backend, self.topology, schedule)
-        reject_unsupported_clock_faults(self.spec.system, self.system, self.config, schedule, self.backend)
+        if "advance-time" in schedule.kinds:
+            reject_clocks_left_behind(self.spec, self.system, self.topology)
+        config = enable_faketime_if_needed(self.system, schedule.kinds, self.spec.settings, self.config)
+        reject_unsupported_clock_faults(self.spec.system, self.system, config, schedule, self.backend)
         needed = schedule.required_capabilities.union(
             *(get_fault_kind(kind).get_required_capabilities({}) for kind in kinds)
         )
@@ -163,6 +167,8 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         is_demanding = needs_disk_images(self.system, schedule.kinds) or self._needs_disk_layer(
             schedule.kinds
         )
+        if schedule.kinds & CLOCK_KINDS and not can_skew_clocks(self.system, self.config, self.backend):
+            return False  # It would turn libfaketime on.
         return bool(schedule.faults) and not is_demanding
 
     def _guarantees_hold_with(self, others: list[str], name: str) -> bool:
@@ -288,7 +294,7 @@ def list_injectable_fault_kinds(backend: Backend, system: System, config: Mappin
         for name, kind in fault_kinds().items()
         if kind.get_required_capabilities({}) <= capabilities
         and kind.supports_system(system)
-        and (name != "clock" or can_skew_clocks(system, config, backend))
+        and (name not in CLOCK_KINDS or can_skew_clocks(system, config, backend))
     )
 
 

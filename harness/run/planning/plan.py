@@ -34,6 +34,7 @@ from ...nodes.server_options import validate_server_options
 from ..execution.replica_reads import validate_final_reads_setting
 from ..execution.run_secrets import expand_environment_references
 from . import timeouts
+from .clocks import enable_faketime_if_needed
 from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
 from .episodes import Episode, build_schedule_from_fault_groups
@@ -173,6 +174,7 @@ def resolve_plan(spec: Spec) -> Plan:
         schedule = spec.schedule
         episodes = ()
         breaking.validate_schedule(schedule)
+    config = enable_faketime_if_needed(system, schedule.kinds, settings, config)
     config = enable_disk_images_if_needed(system, schedule, settings, config, spec.backend)
     resolved = msgspec.structs.replace(
         spec,

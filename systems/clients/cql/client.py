@@ -17,6 +17,7 @@ from uuid import UUID
 from cassandra import ConsistencyLevel as Level
 from cassandra import protocol as cql
 
+from ....harness.api import client_clock
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.cluster import Cluster
 from ..session import Session, client_host_number, get_node_addresses, get_node_names
@@ -166,7 +167,7 @@ class CqlClient(CqlSession):
         return await self.query(text, key.encode(), level=level or self._reads)
 
     async def write(self, text: str, *values: bytes | None) -> Any:
-        dated = None if self._ahead_s is None else int((time.time() + self._ahead_s) * 1_000_000)
+        dated = None if self._ahead_s is None else client_clock.time_ns() // 1000 + int(self._ahead_s * 1e6)
         try:
             return await self.query(text, *values, level=self._writes, dated=dated)
         except OSError as error:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from aiokafka import errors as kafka
 from aiokafka.structs import TopicPartition as LibraryPartition
 
+from ....harness.api import client_clock
 from ....harness.api.capabilities import Consumer, DefiniteFailure, Sent, TopicPartition
 from . import kip890
 from .consumer import AiokafkaConsumer
@@ -71,7 +71,7 @@ class AiokafkaProducer:
         await self._refresh_metadata_if_needed(topic, partition)
         try:
             # aiokafka's C extension reads the system clock directly, which would bypass this host's clock.
-            stamp_ms = time.time_ns() // 1_000_000 + self._clock_offset_ms
+            stamp_ms = client_clock.time_ns() // 1_000_000 + self._clock_offset_ms
             async with self._lines.setdefault((topic, partition), asyncio.Lock()):
                 delivery = await self._running_producer.send(
                     topic, value, key=key, partition=partition, timestamp_ms=stamp_ms, headers=[*headers]

@@ -11,11 +11,13 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.clusters.agent.faketime_files import FaketimeFiles
 from chaos_harness.harness.clusters.local import LocalBackend
 from chaos_harness.harness.clusters.ssh.backend import SshBackend
 from chaos_harness.harness.nodes import control, faketime
 from chaos_harness.harness.nodes.faketime import FakedClock, reject_unsupported_clock_faults
+from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 from chaos_harness.systems.etcd.system import EtcdSystem
 
 CLOCK = Schedule((Fault(at_ms=0, kind="clock", selector="all"),))
@@ -53,6 +55,36 @@ def test_the_library_is_loaded_after_a_change_of_user(clock: FakedClock) -> None
     assert words[4:8] == ["setpriv", "--reuid=1", "--", "env"]
     assert words[-3:] == ["postgres", "-D", "data"]
     assert clock.add_libfaketime_to_command(["ledgerd"])[4] == "env"
+
+
+def test_a_server_that_starts_after_time_has_advanced_has_that_time_at_once(
+    clock: FakedClock, tmp_path: Path
+) -> None:
+    FakedClock(tmp_path / "faketime", 86_400_000.0)
+    assert offset(tmp_path) == 86_400
+
+
+@pytest.mark.parametrize("system", ["kafka", "zookeeper", "cassandra"])
+def test_a_java_server_gets_the_library_only_for_clock_faults(system: str) -> None:
+    def plan(nemesis: str, **settings: bool) -> Plan:
+        workload = "produce" if system == "kafka" else "register"
+        return resolve_plan(
+            Spec(system=system, workload=workload, backend="docker", nemesis=nemesis, settings=settings)
+        )
+
+    assert plan("clock").spec.config["faketime"]
+    assert not plan("kill").spec.config["faketime"]
+    with pytest.raises(UserError, match="--set faketime=true"):
+        plan("clock", faketime=False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_enabled", [False, True])
+def test_any_draws_clock_faults_for_a_java_server_only_with_the_setting(is_enabled: bool) -> None:
+    given: dict[str, Any] = {"system": "zookeeper", "workload": "register", "backend": "docker"}
+    settings = {"faketime": True} if is_enabled else {}
+    plans = (resolve_plan(Spec(**given, nemesis="any", seed=seed, settings=settings)) for seed in range(20))
+    assert any("clock" in plan.schedule.kinds for plan in plans) is is_enabled
 
 
 def test_a_clock_that_is_not_ours_needs_the_setting() -> None:
