@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ..harness.audit.experiments.fixes import format_settings_change
 from ..harness.audit.run import AuditResult
 from ..harness.files.atomic_write import write_atomically
-from . import audit_text
+from . import audit_limits, audit_text
 from .audit_verdict import find_cause_and_remedy, list_limits, name_topics
 from .html import REPORT, _read_report_asset_file, get_jinja_environment, render_report
 from .page import build_report_template_data
@@ -57,7 +57,23 @@ def _title_runs(result: AuditResult) -> dict[str, str]:
         (result.rows, first, ""),
         *((fix.rows, fix.topics, f" · with {format_settings_change(fix.change)}") for fix in result.fixes),
     ]
+    limits = [
+        *((limit, "") for limit in result.limits),
+        *(
+            (limit, f" · with {format_settings_change(fix.change)}")
+            for fix in result.fixes
+            for limit in fix.limits
+        ),
+    ]
     return {
+        probe.run: (
+            f"{_name_audit(limit.topics)} · {limit.name} · "
+            f"{audit_limits.describe_probe(limit, probe)}{change}"
+        )
+        for limit, change in reversed(limits)
+        for probe in limit.probes
+        if probe.run is not None
+    } | {
         cell.run: f"{_name_audit(topics)} · {row.title}{change}"
         for rows, topics, change in reversed(tables)
         for row in rows
@@ -88,6 +104,8 @@ def render_audit_html_page(result: AuditResult) -> str:
             remedy=remedy,
             limits=list(list_limits(result)),
             text=audit_text,
+            wording=audit_limits,
+            columns=audit_text.select_columns(result),
             link=make_link_to_run_report,
             style=Markup(
                 "".join(

@@ -15,17 +15,20 @@ from ..harness.api.registry import is_simulated
 from ..harness.api.results import Verdict
 from ..harness.audit.experiments.assessment import RiskResult, TopicResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
+from ..harness.audit.experiments.limits import Limit
 from ..harness.audit.experiments.table import Cell, Row
 from ..harness.audit.model import Inputs, Patch, Setting
 from ..harness.audit.run import AuditResult
+from . import audit_limits
 from .audit_verdict import MAX_NAMED_TOPICS as MAX_NAMED_TOPICS
 from .audit_verdict import describe_unresolved as describe_unresolved
-from .audit_verdict import format_headline, list_limits, name_topics
+from .audit_verdict import format_headline, list_limits, list_own_risks, name_topics
 from .html import REPORT
 from .terminal import COLOURS, RESET, _replace_control_characters
 
 HEADINGS = {
     "lost": "acknowledged data lost",
+    "resurrected": "deleted data back",
     "duplicated": "duplicated",
     "reordered": "reordered",
     "unavailable": "writes unavailable",
@@ -48,11 +51,14 @@ RISK_STATES = {
     "accepted": "accepted",
 }
 WIDTH = 110
+LIMITS_WIDTH = 120
 MAX_LISTED_TOPICS = 50
 MAX_SUMMARY_LINES = 30
 
 
-def format_audit_inputs(configuration: Inputs | None, assumptions: Sequence[str]) -> str:
+def format_audit_inputs(
+    configuration: Inputs | None, assumptions: Sequence[str], limits: Sequence[Limit] = ()
+) -> str:
     """Return text that describes how the audited configuration files were read, the status of each
     setting, and the audit's assumptions.
     """
@@ -71,6 +77,9 @@ def format_audit_inputs(configuration: Inputs | None, assumptions: Sequence[str]
             (name_topics(group, MAX_LISTED_TOPICS) for group in configuration.topic_groups),
         )
         lines += _format_settings(configuration)
+    if limits:
+        lines += ["", "Limits, not tested yet", *_format_limits(limits)]
+        lines += _wrap_text(audit_limits.describe_conditions(limits))
     return _join_lines_for_terminal([*lines, *_format_section("Assumptions", assumptions)][1:])
 
 
@@ -106,9 +115,15 @@ def format_audit_summary(
     report's path.
     """
     # With unresolved settings, the table describes a guess.
-    table = [] if result.unresolved else ["", describe_runs(result), *_format_table(result)]
-    end = [*table, "", f"report  {_shorten_path(page)} (--verbose prints all details)"]
-    risks = [risk for risk in result.risks if risk.state not in ("accepted", "not-found")]
+    tables = [
+        [] if result.unresolved else ["", describe_runs(result), *_format_table(result, brief=brief)]
+        for brief in (False, True)
+    ]
+    deciding = audit_limits.select_for_summary(result.limits)
+    limits = ["", audit_limits.choose_heading(deciding), *_format_limits(deciding)] if deciding else []
+    conditions = _wrap_text(audit_limits.describe_conditions(deciding))
+    report = f"report  {_shorten_path(page)} (--verbose prints all details)"
+    risks = [risk for risk in list_own_risks(result) if risk.state not in ("accepted", "not-found")]
     groups = sorted(result.topics, key=lambda group: group.verdict is Verdict.VALID)
     required = [fix for fix in result.fixes if fix.required]
     findings = [
@@ -129,14 +144,57 @@ def format_audit_summary(
         ),
         *(_format_patch(patch) for fix in required for patch in fix.patches),
     ]
+    # The rows without a loss give way first. After a loss, its fix matters more than the conditions.
+    endings = [[*limits, *conditions, *table, "", report] for table in tables]
+    if result.verdict is Verdict.INVALID:
+        endings.append([*limits, *tables[-1], "", report])
+    room = lines - 1 - sum(map(len, findings))
+    end = next((each for each in endings if len(each) <= room), min(endings, key=len))
     shown: list[str] = []
-    # One line is for the verdict, and one says that something was left out.
     for finding in findings:
-        if len(shown) + len(finding) + len(end) + 2 > lines:
+        # One line is for the verdict, and one says that something was left out.
+        if len(end) > room and len(shown) + len(finding) + len(end) + 2 > lines:
             shown.append("  The rest is in the report.")
             break
         shown += finding
     return _add_verdict(result, [*shown, *end], colour)
+
+
+def _format_limits(limits: Iterable[Limit]) -> list[str]:
+    """Return a table of limits, whose last column wraps."""
+    rows = list(dict.fromkeys(map(audit_limits.list_columns, limits)))
+    starts = _align_table_columns((*row[:-1], "|") for row in rows)
+    return [
+        line
+        for start, row in zip(starts, rows, strict=True)
+        for line in textwrap.wrap(
+            row[-1],
+            max(LIMITS_WIDTH, len(start) + WIDTH // 2),
+            initial_indent=start[:-1],
+            subsequent_indent=" " * (len(start) - 1),
+            break_on_hyphens=False,
+        )
+        or [start[:-1].rstrip()]
+    ]
+
+
+def _describe_limits(result: AuditResult) -> list[str]:
+    if not result.limits:
+        return []
+    tests = (
+        f"{' '.join(filter(None, audit_limits.list_columns(limit)[:2]))}"
+        f"{f', {limit.setting} ({limit.origin})' * bool(limit.setting)}: {audit_limits.describe_test(limit)}"
+        + f" Unresolved: {limit.unresolved}."
+        * bool(limit.unresolved)
+        for limit in result.limits
+    )
+    return [
+        "",
+        audit_limits.choose_heading(result.limits),
+        *_format_limits(result.limits),
+        *_wrap_text(audit_limits.describe_conditions(result.limits)),
+        *(line for text in tests for line in _wrap_text(text, "- ")),
+    ]
 
 
 def _add_verdict(result: AuditResult, lines: Sequence[str], colour: bool) -> str:
@@ -145,17 +203,32 @@ def _add_verdict(result: AuditResult, lines: Sequence[str], colour: bool) -> str
     return f"{label}: {_join_lines_for_terminal([format_headline(result), *lines])}"
 
 
-def _format_table(result: AuditResult) -> list[str]:
+def select_columns(result: AuditResult) -> list[str]:
+    """Return the columns of the table. The one for deleted data needs a scenario that deletes."""
+    deletes = any(
+        row.cells.get("resurrected", Cell("not-tested")).state != "not-tested" for row in result.rows
+    )
+    return [column for column in HEADINGS if deletes or column != "resurrected"]
+
+
+def _format_table(result: AuditResult, *, brief: bool = False) -> list[str]:
+    """Return the table of scenarios. With `brief`, the rows without a loss share a sentence."""
+    columns = select_columns(result)
+    safe = [row for row in result.rows if brief and row.loss.state == "not-found"]
     rows = [
         (
             f"{row.failure}{' *' * (row.failure not in result.tolerated)}",
-            *map(format_cell, row.cells.values()),
+            *(format_cell(row.cells[column]) for column in columns),
         )
         for row in result.rows
+        if row not in safe
     ]
     has_optional = any(row.failure not in result.tolerated for row in result.rows)
     heading = "scenario (* optional)" if has_optional else "scenario"
-    return _align_table_columns([(heading, *HEADINGS.values()), *rows])
+    table = _align_table_columns([(heading, *map(HEADINGS.__getitem__, columns)), *rows]) if rows else []
+    return table + (
+        _wrap_text(f"No data was lost under {_join_failure_scenario_names(safe)}.") if safe else []
+    )
 
 
 def _format_patch(patch: Patch) -> list[str]:
@@ -174,6 +247,7 @@ def format_audit_result_for_terminal(
     lines = [line for text in list_limits(result) for line in _wrap_text(text)]
     lines += _format_section("Unresolved", map(describe_unresolved, result.unresolved))
     lines += _format_section("Topics", (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics))
+    lines += _describe_limits(result)
     lines += ["", describe_runs(result), *_format_table(result), *_wrap_text(LEGEND)]
     if any(row.failure not in result.tolerated for row in result.rows):
         lines += _wrap_text(
@@ -183,7 +257,7 @@ def format_audit_result_for_terminal(
         cell.detail
         for row in result.rows
         for column, cell in row.cells.items()
-        if column != "lost" and cell.state == "inconclusive"
+        if cell is not row.loss and cell.state == "inconclusive"
     )
     lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
     lines += _format_section("Risks", map(describe_risk, result.risks))
@@ -260,9 +334,10 @@ def describe_topics(group: TopicResult, limit: int | None = None) -> str:
         outcome = "safe"
         limit = limit and MAX_NAMED_TOPICS
     elif group.verdict is Verdict.INVALID:
-        outcome = f"AT RISK under {', '.join(group.lost)}"
+        outcome = f"AT RISK under {', '.join((*group.lost, *group.limits))}"
     else:
-        outcome = f"unknown ({', '.join(group.risks)})" if group.risks else "unknown"
+        doubts = ", ".join((*group.risks, *group.limits))
+        outcome = f"unknown ({doubts})" if doubts else "unknown"
     return f"{name_topics(group.topics, limit)}: {outcome}; {format_settings_change(dict(group.settings))}"
 
 
@@ -278,13 +353,20 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
     """Return sentences about a suggested fix: how it was verified, which of its settings each failure
     needs, and what it costs.
     """
-    safe = [row for row in fix.rows if row.cells["lost"].state == "not-found"]
-    runs = sum(row.cells["lost"].runs for row in safe)
+    safe = [row for row in fix.rows if row.loss.state == "not-found"]
+    runs = sum(row.loss.runs for row in safe)
     facts = [
         (
             f"Verified: with this change, {runs} run{'s' * (runs != 1)} lost no data under "
             f"{_join_failure_scenario_names(safe)}."
         )
+    ] * bool(fix.rows)
+    facts += [
+        f"Verified: with this change, {limit.setting or 'nothing'} limits {limit.name}"
+        f"{f' to {audit_limits.format_value(limit)}' * (not limit.is_endless)}. "
+        f"{audit_limits.describe_test(limit)}"
+        for limit in fix.limits
+        if limit.probes
     ]
     facts += _list_consequences(fix, result)
     by_part: dict[str, list[str]] = {}
@@ -334,10 +416,11 @@ def use_topic_name(text: str, result: AuditResult) -> str:
 
 
 def _describe_scenario(row: Row, result: AuditResult) -> Iterator[str]:
-    lost = row.cells["lost"]
+    lost = row.loss
+    found = "Data is lost" if row.shows("lost") else "Deleted data comes back"
     if lost.state in ("found", "inconclusive"):
         yield from _wrap_text(
-            f"{'Data is lost' if row.loses_data else 'Inconclusive'} when {lost.scenario}: "
+            f"{found if row.loses_data else 'Inconclusive'} when {lost.scenario}: "
             f"{use_topic_name(lost.detail, result)}",
             "- ",
         )

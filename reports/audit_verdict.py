@@ -8,11 +8,15 @@ from typing import NamedTuple
 from ..harness.api.results import Verdict
 from ..harness.audit.experiments.assessment import RiskResult
 from ..harness.audit.experiments.fixes import format_settings_change
+from ..harness.audit.experiments.limits import LimitResult
+from ..harness.audit.experiments.side_effects import SideEffect
 from ..harness.audit.kafka.subject import SAFE_REPLICAS
 from ..harness.audit.model import RiskName, Unresolved
 from ..harness.audit.run import AuditResult
+from .audit_limits import describe_shortfall
 
 MAX_NAMED_TOPICS = 3
+EFFECTS = {"resurrected": "deleted data comes back", "duplicated": "duplicated", "reordered": "reordered"}
 
 
 class Diagnosis(NamedTuple):
@@ -28,7 +32,10 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
             scenarios = "the selected scenarios" if result.omitted else "the scenarios"
             return Diagnosis(cause=f"no acknowledged data was lost in {scenarios} that must be tolerated")
         return Diagnosis(cause="no scenario that must be tolerated was tested")
-    found = [risk for risk in result.risks if risk.state == "found"]
+    risks = list_own_risks(result)
+    found = [risk for risk in risks if risk.state == "found"]
+    if limit := find_leading_limit(result):
+        return _describe_limit(result, limit)
     if result.verdict is Verdict.INVALID:
         return _describe_risks(result, found) if found and not result.causes else _describe_causes(result)
     if result.interrupted:
@@ -38,17 +45,60 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
         more = len(result.unresolved) - 1
         others = f" (and {more} more unresolved)" if more else ""
         return Diagnosis(cause=_locate(first) + others, remedy=first.option)
-    if open_risks := [risk for risk in result.risks if risk.state in ("found", "inconclusive", "not-tested")]:
+    if open_risks := [risk for risk in risks if risk.state in ("found", "inconclusive", "not-tested")]:
         return _describe_risks(result, open_risks)
     unclear = [
         row.failure
         for row in result.rows
-        if row.failure in result.tolerated and row.cells["lost"].state == "inconclusive"
+        if row.failure in result.tolerated and row.loss.state == "inconclusive"
     ]
     return Diagnosis(
         cause=f"the runs were inconclusive for {', '.join(unclear) or 'some topics'}",
         remedy="see the report for the reason",
     )
+
+
+def list_own_risks(result: AuditResult) -> list[RiskResult]:
+    """Return the risks that no limit already describes."""
+    of_limits = {limit.risk for limit in result.limits}
+    return [risk for risk in result.risks if risk.name not in of_limits]
+
+
+def find_leading_limit(result: AuditResult) -> LimitResult | None:
+    """Return the limit that the first line describes, if nothing more urgent explains the verdict."""
+    if result.verdict is Verdict.INVALID:
+        is_lossy = result.causes or any(risk.state == "found" for risk in list_own_risks(result))
+        if is_lossy and (result.causes or not result.unresolved):
+            return None
+        return next((limit for limit in result.limits if limit.outcome == "unmet"), None)
+    if result.interrupted or result.unresolved:
+        return None
+    return next((limit for limit in result.limits if limit.outcome == "unknown"), None)
+
+
+def _describe_limit(result: AuditResult, limit: LimitResult) -> Diagnosis:
+    cause = describe_shortfall(limit)
+    if limit.outcome == "unknown":
+        if limit.unresolved:
+            return Diagnosis(cause, f"pass --set {limit.setting}=VALUE")
+        if not limit.reason:
+            return Diagnosis(cause, "pass --assume write-rate=SIZE/s")
+    changes = (fix.parts[limit.name] for fix in result.fixes if limit.name in fix.parts)
+    change = format_settings_change({key: value for part in changes for key, value in part.items()})
+    remedy = f"set {change}" if change else f"raise {limit.setting or 'the limit'}"
+    return Diagnosis(cause, f"{remedy}, or state a shorter need with --tolerate {limit.name}=TIME")
+
+
+def describe_side_effect(effect: SideEffect) -> str:
+    """Return a clause with the harms, their cause and their remedy."""
+    kinds = " and ".join(EFFECTS[harm] for harm in effect.harms if harm != "resurrected")
+    harms = [EFFECTS["resurrected"]] * ("resurrected" in effect.harms) + [f"data is {kinds}"] * bool(kinds)
+    failures = effect.failures
+    under = (
+        ", ".join(failures) if len(failures) <= 3 else f"{failures[0]} and {len(failures) - 1} more scenarios"
+    )
+    verified = " (verified)" * effect.verified
+    return f"{' and '.join(harms)} under {under}, because {effect.cause}; {effect.remedy}{verified}"
 
 
 def _describe_causes(result: AuditResult) -> Diagnosis:
@@ -59,6 +109,9 @@ def _describe_causes(result: AuditResult) -> Diagnosis:
     under = ", ".join(failures) if len(failures) <= 2 else f"{len(failures)} scenarios"
     data = f"acknowledged data of {topics}" if topics else "acknowledged data"
     loss = f"{data} is lost under {under or 'a scenario that must be tolerated'}"
+    lossy = [row for row in result.rows if row.failure in failures and row.loses_data]
+    if lossy and not any(row.shows("lost") for row in lossy):
+        loss = f"deleted data{f' of {topics}' if topics else ''} comes back under {under}"
     if result.configuration and result.configuration.brokers == 1 and "lost-disk" in failures:
         return Diagnosis(
             cause=f"{loss}, because the cluster has one broker",
@@ -84,8 +137,8 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Diagnos
     advice = risk.advice[0].lower() + risk.advice[1:]
     if risk.name == RiskName.OFFSET_RESET:
         problem = (
-            "with auto.offset.reset=latest, a consumer group without committed offsets skips records, "
-            "but other groups do not"
+            "with auto.offset.reset=latest, any consumer group skips records when it has no offset for a "
+            "partition: at its first start, when partitions are added, or when its offsets expire"
         )
     elif risk.name == RiskName.LAST_REPLICA and (configuration := result.configuration):
         problem = (
@@ -94,18 +147,8 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Diagnos
         )
         if not configuration.supports_elr:
             advice = "upgrade to Kafka 4.0 or later with KRaft and eligible leader replicas"
-            version = (
-                f"Kafka {configuration.kafka_version}"
-                if configuration.kafka_version
-                else "Kafka with ZooKeeper"
-            )
-            is_alone = all(other is risk or other.state == "accepted" for other in result.risks)
-            if (
-                is_alone
-                and configuration.replication_factor >= SAFE_REPLICAS
-                and not any(item.weaker for item in configuration.unresolved)
-            ):
-                problem = f"these are the best settings for {version}, but {problem}"
+            version = configuration.kafka_version or "with ZooKeeper"
+            problem += f", which no setting of Kafka {version} prevents"
     if result.verdict is Verdict.UNKNOWN:
         problem = f"a known risk remains: {problem}"
     if others:
@@ -114,7 +157,12 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Diagnos
 
 
 def list_limits(result: AuditResult) -> Iterator[str]:
-    """Yield clauses that say what the verdict assumes and leaves out."""
+    """Yield clauses that name the lesser findings, and say what the verdict assumes and leaves out."""
+    leading = find_leading_limit(result)
+    short = [limit for limit in result.limits if limit.outcome in ("unmet", "unknown")]
+    for name in dict.fromkeys(limit.name for limit in short if not leading or limit.name != leading.name):
+        yield describe_shortfall(next(limit for limit in short if limit.name == name))
+    yield from map(describe_side_effect, result.side_effects)
     if result.verdict is Verdict.VALID and result.configuration and result.configuration.conditions:
         yield f"provided that {'; '.join(result.configuration.conditions)}"
     if result.interrupted and result.verdict is Verdict.INVALID:
@@ -126,6 +174,8 @@ def list_limits(result: AuditResult) -> Iterator[str]:
         yield f"losses that need not be prevented: {', '.join(others)} (see --tolerate)"
     if result.omitted:
         yield f"not run: {', '.join(result.omitted)}"
+    if result.verdict is Verdict.VALID and result.untested:
+        yield f"not tested: {', '.join(result.untested)}"
 
 
 def format_headline(result: AuditResult) -> str:

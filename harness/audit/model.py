@@ -122,6 +122,13 @@ class Risk(msgspec.Struct, frozen=True):
     accepted: bool = False
 
 
+class Need(msgspec.Struct, frozen=True):
+    """An absence that the configuration must survive: a time, or the bytes that are written meanwhile."""
+
+    ms: int | None = None
+    bytes: int | None = None
+
+
 class ReadOptions(msgspec.Struct, frozen=True):
     """The user's options for reading the configuration files. See `read_configuration`."""
 
@@ -138,6 +145,10 @@ class ReadOptions(msgspec.Struct, frozen=True):
     kafka_version: str | None = None
     accepted: tuple[str, ...] = ()
     ignored: tuple[str, ...] = ()
+    assumed: Mapping[str, str] = {}
+    """Facts on which a limit depends, and that no file shows (`--assume`)."""
+    needs: Mapping[str, Need] = {}
+    """The absences to survive, by limit. The audit fills this in from `--tolerate`."""
 
 
 class Inputs(Protocol):

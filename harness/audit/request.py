@@ -29,7 +29,9 @@ class AuditRequest(msgspec.Struct, frozen=True, kw_only=True):
     backend: str | None = None
     """None means simulation, or `local` for Apache Kafka."""
     tolerate: tuple[str, ...] = ()
-    """The failures that must lose no data, in addition to those of a single node."""
+    """The failures that must lose no data, in addition to those of a single node, and the absences that
+    the limits must allow, such as `consumer-away=3d`.
+    """
     only: tuple[str, ...] = ()
     seeds: int | None = None
     seed: int = 0
@@ -46,7 +48,9 @@ def load_subject(request: AuditRequest, backend: str) -> Subject:
     if backend not in BACKENDS:
         raise make_unknown_name_error("backend for an audit", backend, BACKENDS)
     if request.system == QUORUM:
-        if request.snapshot or files != ReadOptions((), overrides=files.overrides):
+        if request.snapshot or files != ReadOptions(
+            (), overrides=files.overrides, assumed=files.assumed, needs=files.needs
+        ):
             raise UserError(
                 "the quorum store has no configuration files: pass its settings with --set, "
                 "as in --set N=3 --set W=2"

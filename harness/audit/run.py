@@ -28,8 +28,11 @@ from .experiments.assessment import (
     summarize_topics,
 )
 from .experiments.failures import ALL, SINGLE_NODE, select_failure_types_by_name
-from .experiments.fixes import Fix, FixSearch
+from .experiments.fixes import Fix, FixSearch, add_limit_fix
+from .experiments.limits import LimitResult, merge_limits
+from .experiments.needs import check_needs, split_needs
 from .experiments.runner import AuditProgress, Runner
+from .experiments.side_effects import SideEffect, explain_side_effects
 from .experiments.subject import Subject
 from .experiments.table import Row, run_scenarios
 from .kafka.config import Configuration
@@ -51,7 +54,7 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an audit. Stored as `audit.json`, and printed by `--json`."""
 
     verdict: Verdict
-    """`invalid` if a tolerated failure loses data.
+    """`invalid` if a tolerated failure loses data, or if a limit is too short.
 
     `unknown` if one of them is inconclusive, if a risk was not tested, or if the answer depends on an
     unresolved setting.
@@ -78,12 +81,18 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     topics: tuple[TopicResult, ...] = ()
     interrupted: bool = False
     causes: tuple[Cause, ...] = ()
+    limits: tuple[LimitResult, ...] = ()
+    side_effects: tuple[SideEffect, ...] = ()
+    untested: tuple[str, ...] = ()
+    """The common operations that no scenario tests."""
 
     def iter_run_directories(self) -> Iterator[str]:
-        """Yield the directories of the runs that the audit's result table links to."""
+        """Yield the directories of the runs that the audit's result links to."""
         rows = [*self.rows, *(row for fix in self.fixes for row in fix.rows)]
         cells = [cell for row in rows for cell in row.cells.values()]
-        yield from dict.fromkeys(cell.run for cell in cells if cell.run is not None)
+        limits = [*self.limits, *(limit for fix in self.fixes for limit in fix.limits)]
+        runs = [*(cell.run for cell in cells), *(probe.run for limit in limits for probe in limit.probes)]
+        yield from dict.fromkeys(filter(None, runs))
 
 
 class Audit:
@@ -94,14 +103,19 @@ class Audit:
     def __init__(self, request: AuditRequest) -> None:
         self._request = request
         self.backend = request.backend or ("local" if request.system == APACHE else "sim")
-        self.subject = load_subject(request, self.backend)
+        scenarios, self._needs = split_needs(request.tolerate)
+        files = msgspec.structs.replace(request.files, needs=self._needs)
+        self.subject = load_subject(msgspec.structs.replace(request, files=files), self.backend)
         self._others = self.subject.list_other_groups()
+        self.limits = [test.limit for each in (self.subject, *self._others) for test in each.list_limits({})]
+        """The limits as they follow from the settings, before any test."""
+        check_needs(scenarios, self._needs, self.limits)
         self._every = self.subject.list_failures({})
         chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
         self._failures = [failure for failure in self._every if failure.name in chosen]
         self._tolerated = tuple(
             name
-            for name in select_failure_types_by_name((SINGLE_NODE, *request.tolerate), self._every)
+            for name in select_failure_types_by_name((SINGLE_NODE, *scenarios), self._every)
             if name in chosen
         )
 
@@ -130,9 +144,11 @@ class Audit:
                     fixes += [
                         fix for fix in found if not any(fix.patches == other.patches for other in fixes)
                     ]
+            effects = self._explain(assessments[0], runner, seeds)
         except KeyboardInterrupt:
             runner.is_stopped = True
             assessments, topics = self._assess_all(runner, seeds)
+            effects = self._explain(assessments[0], runner, seeds)
         rows = assessments[0].rows
         fixed = {name for fix in fixes for name in fix.prevents}
         has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
@@ -162,8 +178,12 @@ class Audit:
                 cause
                 for subject, assessment, fix in zip(subjects, assessments, required, strict=True)
                 if assessment.verdict is Verdict.INVALID
+                and not assessment.unresolved
                 and (cause := find_cause(subject, runner, fix, self._tolerated, seeds))
             ),
+            limits=merge_limits(limit for each in assessments for limit in each.limits),
+            side_effects=effects,
+            untested=self.subject.list_untested(),
             system=request.system,
             backend=self.backend,
             seed=request.seed,
@@ -200,10 +220,15 @@ class Audit:
                 else "testing the configuration"
             )
             names = [failure.name for failure in self._failures] if number == 1 else self._tolerated
-            assessments.append(assess(subject, runner, names, self._tolerated, seeds))
+            accepted = self._request.files.accepted
+            assessments.append(assess(subject, runner, names, self._tolerated, seeds, self._needs, accepted))
             if subject.topics:
                 topics.append(summarize_topics(subject, runner, assessments[-1], self._tolerated, seeds))
         return assessments, topics
+
+    def _explain(self, assessment: Assessment, runner: Runner, seeds: int) -> tuple[SideEffect, ...]:
+        rows = () if assessment.unresolved else assessment.rows
+        return explain_side_effects(self.subject, runner, rows, seeds, verify=self._request.fixes)
 
     def _find_fixes(self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int) -> list[Fix]:
         # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.
@@ -216,6 +241,9 @@ class Audit:
         fixes = FixSearch(subject, runner, rows, seeds, dict(subject.companions)).find_fixes(
             self._tolerated, base
         )
+        if assessment.unmet:
+            accepted = self._request.files.accepted
+            fixes = add_limit_fix(fixes, subject, runner, assessment.unmet, self._needs, accepted)
         return [msgspec.structs.replace(fix, topics=subject.topics) for fix in fixes]
 
 

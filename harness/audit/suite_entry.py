@@ -34,6 +34,7 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     accept: Names = ()
     ignore: Names = ()
     tolerate: Names = ()
+    assume: dict[str, Any] = {}
     only: Names = ()
     fixes: bool = True
     system: str = BUNDLED
@@ -57,6 +58,7 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
                 profiles=_convert_names_to_tuple(self.profiles),
                 variables=dict(_flatten_table(self.variables)),
                 overrides=dict(_flatten_table(self.settings)),
+                assumed=dict(_flatten_table(self.assume)),
                 kafka_version=self.kafka_version,
                 accepted=_convert_names_to_tuple(self.accept),
                 ignored=tuple(str(folder / place) for place in _convert_names_to_tuple(self.ignore)),

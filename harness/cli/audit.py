@@ -42,7 +42,7 @@ MAX_WARNINGS = 4
             "--dry-run --verbose --show-settings --role --format --client --topic --brokers --kafka-version "
             "--service --profile --var --set --ignore"
         ),
-        "Experiments": "--tolerate --accept --only --no-fixes --system --on --seeds --seed --cores",
+        "Experiments": "--tolerate --assume --accept --only --no-fixes --system --on --seeds --seed --cores",
     },
 )
 @click.argument("files", nargs=-1)
@@ -117,11 +117,17 @@ MAX_WARNINGS = 4
 @click.option(
     "--tolerate",
     multiple=True,
-    metavar="SCENARIO",
+    metavar="SCENARIO|LIMIT=TIME",
     help=(
-        "Additional scenarios that the configuration must survive without losing data, "
-        "or `all` for every scenario.  [default: single-node]"
+        "Additional scenarios that the configuration must survive without losing data, `all` for every "
+        "scenario, or an absence such as consumer-away=3d.  [default: single-node]"
     ),
+)
+@click.option(
+    "--assume",
+    multiple=True,
+    metavar="FACT=VALUE",
+    help="A fact on which a limit depends and that no file shows, such as write-rate=2MB/s. Can be repeated.",
 )
 @click.option(
     "--only", multiple=True, metavar="SCENARIO", help="Test only these scenarios, or `single-node`."
@@ -170,8 +176,8 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
 
     Example: chaos audit --bootstrap kafka:9092 application.log
 
-    The exit code is 1 if data is lost in a scenario that must be tolerated, and 3 if something relevant
-    could not be read or tested.
+    The exit code is 1 if data is lost in a scenario that must be tolerated or if a limit is too short, and 3
+    if something relevant could not be read or tested.
     """
     request = _request_from_options(files, given)
     if given["bootstrap"] is not None:
@@ -197,12 +203,12 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
         if as_json:
             click.echo(
                 store.encode_pretty_json(
-                    {"configuration": configuration, "assumptions": assumptions}
+                    {"configuration": configuration, "assumptions": assumptions, "limits": audit.limits}
                 ).decode(),
                 nl=False,
             )
         else:
-            click.echo(audit_text.format_audit_inputs(configuration, assumptions))
+            click.echo(audit_text.format_audit_inputs(configuration, assumptions, audit.limits))
         return VALID
     result, page = run_audit(audit, out, cores, quiet=as_json)
     if as_json:
@@ -254,6 +260,7 @@ def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> Audi
             kafka_version=given["kafka_version"],
             accepted=tuple(name.strip() for each in given["accept"] for name in each.split(",")),
             ignored=given["ignore"],
+            assumed=_parse_name_value_pairs(given["assume"], "--assume", "write-rate=2MB/s"),
         ),
         system=given["system"],
         backend=given["backend"],

@@ -79,7 +79,7 @@ def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bo
         reason=describe_verdict(result),
         asked=result.runs,
         runs=result.runs,
-        found={row.failure: row.cells["lost"].found for row in result.rows if row.loses_data},
+        found={row.failure: row.loss.found for row in result.rows if row.loses_data},
         failures=(),
         seconds=round(time.monotonic() - started, 3),
         notes=(

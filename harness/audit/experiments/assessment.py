@@ -8,9 +8,11 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from ...api.results import Verdict
-from ..model import Origin, Risk, RiskName, Unresolved
+from ..model import Need, Origin, Risk, RiskName, Unresolved
 from .failures import ScenarioGroup
 from .fixes import Fix
+from .limits import LimitResult
+from .needs import check_limits, judge_limits
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row, run_scenarios
@@ -42,6 +44,8 @@ class TopicResult(msgspec.Struct, frozen=True, kw_only=True):
     lost: tuple[str, ...]
     """The tolerated failures that lose data."""
     risks: tuple[RiskName, ...]
+    limits: tuple[str, ...] = ()
+    """The limits that are too short, or may be."""
 
 
 class Cause(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,6 +68,12 @@ class Assessment(NamedTuple):
     risks: list[RiskResult]
     unresolved: tuple[Unresolved, ...]
     """Empty if the verdict is the same for every plausible value."""
+    limits: Sequence[LimitResult] = ()
+
+    @property
+    def unmet(self) -> list[str]:
+        """The names of the limits that are too short."""
+        return list(dict.fromkeys(limit.name for limit in self.limits if limit.outcome == "unmet"))
 
 
 def compute_audit_verdict(tolerated: list[Row]) -> Verdict:
@@ -82,26 +92,39 @@ def select_failures(failures: Iterable[ScenarioGroup], names: Collection[str]) -
 
 
 def assess(
-    subject: Subject, runner: Runner, names: Collection[str], tolerated: Collection[str], seeds: int
+    subject: Subject,
+    runner: Runner,
+    names: Collection[str],
+    tolerated: Collection[str],
+    seeds: int,
+    needs: Mapping[str, Need] | None = None,
+    accepted: Collection[str] = (),
 ) -> Assessment:
-    """Run the failures in `names`. Only those in `tolerated` decide the verdict."""
+    """Run the failures in `names`, and test the limits. Only the failures in `tolerated` decide the verdict.
+
+    `needs` holds what the limits must allow, and `accepted` the risks that allow very short ones.
+    """
     failures = select_failures(subject.list_failures({}), names)
     rows = run_scenarios(runner, failures, seeds)
     verdict = compute_audit_verdict([row for row in rows if row.failure in tolerated])
+    runner.step = "testing the limits"
+    limits = check_limits(runner, subject.list_limits({}), needs or {}, accepted)
     if subject.configuration is None:
-        return Assessment(verdict, rows, [], ())
+        return Assessment(combine_verdicts([verdict, judge_limits(limits)]), rows, [], (), limits)
     risks = [
         RiskResult(name=risk.name, state=state, origin=risk.origin, problem=risk.problem, advice=risk.advice)
         for risk in subject.configuration.risks
-        if (state := _get_risk_state(risk, runner, failures, seeds))
+        if (state := _get_risk_state(risk, runner, failures, limits, seeds))
     ]
+    of_limits = {limit.risk for limit in limits}
     if verdict is Verdict.VALID and any(
-        risk.state in ("found", "inconclusive", "not-tested") for risk in risks
+        risk.state in ("found", "inconclusive", "not-tested") and risk.name not in of_limits for risk in risks
     ):
         verdict = Verdict.UNKNOWN
     lossy = [row.failure for row in rows if row.loses_data and row.failure in tolerated]
     unresolved = _find_decisive(subject, runner, verdict, lossy or tolerated, seeds)
-    return Assessment(Verdict.UNKNOWN if unresolved else verdict, rows, risks, unresolved)
+    verdict = combine_verdicts([Verdict.UNKNOWN if unresolved else verdict, judge_limits(limits)])
+    return Assessment(verdict, rows, risks, unresolved, limits)
 
 
 def summarize_topics(
@@ -113,12 +136,16 @@ def summarize_topics(
         risk.name for risk in assessment.risks if risk.name in _OF_ONE_TOPIC and risk.state != "accepted"
     )
     verdict = compute_audit_verdict(rows)
+    if assessment.unresolved or (risks and verdict is Verdict.VALID):
+        verdict = Verdict.UNKNOWN
+    short = (limit.name for limit in assessment.limits if limit.outcome in ("unmet", "unknown"))
     return TopicResult(
         topics=subject.topics,
         settings=subject.list_group_settings(),
-        verdict=Verdict.UNKNOWN if assessment.unresolved or (risks and verdict is Verdict.VALID) else verdict,
+        verdict=combine_verdicts([verdict, judge_limits(assessment.limits)]),
         lost=tuple(row.failure for row in rows if row.loses_data),
         risks=risks,
+        limits=tuple(dict.fromkeys(short)),
     )
 
 
@@ -146,10 +173,12 @@ def find_cause(
 
 
 def _get_risk_state(
-    risk: Risk, runner: Runner, failures: Sequence[ScenarioGroup], seeds: int
+    risk: Risk, runner: Runner, failures: Sequence[ScenarioGroup], limits: Sequence[LimitResult], seeds: int
 ) -> RiskState | None:
     if risk.accepted:
         return "accepted"
+    if outcomes := {limit.outcome for limit in limits if limit.risk == risk.name}:
+        return "found" if "unmet" in outcomes else "inconclusive" if "unknown" in outcomes else None
     is_election = risk.name == RiskName.UNCLEAN_ELECTION
     trials = [
         Trial(failure, scenario)
@@ -163,9 +192,7 @@ def _get_risk_state(
         return None if risk.name == RiskName.LAST_REPLICA else "not-tested"
     observed = runner.run_trials(trials, seeds)
     if any(
-        "lost" in run.harms and (run.elected_uncleanly or not is_election)
-        for runs in observed
-        for run in runs
+        run.loses_data and (run.elected_uncleanly or not is_election) for runs in observed for run in runs
     ):
         return "found"
     is_conclusive = not any(all(run.doubt for run in runs) for runs in observed)
@@ -197,7 +224,7 @@ def find_loss(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int) -> 
     for failure in reversed(failures):
         for scenario in reversed(failure.scenarios):
             (runs,) = runner.run_trials([Trial(failure, scenario)], seeds)
-            if any("lost" in run.harms for run in runs):
+            if any(run.loses_data for run in runs):
                 return True
             is_conclusive &= not failure.doubts.get("lost") and not all(run.doubt for run in runs)
     return False if is_conclusive else None

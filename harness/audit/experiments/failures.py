@@ -5,7 +5,8 @@ them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Literal
+from types import MappingProxyType
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -13,12 +14,26 @@ from ...api.errors import make_unknown_name_error
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 
-Harm = Literal["lost", "duplicated", "reordered"]
+Harm = Literal["lost", "resurrected", "duplicated", "reordered", "stale", "stopped"]
+"""`resurrected` is deleted data that comes back. Only a limit can leave data `stale` or a client
+`stopped`.
+"""
+LOSSES: tuple[Harm, ...] = ("lost", "resurrected")
+"""The harms that undo an acknowledged write, which a delete is too."""
 SINGLE_NODE = "single-node"
 ALL = "all"
 MAX_REPLICAS = 9
 PARTITION = "orders/0"
 """The partition that the scenarios of a log write to, and whose replicas `Scenario.in_sync` counts."""
+
+
+class Explanation(NamedTuple):
+    """Why a harm happens and how to prevent it, as two clauses."""
+
+    cause: str
+    remedy: str
+    change: Mapping[str, str] = MappingProxyType({})
+    """The settings that apply the remedy, so that the audit can verify it."""
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True):

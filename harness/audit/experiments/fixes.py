@@ -7,14 +7,16 @@ measures its cost in availability.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 
 import msgspec
 
 from ...api.errors import UserError
-from ..model import Patch
-from .failures import Scenario, ScenarioGroup
+from ..model import Need, Patch
+from .failures import LOSSES, Scenario, ScenarioGroup
+from .limits import LimitResult
+from .needs import raise_limits, verify_limits
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row, run_scenarios
@@ -59,6 +61,8 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     cost: Cost
     topics: tuple[str, ...] = ()
     """The topics that the fix is for, if the files name any."""
+    limits: tuple[LimitResult, ...] = ()
+    """The limits in `prevents`, with the change applied."""
 
 
 class FixSearch:
@@ -165,7 +169,7 @@ class FixSearch:
             patches=self._subject.build_patches(change),
             requirements=self._subject.list_requirements(change),
             rows=tuple(
-                _without_run_links(row, keep="lost" if row.failure in prevents else "") for row in rows
+                _without_run_links(row, keep=LOSSES if row.failure in prevents else ()) for row in rows
             ),
             cost=compute_availability_lost_by_fix(list(self._rows.values()), rows),
         )
@@ -230,7 +234,7 @@ class FixSearch:
             lossy = [
                 change
                 for (change, _), runs in zip(trials, observed, strict=True)
-                if any("lost" in run.harms for run in runs)
+                if any(run.loses_data for run in runs)
             ]
             survivors = [change for change in survivors if change not in lossy]
         return survivors
@@ -247,17 +251,78 @@ class FixSearch:
             return ()
 
 
+def add_limit_fix(
+    fixes: Sequence[Fix],
+    subject: Subject,
+    runner: Runner,
+    names: Sequence[str],
+    needs: Mapping[str, Need],
+    accepted: Collection[str],
+) -> list[Fix]:
+    """Add the settings that raise the limits in `names` to every fix, so that one fix still passes the audit.
+
+    Return `fixes` unchanged if the runs do not verify those settings.
+    """
+    raised: Change = {}
+    # Raising one limit can uncover another that it had hidden.
+    while more := {
+        key: value
+        for key, value in raise_limits(subject.list_limits(raised), needs, accepted).items()
+        if key not in raised
+    }:
+        raised |= more
+    if not raised:
+        return list(fixes)
+    if not (fixes and fixes[0].required):
+        empty = Fix(
+            prevents=(),
+            required=True,
+            change={},
+            parts={},
+            patches=(),
+            requirements=(),
+            rows=(),
+            cost=Cost(unavailable=(), available=(), latency_ms=None),
+        )
+        extended = [empty, *fixes]
+    else:
+        extended = list(fixes)
+    change = extended[0].change | raised
+    runner.step = f"verifying {format_settings_change(change)}"
+    limits = verify_limits(runner, subject.list_limits(change), names, needs, accepted)
+    cured = [failure for failure in subject.list_failures(change) if failure.name in extended[0].prevents]
+    if limits is None or not all(
+        row.conclusively_shows_no_data_loss for row in run_scenarios(runner, cured, 1)
+    ):
+        return list(fixes)
+    extended[0] = msgspec.structs.replace(
+        extended[0],
+        prevents=(*extended[0].prevents, *names),
+        parts=extended[0].parts | dict.fromkeys(names, raised),
+        limits=tuple(limits),
+    )
+    return [
+        msgspec.structs.replace(
+            fix,
+            change=fix.change | raised,
+            patches=subject.build_patches(fix.change | raised),
+            requirements=subject.list_requirements(fix.change | raised),
+        )
+        for fix in extended
+    ]
+
+
 def _list_harshest(failure: ScenarioGroup) -> list[Scenario]:
     """Return the last scenario that depends on the settings of the topic and its clients, if there is one."""
     return [scenario for scenario in failure.scenarios if not scenario.risk or scenario.in_sync][-1:]
 
 
-def _without_run_links(row: Row, keep: str) -> Row:
-    """Return a row of the audit's result table without its links to run directories, except in the column
+def _without_run_links(row: Row, keep: Collection[str]) -> Row:
+    """Return a row of the audit's result table without its links to run directories, except in the columns
     `keep`. Runs that have no link are deleted later.
     """
     cells = {
-        column: cell if column == keep else msgspec.structs.replace(cell, run=None)
+        column: cell if column in keep else msgspec.structs.replace(cell, run=None)
         for column, cell in row.cells.items()
     }
     return msgspec.structs.replace(row, cells=cells)

@@ -18,7 +18,7 @@ from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
 from ...run.stored import store
-from .failures import PARTITION, Harm, Scenario
+from .failures import LOSSES, PARTITION, Harm, Scenario
 
 WRITES = frozenset({"send", "add", "write", "put", "delete", "txn"})
 PROBED_FRACTION = 0.4
@@ -26,6 +26,8 @@ PROBED_FRACTION = 0.4
 
 The part before it allows for a failover.
 """
+BACKGROUND_KINDS = ("slow", "advance-time")
+"""The faults that set the scene, and make no node fail."""
 NS_PER_MS = 1_000_000
 
 
@@ -48,6 +50,10 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """The median duration of a write before the first fault."""
     elected_uncleanly: bool = False
 
+    @property
+    def loses_data(self) -> bool:
+        return any(harm in self.harms for harm in LOSSES)
+
 
 def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) -> Observation:
     """Read the finished audit run stored in `folder`, and return its findings for the fault scenario that
@@ -56,9 +62,11 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
     result = store.read_result(folder, RunResult)
     history = store.read_run_history(folder / store.HISTORY)
     windows = effective_spans(history)
-    # Added latency is the background of a scenario. It does not make a node fail.
     victims = {
-        node for window in windows if scenario.faults[window.fault].kind != "slow" for node in window.targets
+        node
+        for window in windows
+        if scenario.faults[window.fault].kind not in BACKGROUND_KINDS
+        for node in window.targets
     }
     if scenario.victims is not None and len(victims) > scenario.victims:
         doubt = (
@@ -90,7 +98,7 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         _explain_unexercised(scenario, result, history, windows, len(victims))
         or ("" if calm else "no write was acknowledged before the first fault")
         or _explain_unexpected_isr_size(folder, spec, scenario, windows)
-        or _explain_blind_spot(scenario, result, history, lost="lost" in harms)
+        or _explain_blind_spot(scenario, result, history, lost=any(harm in harms for harm in LOSSES))
     )
     return Observation(
         seed=spec.seed,

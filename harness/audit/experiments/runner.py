@@ -76,7 +76,7 @@ class Runner:
             wanted = [
                 (i, seeds + retry)
                 for i, runs in enumerate(found)
-                if all(run.doubt and "lost" not in run.harms for run in runs)
+                if all(run.doubt and not run.loses_data for run in runs)
             ]
         return found
 

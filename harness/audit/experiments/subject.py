@@ -7,7 +7,8 @@ from types import MappingProxyType
 from typing import Protocol
 
 from ..model import Change, Inputs, Patch
-from .failures import ScenarioGroup
+from .failures import Explanation, Harm, ScenarioGroup
+from .limits import LimitTest
 
 
 class Subject(Protocol):
@@ -44,6 +45,18 @@ class Subject(Protocol):
         """Return the additional steps that a change of settings requires from the user, such as changing
         the application's code.
         """
+
+    def list_limits(self, change: Change) -> Sequence[LimitTest]:
+        """Return how long each party may be away once `change` is applied to the settings."""
+        return ()
+
+    def explain_harm(self, harm: Harm, failure: str) -> Explanation | None:
+        """Return why `failure` duplicates, reorders or resurrects data, and how to prevent that."""
+        return None
+
+    def list_untested(self) -> tuple[str, ...]:
+        """Return the common operations that no scenario tests, such as "removing brokers"."""
+        return ()
 
     def list_other_groups(self) -> Sequence[Subject]:
         """Return a subject for each other group of topics or tables with equal safety settings."""

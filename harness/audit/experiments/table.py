@@ -11,12 +11,13 @@ from typing import Literal
 import msgspec
 
 from ...api.registry import is_simulated
-from .failures import Harm, Scenario, ScenarioGroup
+from .failures import LOSSES, Harm, Scenario, ScenarioGroup
 from .observation import Observation
 from .runner import Runner, Trial
 
 State = Literal["found", "not-found", "inconclusive", "not-tested"]
-COLUMNS = ("lost", "duplicated", "reordered", "unavailable")
+COLUMNS = ("lost", "duplicated", "reordered", "unavailable", "resurrected")
+_BY_SEVERITY = ("found", "inconclusive", "not-found", "not-tested")
 Runs = Sequence[tuple[Scenario, Sequence[Observation]]]
 
 
@@ -49,16 +50,25 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     latency_ms: float | None = None
     """The median duration of a write without faults."""
 
+    def shows(self, harm: Harm) -> bool:
+        return harm in self.cells and self.cells[harm].state == "found"
+
+    @property
+    def loss(self) -> Cell:
+        """The worse of the cells for lost and for resurrected data. Older results have only the first."""
+        cells = [self.cells[harm] for harm in LOSSES if harm in self.cells]
+        return min(cells, key=lambda cell: _BY_SEVERITY.index(cell.state))
+
     @property
     def loses_data(self) -> bool:
-        return self.cells["lost"].state == "found"
+        return self.loss.state == "found"
 
     @property
     def conclusively_shows_no_data_loss(self) -> bool:
         """True if every scenario of this failure had conclusive runs and none lost data, or if the failure
         cannot happen.
         """
-        return self.cells["lost"].state in ("not-found", "not-tested")
+        return self.loss.state in ("not-found", "not-tested")
 
 
 def run_scenarios(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int) -> list[Row]:
@@ -80,9 +90,7 @@ def run_scenarios(runner: Runner, failures: Sequence[ScenarioGroup], seeds: int)
         ]
     )
     undecided = [
-        f
-        for f in failures
-        if not any("lost" in run.harms for _, observed in runs[f.name] for run in observed)
+        f for f in failures if not any(run.loses_data for _, observed in runs[f.name] for run in observed)
     ]
     collect_findings([Trial(f, scenario) for f in undecided for scenario in f.scenarios[len(runs[f.name]) :]])
     return [build_result_row_for_failure(failure, runs[failure.name]) for failure in failures]
@@ -94,6 +102,7 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         harm: _summarize_anomalies(harm, runs, failure.doubts.get(harm, "")) for harm in harms
     }
     cells["unavailable"] = _summarize_availability(runs)
+    cells["resurrected"] = _summarize_anomalies("resurrected", runs, failure.doubts.get("resurrected", ""))
     every = [run for _, observed in runs for run in observed]
     latencies = [run.latency_ms for run in every if run.latency_ms is not None]
     return Row(

@@ -212,7 +212,7 @@ def summarize(result):
         (
             {"s": SAFE},
             {"kafka_version": "3.9"},
-            ("best settings for Kafka 3.9", "--accept last-replica"),
+            ("no setting of Kafka 3.9", "--accept last-replica"),
             "set ",
         ),
         ({"s": SAFE}, {"kafka_version": "4.0"}, ("enable eligible leader replicas",), "best"),
@@ -239,7 +239,7 @@ def summarize(result):
         (
             {"s": SAFE, "consumer.properties": "group.id=g"},
             {"only": "consumer-crash"},
-            ("without committed offsets", "set auto.offset.reset=earliest"),
+            ("when partitions are added", "set auto.offset.reset=earliest"),
             "acks",
         ),
         (
