@@ -10,7 +10,20 @@ import msgspec
 from ...model import ConfigFile, Origin, Risk, Setting, Unresolved
 
 Product = Literal["cassandra", "scylla"]
-Level = Literal["ANY", "ONE", "LOCAL_ONE", "TWO", "THREE", "LOCAL_QUORUM", "QUORUM", "EACH_QUORUM", "ALL"]
+Level = Literal[
+    "ANY",
+    "ONE",
+    "LOCAL_ONE",
+    "TWO",
+    "THREE",
+    "LOCAL_QUORUM",
+    "LOCAL_SERIAL",
+    "QUORUM",
+    "SERIAL",
+    "EACH_QUORUM",
+    "ALL",
+]
+"""From the weakest to the strongest. Only writes can use `ANY`, and only reads the serial levels."""
 
 
 class Server(msgspec.Struct, frozen=True, kw_only=True):
@@ -24,6 +37,13 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     commitlog_sync_period_ms: int = 10_000
     endpoint_snitch: str = "SimpleSnitch"
     """The name of the class, without its package."""
+    commitlog_is_buffered: bool = False
+    """True if the commit log is compressed, encrypted or written with direct I/O. Its unsynced part is then
+    in the memory of the process, and not in the page cache.
+    """
+    disk_failure_policy: str = "stop"
+    is_seed: bool = False
+    """True if a file names its own node as a seed. A seed does not bootstrap."""
 
 
 class DataCenter(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,6 +53,10 @@ class DataCenter(msgspec.Struct, frozen=True, kw_only=True):
     """The replication factor of the audited keyspace here, which can be 0."""
     racks: Mapping[str, int] = {}
     """The number of nodes in each rack. Empty if no input shows the nodes, so that `nodes` is assumed."""
+    down: int = 0
+    """The nodes that `nodetool status` shows as down."""
+    earlier_replicas: int | None = None
+    """The replication factor before the last `ALTER KEYSPACE` of the files that changed it."""
 
 
 class Keyspace(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,11 +66,14 @@ class Keyspace(msgspec.Struct, frozen=True, kw_only=True):
     """`SimpleStrategy` ignores racks and data centers. All nodes then count as one data center."""
     durable_writes: bool = True
     """False if writes skip the commit log."""
+    tablets: bool = False
+    """True if the schema shows that ScyllaDB places the data in tablets."""
 
 
 class Table(msgspec.Struct, frozen=True, kw_only=True):
     gc_grace_seconds: int = 864_000
     read_repair: Literal["BLOCKING", "NONE"] = "BLOCKING"
+    default_time_to_live: int = 0
     only_purge_repaired_tombstones: bool = False
     tombstone_gc: Literal["timeout", "repair", "immediate", "disabled"] = "timeout"
     """The mode of ScyllaDB. Cassandra always has `timeout`."""

@@ -8,21 +8,17 @@ from __future__ import annotations
 import re
 
 from ....api.masking import MASK, is_secret_name, mask_secrets_in_text
+from ...files.secrets import SECRET_HINT
 from .document import Entry
 from .names import accepting_roles
 
 MAX_SHOWN_LENGTH = 120
-_SECRET_HINT = re.compile(
-    r"pass|pwd|secret|token|credential|jaas|private|user\.info|(?<![a-z])key(?![.-](de)?serializer)(?![a-z])"
-    r"|apikey|\.pem|certificate|oauthbearer\.(config|extensions)|://\S*@|[A-Za-z0-9+/]{40}",
-    re.IGNORECASE,
-)
 _PLAIN_VALUE = re.compile(r"true|false|all|-?\d{1,3}|", re.IGNORECASE)
 _PLAIN_NAME = re.compile(r"""[A-Za-z][A-Za-z0-9]{0,30}(?:[._\[-]+[A-Za-z0-9]{1,30}\]?)+|[a-z]{1,12}""")
 
 
 def is_value_safe_to_show(entry: Entry) -> bool:
-    if is_secret_name(entry.name) or _SECRET_HINT.search(entry.name) or _SECRET_HINT.search(entry.value):
+    if is_secret_name(entry.name) or SECRET_HINT.search(entry.name) or SECRET_HINT.search(entry.value):
         return False
     return bool(accepting_roles(entry.name) or _PLAIN_VALUE.fullmatch(entry.value.strip()))
 
@@ -40,16 +36,3 @@ def is_name_safe_to_show(entry: Entry) -> bool:
     return bool(
         accepting_roles(entry.name) or (entry.value.strip(" =") and _PLAIN_NAME.fullmatch(entry.spelling))
     )
-
-
-def quote_first_word_of_value(text: str) -> str:
-    """Quote an invalid setting value for an error message. Only its first word is shown, because the value
-    may continue onto lines that contain secrets.
-    """
-    word = re.match(r"""["']?[\w.+${}-]{0,24}["']?""", text.strip())
-    shown = word[0] if word and not _SECRET_HINT.search(text) else ""
-    return f"`{shown}{'' if shown == text.strip() else '...'}`" if text.strip() else "empty"
-
-
-def may_contain_secret(line: str) -> bool:
-    return _SECRET_HINT.search(line) is not None or mask_secrets_in_text(line) != line

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple
 
 from ...files.assignments import Assignment
 from ...files.source import Edit
+from ...files.spring import Property
 from ...model import Origin, Risk
 from .model import Client, Format, Role
 
@@ -215,11 +216,6 @@ class LoggedClient(NamedTuple):
     version: str
     origin: Origin
     entries: list[Entry]
-
-
-class Property(NamedTuple):
-    value: str
-    origin: Origin
 
 
 class SpringSection(NamedTuple):

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from ...files.placeholders import expand_placeholders
+from ...files.secrets import may_contain_secret
 from ...files.source import OMISSION, Source
 from ...model import Origin
 from .defaults import (
@@ -31,7 +32,6 @@ from .defaults import (
     UNCLEAN,
     find_any_definition,
 )
-from .disclosure import may_contain_secret
 from .document import BROKER_SETTINGS, CLIENT_SETTINGS, Ambiguity, Entry
 from .files import Files
 from .names import list_setting_names_for_role

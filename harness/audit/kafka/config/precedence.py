@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ....api.errors import UserError, make_unknown_name_error
 from ...files.placeholders import expand_placeholders, find_first_referenced_variable, has_placeholder
+from ...files.secrets import quote_first_word_of_value
 from ...model import Origin
 from .defaults import (
     CLIENT_LABELS,
@@ -25,7 +26,6 @@ from .defaults import (
     find_setting_definition,
     get_setting_default,
 )
-from .disclosure import quote_first_word_of_value
 from .document import Ambiguity, Component, Entry, Level, component_of_role
 from .files import Files
 from .formats.roles import CLIENT_ROLES

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
-from pathlib import Path
 
-from ....api.errors import UserError
+from ...files.ignored import parse_ignored
 from ...model import Origin, RiskName, Unresolved
 from .defaults import (
     ELR,
@@ -50,19 +49,9 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
         *find_unread_mentions(files),
         *find_missing_inputs(resolution),
     ]
-    ignored = set()
-    known = {
-        Path(path).resolve(): path
-        for path in (*(ambiguity.origin.file for ambiguity in ambiguities), *files.sources)
-        if path
-    }
-    for place in files.options.ignored:
-        path, _, line = place.rpartition(":")
-        if Path(path).resolve() not in known or not line.isdecimal():
-            raise UserError(
-                f"--ignore {place}: expected FILE:LINE, where FILE is one of {', '.join(known.values())}"
-            )
-        ignored.add(Origin(known[Path(path).resolve()], int(line)))
+    ignored = parse_ignored(
+        files.options.ignored, [*(each.origin.file for each in ambiguities), *files.sources]
+    )
     found: dict[tuple[Origin, str], Unresolved] = {}
     for ambiguity in ambiguities:
         weaker: dict[str, str] = {}
