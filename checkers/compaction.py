@@ -19,12 +19,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from ..harness.api.anomalies import get_anomaly_descriptions
+from ..harness.api.anomalies import Cause, get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
+from ..harness.api.formatting import format_duration
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
+from ..harness.api.wall_time import NS_PER_MS, Absence, WallTime, find_absences
 from .log.operations import OPERATIONS
 from .violations import (
     Violation,
@@ -55,6 +58,13 @@ class KeyWrites:
         return sum(o.outcome != "fail" for o in self.by_value.get(value, ())) <= 1
 
 
+class _Past(NamedTuple):
+    """How much time passed in a run, and who was away meanwhile."""
+
+    wall: WallTime
+    absences: Sequence[Absence]
+
+
 class CompactionChecker(Checker):
     description = (
         "every read of a compacted topic shows the last acknowledged write of each key, or a later write"
@@ -76,8 +86,9 @@ class CompactionChecker(Checker):
         judged = [view for view in views if _is_complete(view)]
         found = [violation for view in views for violation in _find_unwritten_values(view, keys)]
         kept_ms = float(context.config.get("log.cleaner.delete.retention.ms", DELETE_RETENTION_MS))
+        past = _Past(WallTime(history), find_absences(history))
         for view in views:
-            found += _find_outdated_reads(view, keys, _ViewReader(view, views, kept_ms))
+            found += _find_outdated_reads(view, keys, _ViewReader(view, views, kept_ms, past))
         found += _find_moved_records(views, keys)
         acknowledged = sum(o.outcome == "ok" for of_key in keys.values() for o in of_key.every)
         placed = sum(
@@ -117,30 +128,61 @@ def _get_acknowledged_offset(operation: Operation) -> int | None:
 
 
 class _ViewReader:
-    """The consumer that read a compacted topic into a table. Used to decide whether the consumer was
-    allowed to miss a delete marker (tombstone).
+    """The consumer that read a compacted topic into a table. Used to decide why it missed a delete marker
+    (tombstone).
 
     A consumer that keeps reading (`following`) sees a delete only while the tombstone exists, which is at
-    least `log.cleaner.delete.retention.ms`. A slower consumer may legitimately miss the delete. With a
-    retention of 0 no consumer can be fast enough, so a resurrected key is then reported as a consequence of
-    the configuration.
+    least `log.cleaner.delete.retention.ms`. With a retention of 0 no consumer can be fast enough, so a
+    resurrected key is then reported as a consequence of the configuration.
     """
 
-    def __init__(self, view: Operation, views: list[Operation], kept_ms: float) -> None:
+    def __init__(self, view: Operation, views: list[Operation], kept_ms: float, past: _Past) -> None:
+        self._view = view
         self._reads_on = view.invoke.key == "following"
         self._own = [v for v in views if v.process == view.process and v.invoke.key == view.invoke.key]
-        self._kept_ns = kept_ms * 1e6
+        self._kept_ms = kept_ms
+        self._past = past
 
     def is_allowed_to_miss_delete_marker(self, delete: Operation) -> bool:
+        """Return True if the retention is so short that the consumer fell behind it within the run."""
+        read_ns = self._find_time_of_passing(delete)
+        if read_ns is None or self._past.wall.advanced_ms:
+            return False
+        return read_ns - delete.invoke.time > self._kept_ms * NS_PER_MS
+
+    def explain_missed_delete(self, delete: Operation) -> tuple[str, Cause | None]:
+        """Return a clause that names who missed the tombstone because it had expired, and the cause. The
+        clause is empty if nobody was away for that long.
+        """
+        kept = f"although tombstones are kept for only {format_duration(self._kept_ms)}"
+        if (read_ns := self._find_time_of_passing(delete)) is not None:
+            late_ms = self._past.wall.measure_ms(delete.invoke.time, read_ns)
+            if late_ms > self._kept_ms:
+                clause = (
+                    f"; it missed the tombstone, because it read on {format_duration(late_ms)} later, {kept}"
+                )
+                return clause, Cause.MISSED_TOMBSTONE
+        for absence in self._past.absences:
+            is_during = delete.invoke.time <= absence.end_ns and absence.start_ns <= (delete.end or 0)
+            if self._view.final_at in absence.who and is_during and absence.ms > self._kept_ms:
+                away = format_duration(absence.ms)
+                return (
+                    f"; {self._view.final_at} missed the tombstone, because it was away for {away}, {kept}",
+                    None,
+                )
+        return "", None
+
+    def _find_time_of_passing(self, delete: Operation) -> int | None:
+        """Return when a consumer that keeps reading had passed the tombstone's offset."""
         offset = _get_acknowledged_offset(delete)
         partition = delete.invoke.extra.get("partition")
-        if not self._reads_on or not self._kept_ns or offset is None or partition is None:
-            return False
+        if not self._reads_on or not self._kept_ms or offset is None or partition is None:
+            return None
         for view in self._own:
             assert view.completion is not None
             if int(view.completion.extra.get("ends", {}).get(partition, 0)) > offset:
-                return view.completion.time - delete.invoke.time > self._kept_ns
-        return False
+                return view.completion.time
+        return None
 
 
 def _is_complete(view: Operation) -> bool:
@@ -193,7 +235,8 @@ def _find_outdated_reads(
         if not (deleted and reader.is_allowed_to_miss_delete_marker(last)):
             name = "compaction-resurrected-key" if deleted else "compaction-lost-key"
             shows = f"shows {quote_value(value)} from offset {at}"
-            found.append(_make_missed_write_violation(name, key, last, view, shows))
+            why, cause = reader.explain_missed_delete(last) if deleted else ("", None)
+            found.append(_make_missed_write_violation(name, key, last, view, shows + why, cause))
     return found
 
 
@@ -243,21 +286,33 @@ def _may_follow(one: Operation, other: Operation) -> bool:
 
 
 def _make_missed_write_violation(
-    name: str, key: str, last: Operation, view: Operation, shows: str
+    name: str, key: str, last: Operation, view: Operation, shows: str, cause: Cause | None = None
 ) -> Violation:
+    assert view.completion is not None
     did = "deleted it" if last.invoke.value is None else f"put {quote_value(last.invoke.value)}"
     kind = f"{view.invoke.key} " if view.invoke.key else ""
     offset = _get_acknowledged_offset(last)
     at = "" if offset is None else f" at offset {offset} of {last.invoke.extra.get('partition', 'the log')}"
+    start = view.completion.extra.get("log_start", {}).get(last.invoke.extra.get("partition"), 0)
+    if cause is None and offset is not None and offset < start:
+        shows, cause = (
+            f"{shows}; retention had removed that record (the log starts at {start})",
+            Cause.RETENTION,
+        )
     return Violation(
         name=name,
         where=describe_key(key, "table"),
         sentence=(
-            f"process {last.process} {did}{at}, but the later {kind}view of process {view.process} {shows}"
+            f"process {last.process} {did}{at}, but the later {kind}view of {_name_reader(view)} {shows}"
         ),
         operations=(last, view),
         value=last.invoke.value,
+        cause=cause,
     )
+
+
+def _name_reader(view: Operation) -> str:
+    return f"process {view.process}" + (f" at {view.final_at}" if view.final_at else "")
 
 
 def _find_moved_records(views: list[Operation], keys: Mapping[str, KeyWrites]) -> list[Violation]:
@@ -318,8 +373,7 @@ def _find_unwritten_values(view: Operation, keys: Mapping[str, KeyWrites]) -> li
                 name=name,
                 where=describe_key(key, "table"),
                 sentence=(
-                    f"the view of process {view.process} shows {quote_value(value)} "
-                    f"from offset {offset}, {why}"
+                    f"the view of {_name_reader(view)} shows {quote_value(value)} from offset {offset}, {why}"
                 ),
                 operations=(view,) if write is None else (write, view),
                 value=value,

@@ -125,26 +125,29 @@ def _find_stuck_last_stable_offsets(history: History, since: int, patience_ns: i
     """Find partitions in which readers of committed records still cannot reach the high watermark after
     the grace period.
     """
-    last: dict[str, Operation] = {}
+    # Each replica has its own last stable offset.
+    last: dict[tuple[str, str], Operation] = {}
     for operation in history.operations:
         if operation.f == "view" and operation.outcome == "ok" and operation.completion is not None:
+            node = operation.final_at or ""
             for name in operation.completion.extra.get("hidden", {}):
-                last[str(name)] = operation
+                last[str(name), node] = operation
             for name in operation.completion.extra.get("ends", {}):
                 if name not in operation.completion.extra.get("hidden", {}):
-                    last.pop(str(name), None)
+                    last.pop((str(name), node), None)
     return [
         Violation(
             name="lso-stuck",
             where=name,
             sentence=(
                 f"at {format_seconds(operation.start)} readers of committed records still "
-                f"could not read past offset {operation.completion.extra['ends'].get(name)}, "
+                f"could not read past offset {operation.completion.extra['ends'].get(name)}"
+                f"{node and f' at {node}'}, "
                 f"although the log continues to offset {operation.completion.extra['hidden'][name]} and the "
                 f"last fault had ended at {format_seconds(since)}"
             ),
             operations=(operation,),
         )
-        for name, operation in sorted(last.items())
+        for (name, node), operation in sorted(last.items())
         if operation.completion is not None and operation.start - since >= patience_ns
     ]

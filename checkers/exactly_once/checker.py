@@ -16,6 +16,7 @@ from .contributions import (
     count_open_transactions,
     count_unprocessed_inputs,
     find_duplicated_inputs,
+    find_expired_inputs,
     find_skipped_inputs,
 )
 from .explain import explain_findings
@@ -63,6 +64,7 @@ def find_anomalies(seen: Observations, transfers: Transfers, outputs: Outputs) -
     return [
         *find_duplicated_inputs(seen, transfers, outputs),
         *find_skipped_inputs(seen, transfers, outputs),
+        *find_expired_inputs(seen, transfers, outputs),
         *find_partly_visible_transactions(seen, transfers, outputs),
         *find_dirty_reads(seen, transfers, outputs),
         *find_offset_regressions(seen, transfers),

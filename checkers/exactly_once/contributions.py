@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...harness.api.anomalies import Cause
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, format_value, to_hashable
 from .outputs import Outputs
@@ -77,6 +78,56 @@ def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
                     value=value,
                     offset=offset,
                     detail={"committed": committed, "taken_by": taken_by},
+                )
+            )
+    return findings
+
+
+def find_expired_inputs(seen: Observations, transfers: Transfers, outputs: Outputs) -> list[AnomalyInstance]:
+    """Find acknowledged input records that retention removed before any pipeline had processed them.
+
+    Their outputs may have expired too, so the evidence is what the pipelines reported. A transaction that
+    never reported its inputs may have processed any record that had been sent by its end.
+    """
+    taken = {
+        (name, offset)
+        for transaction in transfers.transactions.values()
+        if transaction.fate != "aborted"
+        for name, offset, _ in transaction.inputs
+    }
+    silent_until = max(
+        (
+            seen.history_index_of_completion(each.operation)
+            for each in transfers.transactions.values()
+            if each.fate == "unknown" and not isinstance(seen.operations[each.operation].value, dict)
+        ),
+        default=-1,
+    )
+    findings: list[AnomalyInstance] = []
+    for name, partition in sorted(seen.partitions.items()):
+        if get_topic_of_partition(name) != transfers.input_topic or partition.final is None:
+            continue
+        writes, start = partition.writes, partition.final.log_start
+        proof = seen.history_indices_of_operation(partition.final.operations[-1])[-1:]
+        for value, sent, outcome, offset in zip(
+            writes.value, writes.operation, writes.outcome, writes.offset, strict=True
+        ):
+            if outcome != "ok" or offset is None or offset >= start or (name, offset) in taken:
+                continue
+            source = Input(int(name.rpartition("/")[2]), offset, format_value(value))
+            if seen.history_index_of_invocation(sent) < silent_until or outputs.may_have_output(
+                source, transfers
+            ):
+                continue
+            findings.append(
+                AnomalyInstance(
+                    name="eos-loss",
+                    partition=name,
+                    ops=(*seen.history_indices_of_operation(sent), *proof),
+                    value=value,
+                    offset=offset,
+                    detail={"log_start": start},
+                    cause=Cause.RETENTION,
                 )
             )
     return findings

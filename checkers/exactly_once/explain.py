@@ -46,7 +46,7 @@ def explain_findings(
         final = seen.partitions[finding.partition].final if finding.partition in seen.partitions else None
         if finding.name not in ("eos-loss", "eos-duplicate") or final is None:
             return None
-        return len(final.values), "inputs"
+        return len(final.values) + final.log_start, "inputs"
 
     return group_findings_into_anomalies(
         seen.history,

@@ -10,6 +10,7 @@ import msgspec
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Process
+from ...harness.api.wall_time import WallTime
 from ..findings import AnomalyInstance
 from .observations import FinalRead, Observations, Partition, Value
 from .start_positions import StartPositions
@@ -81,12 +82,13 @@ def find_early_deletions(
     """Find acknowledged records that time-based retention removed before `retention_ms` had passed
     (`lost-write`).
 
-    A record's age is at most the time from the invocation of its send to the first response that reports a
-    higher log start offset.
+    A record's age is at most the wall-clock time from the invocation of its send to the first response that
+    reports a higher log start offset.
     """
     if partition.final is None:
         return []
     findings: list[AnomalyInstance] = []
+    wall = WallTime(seen.history)
     for row in _find_acknowledged_writes(seen, partition):
         offset = partition.writes.offset[row]
         if offset is None or offset >= partition.log_start:
@@ -98,9 +100,9 @@ def find_early_deletions(
             if start > offset and (done := seen.operations[position].completion) is not None
         ]
         known_at, proof = min(starts)
-        if known_at - sent_at < retention_ms * 1e6:
+        if (age_ms := wall.measure_ms(sent_at, known_at)) < retention_ms:
             finding = _make_missing_write_finding(seen, partition, row, "lost-write", proof)
-            removed = {"removed_within_ms": (known_at - sent_at) / 1e6, "retention_ms": retention_ms}
+            removed = {"removed_within_ms": age_ms, "retention_ms": retention_ms}
             detail = {**finding.detail, **removed}
             cause = None if isinf(retention_ms) else Cause.EXPIRED
             findings.append(msgspec.structs.replace(finding, detail=detail, cause=cause))

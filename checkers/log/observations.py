@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ...harness.api.history.history import History
-from ...harness.api.history.ops import Op, Operation, Process
+from ...harness.api.history.ops import AS_LEADER, Op, Operation, Process
 from .operations import make_malformed_operation_error
 
 Value = Any
@@ -431,6 +431,8 @@ class _FinalReadChain:
         self.values: dict[int, Value] = {}
         self.operations: list[int] = []
         self.next_offset = 0
+        self.replaced: FinalRead | None = None
+        """The read of another replica that this one has replaced as the partition's final contents."""
 
 
 def _index_final_read(
@@ -452,11 +454,12 @@ def _index_final_read(
     _add_read_records_to_index(seen, position, records)
     partition = seen.get_or_add_partition(name)
     start, reached, end = _get_offset_range_of_final_read(completion, says_all=not seen.foreign)
-    if operation.final_at is not None and not _does_replica_lack_more_records(partition, records):
-        return
-    seen.read_back.append((name, start, reached - 1, position))
     high_watermark = int(extra.get("high_watermark", end))
-    partition.ends.append((position, max(end, high_watermark), True))
+    is_repeated = operation.final_at is not None
+    # A replica that is not the leader may be behind.
+    if not is_repeated or operation.invoke.extra.get(AS_LEADER):
+        partition.ends.append((position, max(end, high_watermark), True))
+    seen.read_back.append((name, start, reached - 1, position))
     _record_log_start_offset(partition, position, int(extra.get("log_start", 0)))
     key = (operation.process, name)
     if start == 0:
@@ -468,28 +471,37 @@ def _index_final_read(
     chain.values.update((offset, value) for _, offset, value in records)
     chain.operations.append(position)
     chain.next_offset = reached
+    if partition.final is not None and partition.final.operations[0] == chain.operations[0]:
+        # The chain goes on, so its earlier end no longer counts.
+        partition.final = chain.replaced
     if extra.get("reached", True) and reached >= end:
         values = dict(sorted(chain.values.items()))
-        partition.final = FinalRead(values, tuple(chain.operations), end, high_watermark, partition.log_start)
-        return
-    if partition.final is not None and partition.final.operations[0] == chain.operations[0]:
-        partition.final = None  # The log grew, and the new records were not read.
-    if partition.final_progress is None or partition.final_progress[0] < reached:
+        read = FinalRead(values, tuple(chain.operations), end, high_watermark, partition.log_start)
+        if not is_repeated or _is_worse(partition, read):
+            chain.replaced = partition.final if is_repeated else None
+            partition.final = read
+    elif partition.final_progress is None or partition.final_progress[0] < reached:
         partition.final_progress = (reached, end)
 
 
-def _does_replica_lack_more_records(partition: Partition, records: list[tuple[str, int, Value]]) -> bool:
+def _is_worse(partition: Partition, repeated: FinalRead) -> bool:
     """Return True if a final read that was repeated at one replica lacks more acknowledged records than the
-    partition's final contents so far. The replica that has lost the most is the one that is checked.
+    partition's final contents so far, or is the first to be blocked by an open transaction. The replica that
+    has lost the most is the one that is checked.
     """
     if partition.final is None:
         return True
     writes = partition.writes
     acknowledged = {
-        value for value, outcome in zip(writes.value, writes.outcome, strict=True) if outcome == "ok"
+        value
+        for value, outcome, offset in zip(writes.value, writes.outcome, writes.offset, strict=True)
+        if outcome == "ok" and (offset is None or offset >= partition.log_start)
     }
-    missing = acknowledged.difference(value for _, _, value in records)
-    return len(missing) > len(acknowledged.difference(partition.final.values.values()))
+
+    def measure_damage(read: FinalRead) -> tuple[int, bool]:
+        return len(acknowledged.difference(read.values.values())), read.has_hidden_records
+
+    return measure_damage(repeated) > measure_damage(partition.final)
 
 
 def _get_offset_range_of_final_read(completion: Op, *, says_all: bool = False) -> tuple[int, int, int]:

@@ -6,7 +6,7 @@ import asyncio
 import random
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from .cluster import Cluster, Evidence
 from .schedule import Fault
@@ -19,6 +19,15 @@ if TYPE_CHECKING:
 
 Place = Any
 """The thing that a fault acts on: a node name, a link, or another key that the fault kind defines."""
+
+
+class ClientWorker(Protocol):
+    """The part of the runner that performs operations on one client host."""
+
+    async def leave(self, *, close: bool) -> None:
+        """Start no further operation until `come_back` is called. With `close`, also shut the client down."""
+
+    def come_back(self) -> None: ...
 
 
 class FaultContext:
@@ -48,6 +57,8 @@ class FaultContext:
         self.change_timeout_s = change_timeout_s
         self.simulated = simulated
         """True in the simulator, where a fault is certain to take effect."""
+        self.workers: Mapping[str, ClientWorker] = {}
+        """The worker of each client host."""
         self.cut_evidence: dict[Link, Evidence] = {}
         """The evidence for the most recent cut of each link."""
         self.healing = False

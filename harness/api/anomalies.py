@@ -63,6 +63,8 @@ class Cause(StrEnum):
     """The data was deleted as expired before it had reached the age limit."""
     FORGOTTEN_GROUP = "forgotten-group"
     """The broker reported no committed offsets for a consumer group that had committed some."""
+    MISSED_TOMBSTONE = "missed-tombstone"
+    """A tombstone was removed before a consumer had read it."""
     PASSED_OVER = "passed-over"
     """A consumer group advanced past records that no member had processed."""
     AT_LEAST_ONCE = "at-least-once"

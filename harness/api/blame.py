@@ -9,7 +9,7 @@ the safe value.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -26,6 +26,7 @@ from .history.history import History
 from .history.ops import Op
 from .permitted_anomalies import Cost, Strain
 from .results import Anomaly, Blame, UnsafeSetting
+from .wall_time import WallTime, find_absences
 
 BLAME_BY_CAUSE: Mapping[str | None, Blame] = {
     Cause.RETENTION: Blame.CONFIGURATION,
@@ -81,8 +82,8 @@ def _assign_blame_to_anomaly(anomaly: Anomaly, costs: Iterable[Cost]) -> Anomaly
 
 
 def collect_permitted_anomalies(history: History, context: CheckContext) -> tuple[Cost, ...]:
-    """Collect the anomalies that the run's settings permit. The workload's declarations come first and
-    take precedence over the system's.
+    """Collect the anomalies that the run's settings permit, in order of precedence: those of the limits that
+    have passed, the workload's declarations, and the system's.
     """
     systems = _load_or_infer_plugin("systems", context.system, context.config)
     workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
@@ -90,17 +91,37 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
         without_power=_count_max_nodes_powered_off(history),
         without_disk=_count_max_wiped_disks(history, context),
         clocks_moved=any(fault.f == "clock" and fault.type == "ok" for fault in history.injected_faults),
-        lasted_ms=history.end_ns / 1e6,
+        lasted_ms=WallTime(history).measure_ms(0, history.end_ns),
         requires=frozenset[str]().union(*(w.requires for w in workloads)),
         offers=frozenset[str]().union(
             *(s.offers(_fill_default_settings(s, context.config)) for s in systems)
         ),
     )
-    return tuple(
+    config = dict(context.config)
+    for workload in workloads:
+        config |= workload.get_overridden_settings(_fill_default_settings(workload, context.config))
+    passed = (cost for system in systems for cost in _list_passed_limits(system, config, history))
+    declared = (
         cost
         for a in (*workloads, *systems)
         for cost in a.get_permitted_anomalies(_fill_default_settings(a, context.config), strain)
     )
+    return (*passed, *declared)
+
+
+def _list_passed_limits(system: Any, given: Mapping[str, Any], history: History) -> Iterator[Cost]:
+    """Yield the system's time limits that a party may have exceeded, the shortest first. A replica must have
+    been down or cut off for that long, whereas a client can fall behind by itself.
+    """
+    config = _fill_default_settings(system, given)
+    lasted_ms = WallTime(history).measure_ms(0, history.end_ns)
+    down_ms = max((each.ms for each in find_absences(history) if each.party == "replica"), default=0)
+    timed = (expiry for expiry in system.list_expiries(config) if expiry.after_ms is not None)
+    for expiry in sorted(timed, key=lambda expiry: expiry.after_ms):
+        if expiry.after_ms < (down_ms if expiry.party == "replica" else lasted_ms):
+            yield Cost(
+                expiry.setting, config[expiry.setting], expiry.suggest_value(lasted_ms), expiry.permits
+            )
 
 
 def _load_or_infer_plugin(group: registry.Group, name: str, config: Mapping[str, Any]) -> tuple[Any, ...]:

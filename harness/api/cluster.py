@@ -221,6 +221,12 @@ class Cluster(Protocol):
         """
         ...
 
+    async def advance_time(self, by_ms: float) -> Evidence:
+        """Move the wall clocks of all nodes and clients forward for the rest of the run, including those of
+        nodes that are down. `skew` is relative to the new time. Requires backend capability `advance-time`.
+        """
+        return Evidence(False, "this backend cannot advance time")
+
     def arm(
         self, node: str, step: str, action: Callable[[str], asyncio.Future[None] | None]
     ) -> Callable[[], None]:

@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any, Final
 
 NS = 1_000_000_000
+DAY_MS = 86_400_000
+_UNITS_MS: Final = {"day": DAY_MS, "hour": 3_600_000, "minute": 60_000, "second": 1_000}
 MAX_VALUE_LENGTH = 60
 MAX_NAMES = 4
 _LOOKS_LIKE_LITERAL: Final = re.compile(r"|null|true|false|-?\d+(?:\.\d+)?", re.ASCII)
@@ -17,6 +19,15 @@ EMPTY_LOG = "(empty)"
 
 def format_seconds(time_ns: int) -> str:
     return f"{time_ns / NS:.3f} s"
+
+
+def format_duration(ms: float) -> str:
+    """Format a duration in the largest unit that fits, such as `1 hour` or `7.7 days`."""
+    for unit, size in _UNITS_MS.items():
+        if ms >= size:
+            number = f"{ms / size:.1f}".removesuffix(".0")
+            return f"{number} {unit}{'' if number == '1' else 's'}"
+    return f"{ms:g} ms"
 
 
 def quote_if_ambiguous(text: str) -> str:

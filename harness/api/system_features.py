@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from .cluster import Cluster, Evidence
 from .containers import Container, Image
 from .error_response import ErrorInjector
+from .expiry import Expiry
 from .external_server import ExternalServer
 from .failures import IntentionalExit
 from .node import Address, NodeEvent
@@ -77,6 +78,10 @@ class Configuration:
     """
     playground: Mapping[str, Value] = {}
     """Setting defaults that `chaos up` overrides, so that external clients work without any setup."""
+    frequent_checks: Mapping[str, Value] = {}
+    """Setting defaults for runs in which time advances. Timers do not advance with the wall clock, so these
+    make the system look for expired data within seconds.
+    """
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
@@ -173,6 +178,10 @@ class Guarantees:
 
         Order matters: the first entry that explains an anomaly is reported with it.
         """
+        return ()
+
+    def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:
+        """Return what the system forgets with the settings in `config`, and after which time or size."""
         return ()
 
 
@@ -392,6 +401,10 @@ class Administration:
         timeout.
         """
         raise NotImplementedError(f"{type(self).__name__}.move_leader is not implemented")
+
+    def list_electable_nodes(self, cluster: Cluster) -> Sequence[str]:
+        """Return the nodes that `move_leader` accepts."""
+        return cluster.members
 
     @property
     def can_move_leader(self) -> bool:

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from .expiry import Expiry
+
 Link = tuple[str, str]
 """A directed link as (source, target). Each end is the name of a node or client host."""
 
@@ -53,6 +55,10 @@ class Topology(msgspec.Struct, frozen=True):
     """The step at which to pause the application; empty if any of its steps will do."""
     has_external_servers: bool = False
     """True if the servers were already running, so that chaos did not start them."""
+    parties: dict[str, tuple[str, ...]] = msgspec.field(default_factory=dict)
+    """The client hosts of the workload's parties `consumer` and `producer`, as far as it has them."""
+    expiries: tuple[Expiry, ...] = ()
+    """The system's expiry settings that affect this workload."""
 
     @property
     def applications(self) -> tuple[NodeInfo, ...]:

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 import msgspec
 
 from .cluster import Cluster
+from .expiry import Party
 from .generators import Generator
 from .pacer import PacedRun, RunPacer
 from .permitted_anomalies import Cost, Strain
@@ -183,6 +184,18 @@ class Workload(ABC):
         """
         return {}
 
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        """Return the slots of the parties `consumer` and `producer`, which the nemesis `absence` keeps
+        away. A workload whose clients keep no state at the servers has none.
+        """
+        return {}
+
+    def get_overridden_settings(self, config: Mapping[str, Any]) -> Mapping[str, Value]:
+        """Return the system's settings that the workload replaces for its own data, such as the cleanup
+        policy of its topic.
+        """
+        return {}
+
     async def setup(self, test: Test) -> None:
         """Create topics and initial data.
 
@@ -249,6 +262,17 @@ class Workload(ABC):
     def select_final_reads_to_repeat(self, succeeded: Sequence[Invocation]) -> Sequence[Invocation]:
         """Return those of the successful final operations that are repeated at each replica."""
         return succeeded
+
+    def reread_generator(self, test: Test) -> Generator | None:
+        """Return a generator that reads all data again, for `final.reads=leaders`. Only a workload whose
+        final reads depend on each other needs this. Others set `repeatable_final_reads`.
+        """
+        return None
+
+    @property
+    def can_reread(self) -> bool:
+        """True if the subclass implements `reread_generator`."""
+        return type(self).reread_generator is not Workload.reread_generator
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
         """Return the anomalies that this workload's settings permit. They are usually blamed on the

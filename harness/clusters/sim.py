@@ -16,7 +16,9 @@ from ..api.credentials import Credentials
 from ..api.data_files import CORRUPTION_KINDS, DataFiles
 from ..api.errors import UserError, find_user_line_in_stack
 from ..api.events import ClientHost, get_event_kind
+from ..api.expiry import ADVANCE_TIME
 from ..api.failures import NodeExit
+from ..api.formatting import format_duration
 from ..api.message_hold import MESSAGE_HOLD, MessageHold
 from ..api.node import Address, MessageDelays, NodeEvent
 from ..api.schedule import MESSAGE_KINDS
@@ -48,6 +50,7 @@ CAPABILITIES = frozenset(
         "disk-full",
         "slow-disk",
         "clock",
+        ADVANCE_TIME,
         *CORRUPTION_KINDS,
         "join",
         "leave",
@@ -399,6 +402,11 @@ class SimCluster:
             f"the clock of {node} is off by {clock.offset_from_true_time_ns / 1e6:g} ms and runs at "
             f"{rate:g} times normal speed",
         )
+
+    async def advance_time(self, by_ms: float) -> Evidence:
+        self._world.advance_time(round(by_ms * 1_000_000))
+        self._write_event_to_trace_file(ADVANCE_TIME, by_ms=by_ms)
+        return Evidence(True, f"all clocks advanced by {format_duration(by_ms)}")
 
     def arm(
         self, node: str, step: str, action: Callable[[str], asyncio.Future[None] | None]

@@ -34,7 +34,7 @@ from ..api.events import (
 )
 from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
-from ..api.history.ops import Operation
+from ..api.history.ops import AS_LEADER, Operation
 from ..api.results import Anomaly, Blame, Result, TimelineEntry
 from ..histories.fault_intervals import find_fault_intervals
 from ..histories.timeline import (
@@ -142,6 +142,7 @@ class _TimelineBuilder:
         self._system = context.system
         self._history = history
         self._slots = slots
+        self._main_end_ns = context.main_end_ns
         self._hosts = {
             event.fields["address"]: event.fields["client"]
             for event in context.events
@@ -290,7 +291,13 @@ class _TimelineBuilder:
                 for described in self._ring.values()
                 if start <= described.time <= end
             ]
-        beats += fault_entries(self._faults, faults_from, end, concerned=nodes)
+        leaders_read = {o.final_at for o in operations if o.final_at and o.invoke.extra.get(AS_LEADER)}
+        if leaders_read:
+            # The transfers of leadership for the final reads only reveal what had happened before.
+            beats = [
+                RankedEntry(beat.moment, COLOUR) if self._is_final_transfer(beat) else beat for beat in beats
+            ]
+        beats += fault_entries(self._faults, faults_from, end, concerned=nodes | leaders_read)
         steps = [
             beat.moment
             for beat in beats
@@ -320,6 +327,9 @@ class _TimelineBuilder:
         if proof is None or anomaly.allowed:
             return explained
         return msgspec.structs.replace(explained, blame=Blame.SERVER, permitted_by=None, proof=proof.clause)
+
+    def _is_final_transfer(self, beat: RankedEntry) -> bool:
+        return beat.weight == TELLING and 0 < self._main_end_ns < beat.moment.time
 
     def _get_election_votes(self, elected: DescribedEvent) -> Sequence[DescribedEvent]:
         assert isinstance(elected.meaning, Holds)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from ..api.expiry import ADVANCE_TIME
 from ..api.results import TimelineEntry
 from .fault_intervals import Outage, describe_fault_end, describe_fault_start
 
@@ -129,15 +130,18 @@ def fault_entries(
     """Return timeline entries for the faults that were active between `start` and `end`.
 
     Faults that made a `decisive` node unresponsive are essential, and faults on a `concerned` node have
-    medium importance.
+    medium importance. So have the advance of time, and the faults during which it happened.
     """
     near, crucial = frozenset(concerned), frozenset(decisive)
     beats: list[RankedEntry] = []
+    advances = [fault.start for fault in faults if fault.kind == ADVANCE_TIME]
     for fault in faults:
         if not fault.overlaps(start, end):
             continue
         hit = frozenset(fault.targets)
-        weight = TELLING if hit & near else COLOUR
+        is_long = any(fault.overlaps(time, time) for time in advances)
+        is_pause = ("party", "producer") in fault.params
+        weight = TELLING if hit & near or (is_long and not is_pause) else COLOUR
         if hit & crucial and fault.makes_targets_unresponsive:
             weight = ESSENTIAL
         node = fault.targets[0] if len(fault.targets) == 1 else None
@@ -146,7 +150,7 @@ def fault_entries(
                 TimelineEntry(fault.start, describe_fault_start(fault), op=fault.index, node=node), weight
             )
         )
-        if fault.end is not None and fault.end <= end:
+        if fault.end is not None and fault.end <= end and fault.kind != ADVANCE_TIME and not is_pause:
             after = TimelineEntry(fault.end, describe_fault_end(fault), op=fault.undone, node=node)
             beats.append(RankedEntry(after, max(weight, TELLING)))
     return beats

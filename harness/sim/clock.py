@@ -12,12 +12,14 @@ EPOCH_NS: Final = 1_735_689_600_000_000_000
 class SimWallClock:
     """A wall clock that shows true time plus an offset, and runs at a given rate since its last adjustment.
 
-    Adjustments do not accumulate: each `skew` call is relative to true time.
+    Adjustments do not accumulate: each `skew` call is relative to true time. `epoch_ns` is the true time at
+    the start of the simulation, which grows when time is advanced.
     """
 
-    __slots__ = ("_now_ns", "_offset_ns", "_rate", "_since_ns")
+    __slots__ = ("_now_ns", "_offset_ns", "_rate", "_since_ns", "epoch_ns")
 
-    def __init__(self, now_ns: Callable[[], int]) -> None:
+    def __init__(self, now_ns: Callable[[], int], epoch_ns: int = EPOCH_NS) -> None:
+        self.epoch_ns = epoch_ns
         self._now_ns = now_ns
         self._offset_ns = 0
         self._rate = 1.0
@@ -26,9 +28,9 @@ class SimWallClock:
     def time_ns(self) -> int:
         now = self._now_ns()
         if self._rate == 1.0:
-            return EPOCH_NS + now + self._offset_ns
+            return self.epoch_ns + now + self._offset_ns
         elapsed = now - self._since_ns
-        return EPOCH_NS + self._since_ns + self._offset_ns + int(elapsed * self._rate)
+        return self.epoch_ns + self._since_ns + self._offset_ns + int(elapsed * self._rate)
 
     def skew(self, offset_ns: int, rate: float) -> None:
         self._since_ns = self._now_ns()
@@ -38,4 +40,4 @@ class SimWallClock:
     @property
     def offset_from_true_time_ns(self) -> int:
         """The current difference between this clock and true time."""
-        return self.time_ns() - EPOCH_NS - self._now_ns()
+        return self.time_ns() - self.epoch_ns - self._now_ns()

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from .choices import Choices
-from .clock import SimWallClock
+from .clock import EPOCH_NS, SimWallClock
 from .disk import SimDisk
 from .host import DEAD, PAUSED, RUNNING, Host, Process
 from .network import Network
@@ -44,6 +44,7 @@ class World:
         self.choices = choices
         self.physics = physics
         self._numbers = 0
+        self._epoch_ns = EPOCH_NS
         self._processes: list[Process] = []
         self._unfinished: list[Any] = []
         kernel_host = self._create_simulated_host("network", "0.0.0.0")
@@ -106,6 +107,12 @@ class World:
             held, process.held = process.held, []
             self.loop.enqueue_ready_callbacks(held)
 
+    def advance_time(self, by_ns: int) -> None:
+        """Move the wall clocks of all hosts forward, including those of hosts that are created later."""
+        self._epoch_ns += by_ns
+        for host in (self.loop.kernel.host, *self.network.hosts.values()):
+            host.clock.epoch_ns = self._epoch_ns
+
     def spawn(self, process: Process, coroutine: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
         """Create a task that belongs to `process`, from outside that process."""
         return self.loop.create_task(coroutine, context=process.context.copy())
@@ -129,7 +136,7 @@ class World:
                 process.prune_finished_tasks()
 
     def _create_simulated_host(self, name: str, address: str) -> Host:
-        clock = SimWallClock(lambda: self.loop.now_ns)
+        clock = SimWallClock(lambda: self.loop.now_ns, self._epoch_ns)
         return Host(name, address, clock, SimDisk(self.choices, self.physics))
 
     def _create_process_on_host(self, host: Host) -> Process:

@@ -1,23 +1,21 @@
-"""Planned leadership transfer, as done with `kafka-reassign-partitions` and `kafka-leader-election`."""
+"""Planned transfer of a broker's leaderships to the other brokers."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from typing import Any
 
 from ...harness.adapters.external_system import POLL_S
 from ...harness.api.cluster import Cluster, Evidence
+from ..broker.leadership import (
+    ANSWER_MS,
+    HOST,
+    METADATA,
+    Partitions,
+    build_leader_election_request,
+    build_reassignment_request,
+)
 from ..broker.protocol.channel import Channel
-from ..broker.protocol.messages import build_request, to_kio_duration
-from .led_partitions import METADATA
-
-REASSIGN, ELECT, PREFERRED = 45, 43, 0
-HOST = "operator"
-"""The client host name that the harness uses for its own requests."""
-ANSWER_MS = 10_000
-Partitions = Mapping[str, Mapping[int, list[int]]]
-"""Maps topic to partition index to replicas, with the preferred leader first."""
 
 
 async def move_leadership_away(cluster: Cluster, node: str) -> Evidence:
@@ -61,21 +59,3 @@ def reorder_replicas(leader: int, metadata: Any) -> Partitions:
                 rest = [node for node in others if node != first]
                 found.setdefault(topic.name, {})[int(each.partition_index)] = [first, *rest, leader]
     return found
-
-
-def build_reassignment_request(wanted: Partitions) -> Any:
-    topics = [
-        {
-            "name": topic,
-            "partitions": [{"partition_index": i, "replicas": order} for i, order in each.items()],
-        }
-        for topic, each in wanted.items()
-    ]
-    return build_request(REASSIGN, 0, timeout=to_kio_duration(ANSWER_MS), topics=topics)
-
-
-def build_leader_election_request(wanted: Partitions) -> Any:
-    topics = [{"topic": topic, "partitions": list(each)} for topic, each in wanted.items()]
-    return build_request(
-        ELECT, 2, election_type=PREFERRED, timeout=to_kio_duration(ANSWER_MS), topic_partitions=topics
-    )

@@ -4,17 +4,12 @@ from __future__ import annotations
 
 import time
 
-from kio.schema.metadata.v12.request import MetadataRequest
-
 from ...harness.api.events import Leads
 from ...harness.api.node import Address
 from ...harness.nodes.external import POLL_TIMEOUT_S
 from ...harness.nodes.external_base import ServerNode
+from ..broker.leadership import METADATA
 from ..broker.protocol.channel import Channel
-
-METADATA = MetadataRequest(
-    topics=None, allow_auto_topic_creation=False, include_topic_authorized_operations=False
-)
 
 
 class LeaderMonitor:

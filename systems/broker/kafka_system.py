@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
 from ...harness.api.cluster import Cluster
 from ...harness.api.errors import UserError
+from ...harness.api.expiry import Expiry
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
+from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
 from .observation.view import BrokerView
 from .permitted_anomalies import list_permitted_anomalies
@@ -27,6 +29,7 @@ class KafkaSystem(System):
     request_matchers = REQUEST_MATCHERS
     error_injector = KafkaErrorInjector()
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
+    frequent_checks: Mapping[str, Value] = FREQUENT_CHECKS
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         brokers = len(topology.with_role("broker"))
@@ -81,3 +84,14 @@ class KafkaSystem(System):
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
         return list_permitted_anomalies({**AS_KAFKA, **config}, strain)
+
+    def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:
+        return list_expiries(config)
+
+    def list_electable_nodes(self, cluster: Cluster) -> Sequence[str]:
+        return [node.name for node in cluster.topology.with_role("broker") if node.name in cluster.members]
+
+    async def move_leader(self, cluster: Cluster, node: str) -> None:
+        from .leadership import HOST, make_leader
+
+        await cluster.client_host(HOST).spawn(make_leader(cluster, node))

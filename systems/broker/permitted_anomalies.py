@@ -9,13 +9,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.anomalies import Cause
+from ...harness.api.formatting import DAY_MS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 
 REPLICATED_DATA_LOSS = (Cause.GONE, "lso-stuck")
 """The anomalies permitted if even acks=all writes can be lost, which includes the coordinators' logs."""
-DAY_MS = 24 * 3600 * 1000
-MS_PER_MINUTE = 60_000
 
 
 def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -83,7 +82,3 @@ def _find_unsafe_retention_settings(config: Mapping[str, Any], strain: Strain) -
         # No consumer can see a tombstone in time. With a longer retention, the checker ignores consumers that
         # are too late.
         yield Cost("log.cleaner.delete.retention.ms", 0, DAY_MS, ("compaction-resurrected-key",))
-    kept_minutes = float(config["offsets.retention.minutes"])
-    if kept_minutes * MS_PER_MINUTE < strain.lasted_ms:
-        # The offsets of an empty group may have expired.
-        yield Cost("offsets.retention.minutes", kept_minutes, 10_080.0, (Cause.FORGOTTEN_GROUP,))

@@ -102,8 +102,8 @@ BROKER: tuple[Setting, ...] = (
     topic(
         "log.roll.ms",
         604_800_000,
-        "Maximum age of the active log segment. After this time a new segment is started, "
-        "even if the active one is not full.",
+        "Maximum age of the active log segment. A record whose timestamp is this much later than the "
+        "segment's first one starts a new segment, even if the active one is not full.",
         minimum=1,
     ),
     broker(

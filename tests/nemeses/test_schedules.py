@@ -21,8 +21,10 @@ from chaos_harness.nemeses import rhythm
 from chaos_harness.nemeses.kill import STEPS as COORDINATOR_STEPS
 from tests.seeds import examples
 
-NEMESES = [name for name in list_names("nemeses") if name != "checklist"]
-"""The nemeses whose faults have fixed times. The checklist is tested in `test_checklist_schedule`."""
+NEMESES = [name for name in list_names("nemeses") if name not in ("checklist", "absence")]
+"""The nemeses that fit any cluster and time limit. The others are tested in `test_checklist_schedule` and
+`test_absence`.
+"""
 SUBJECTS = {
     "leader": ("input/0", "output/0", "output/1"),
     "coordinator": ("eos-0", "eos-1"),

@@ -17,17 +17,18 @@ later one.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, TopicPartition
 from ...harness.api.errors import UserError
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
-from ...harness.api.settings import Scope, Setting
+from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
 from ..keys import Keys
-from .eos.workload import STABLE_SLACK_MS
 from .operations.draining import UntilDone, WriteUntilSuccess
+from .operations.final_read import STABLE_SLACK_MS
 from .operations.log_client import LogClient
 from .operations.partitioners import partition_by_murmur2
 from .operations.records import (
@@ -65,7 +66,10 @@ class CompactedKv(Workload):
             minimum=1,
         ),
         workload(
-            "compacted-kv.policy", "compact", "cleanup.policy of the topic", choices=("compact", "delete")
+            "compacted-kv.policy",
+            "compact",
+            "cleanup.policy of the topic",
+            choices=("compact", "delete", "compact,delete"),
         ),
         workload(
             "compacted-kv.segment.bytes",
@@ -114,6 +118,9 @@ class CompactedKv(Workload):
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {"leader": tuple(str(p) for p in _list_compacted_topic_partitions(config))}
 
+    def get_overridden_settings(self, config: Mapping[str, Any]) -> Mapping[str, Value]:
+        return {"log.cleanup.policy": config["compacted-kv.policy"]}
+
     async def setup(self, test: Test) -> None:
         if test.concurrency < 2:
             raise UserError(
@@ -126,6 +133,10 @@ class CompactedKv(Workload):
             "segment.bytes": str(test.config["compacted-kv.segment.bytes"]),
         }
         await create_topics(test, {TOPIC: int(test.config["compacted-kv.partitions"])}, config)
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        writers = _count_writer_clients(concurrency)
+        return {"producer": range(writers), "consumer": range(writers, concurrency)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
@@ -157,17 +168,17 @@ class CompactedKv(Workload):
     def final_generator(self, test: Test) -> Generator:
         limit_ms = float(test.config.get("final.timeout.ms", 120_000))
         writers = _count_writer_clients(test.concurrency)
-        stable_ms = float(test.config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._puts, limit_ms=limit_ms * 0.2) for slot in range(writers)
         }
         views: dict[int, Generator] = {
-            slot: _FinalView(
-                FRESH if slot < writers else FOLLOWING, limit_ms=limit_ms * 0.6, stable_ms=stable_ms
-            )
+            slot: _FinalView(FRESH if slot < writers else FOLLOWING, test.config)
             for slot in [0, *range(writers, test.concurrency)]
         }
         return Phases(BySlot(once_more), BySlot(views))
+
+    def reread_generator(self, test: Test) -> Generator:
+        return BySlot({0: _FinalView(FRESH, test.config)})
 
 
 def _list_compacted_topic_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
@@ -208,10 +219,10 @@ class _FinalView(UntilDone):
     If open transactions hide records, it keeps trying until they have had time to expire.
     """
 
-    def __init__(self, kind: str, *, limit_ms: float, stable_ms: float) -> None:
-        super().__init__(limit_ms=limit_ms)
+    def __init__(self, kind: str, config: Mapping[str, Any]) -> None:
+        super().__init__(limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.6)
         self._kind = kind
-        self._stable_ms = stable_ms
+        self._stable_ms = float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS
 
     def _make_next_attempt(self, context: Context) -> Invocation:
         return Invocation(f="view", key=self._kind, extra={"final": True})
@@ -324,6 +335,8 @@ class _ViewReader:
                 view.positions[TopicPartition(record.topic, record.partition)] = record.offset + 1
         hidden = {str(p): marks[p] for p, end in ends.items() if marks[p] > end}
         details: dict[str, Any] = {"hidden": hidden} if hidden else {}
+        if starts := {str(p): start for p, start in begins.items() if start}:
+            details["log_start"] = starts
         return ok(
             {key: list(row) for key, row in sorted(view.rows.items())},
             ends={str(p): end for p, end in ends.items()},

@@ -6,11 +6,12 @@ must not affect each other: after recovery every group reads to the end and must
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Log
 from ...harness.api.errors import UserError
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test
@@ -19,6 +20,7 @@ from .operations.final_read import ReadBack, Reader
 from .operations.group_poll import SoleGroupConsumer
 from .operations.log_client import LogClient
 from .operations.poll import Polls
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
@@ -26,7 +28,7 @@ TOPIC = "news"
 SEND_SHARE = 0.5
 
 
-class Fanout(OneTopic):
+class Fanout(OneTopic, ReadsLogBack):
     name = "fanout"
     topic = TOPIC
     description = "many consumer groups read one topic: does each group receive every record?"
@@ -59,12 +61,19 @@ class Fanout(OneTopic):
             )
         await super().setup(test)
 
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        senders = max(0, _count_producer_clients(concurrency, config))
+        return {"producer": range(senders), "consumer": range(senders, concurrency)}
+
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
         isolation = str(test.config.get("isolation.level", "read_committed"))
         sender = Sender(log)
         follower = SoleGroupConsumer(
-            log, f"g{slot - _count_producer_clients(test)}", self.get_partitions(test.config), isolation
+            log,
+            f"g{slot - _count_producer_clients(test.concurrency, test.config)}",
+            self.get_partitions(test.config),
+            isolation,
         )
         reader = Reader(log, isolation, high_watermark=False)
         handlers = {"send": sender.send, "poll": follower.poll, "final-read": reader.final_read}
@@ -73,7 +82,7 @@ class Fanout(OneTopic):
     def generator(self, test: Test) -> Generator:
         sending = Rate(Sends(self.get_partition_names(test.config)), test.rate * SEND_SHARE)
         polling = Rate(Polls(end_offset_share=0), test.rate * (1 - SEND_SHARE))
-        senders = _count_producer_clients(test)
+        senders = _count_producer_clients(test.concurrency, test.config)
         slots: dict[int, Generator] = dict.fromkeys(range(senders), sending)
         slots.update(dict.fromkeys(range(senders, test.concurrency), polling))
         self._sends = sending
@@ -81,7 +90,7 @@ class Fanout(OneTopic):
 
     def final_generator(self, test: Test) -> Generator:
         limit_ms = float(test.config.get("final.timeout.ms", 120_000))
-        senders = _count_producer_clients(test)
+        senders = _count_producer_clients(test.concurrency, test.config)
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.2) for slot in range(senders)
         }
@@ -94,5 +103,5 @@ class Fanout(OneTopic):
     _sends: Generator
 
 
-def _count_producer_clients(test: Test) -> int:
-    return test.concurrency - int(test.config["fanout.groups"])
+def _count_producer_clients(concurrency: int, config: Mapping[str, Any]) -> int:
+    return concurrency - int(config["fanout.groups"])

@@ -22,10 +22,11 @@ acknowledged sends.
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Pause, Phases, Rate, Stateless, Wait
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
@@ -44,6 +45,7 @@ from .operations.records import (
     list_partitions,
     parse_topic_partition_name,
 )
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
@@ -56,7 +58,7 @@ PUBLISH_TRIES = 20
 DRAIN_RECORDS = 500
 
 
-class HotKey(OneTopic):
+class HotKey(OneTopic, ReadsLogBack):
     name = "hot-key"
     topic = TOPIC
     beside: Mapping[str, int] = {PARTIALS.topic: 1}
@@ -105,11 +107,18 @@ class HotKey(OneTopic):
         self._counts = Counts()
         await super().setup(test)
 
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        consumers = _get_consumer_workers(concurrency, config)
+        return {
+            "producer": [slot for slot in range(concurrency) if slot not in consumers],
+            "consumer": consumers,
+        }
+
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
         log: Log = test.system.client("log", test.cluster, host, config)
         isolation = str(config.get("isolation.level", "read_committed"))
-        consumers = _get_consumer_workers(test)
+        consumers = _get_consumer_workers(test.concurrency, test.config)
         own = [p for p in self.get_partitions(config) if consumers[p.partition % len(consumers)] == slot]
         tail = TailingConsumer(log, own, self._reached.setdefault(slot, {}), isolation)
         sender = Sender(log)
@@ -129,12 +138,12 @@ class HotKey(OneTopic):
         sending = Rate(self._clicks, test.rate)
         # Polling is closed-loop, so each consumer has the same capacity regardless of its partitions' load.
         polling = Pause(_Polls(two_stage=_uses_two_stage_aggregation(test.config)), POLL_EVERY_MS)
-        consumers = _get_consumer_workers(test)
+        consumers = _get_consumer_workers(test.concurrency, test.config)
         return BySlot({slot: polling if slot in consumers else sending for slot in range(test.concurrency)})
 
     def final_generator(self, test: Test) -> Generator:
         limit_ms = float(test.config.get("final.timeout.ms", 120_000))
-        consumers = _get_consumer_workers(test)
+        consumers = _get_consumer_workers(test.concurrency, test.config)
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._clicks, limit_ms=limit_ms * 0.1)
             for slot in range(test.concurrency)
@@ -152,12 +161,12 @@ class HotKey(OneTopic):
         return Phases(*stages, Once([Invocation(f="total")] * 3), everything)
 
 
-def _get_consumer_workers(test: Test) -> list[int]:
+def _get_consumer_workers(concurrency: int, config: Mapping[str, Any]) -> list[int]:
     """Return the client workers that act as consumers. These are the second half of all workers, limited
     to one worker per partition.
     """
-    count = min(test.concurrency // 2, int(test.config["hot-key.partitions"]))
-    return list(range(test.concurrency - count, test.concurrency))
+    count = min(concurrency // 2, int(config["hot-key.partitions"]))
+    return list(range(concurrency - count, concurrency))
 
 
 def _uses_two_stage_aggregation(config: Mapping[str, Any]) -> bool:

@@ -16,11 +16,12 @@ those in its new one.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import Log, TopicPartition
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
@@ -33,6 +34,7 @@ from .operations.log_client import LogClient
 from .operations.partitioners import NAMES, Partitioner, create_partitioner
 from .operations.poll import Polls, TailingConsumer
 from .operations.records import list_partitions
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
@@ -41,7 +43,7 @@ SEND_SHARE = 0.6
 IDLE_MS = 20.0
 
 
-class KeyedOrder(OneTopic):
+class KeyedOrder(OneTopic, ReadsLogBack):
     name = "keyed-order"
     topic = TOPIC
     two_for = "one to send and one to process"
@@ -103,6 +105,13 @@ class KeyedOrder(OneTopic):
 
     def get_partitions(self, config: Mapping[str, Any]) -> list[TopicPartition]:
         return list_partitions(TOPIC, _get_final_partition_count(config))
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        consumers = _get_consumer_workers(concurrency)
+        return {
+            "producer": [slot for slot in range(concurrency) if slot not in consumers],
+            "consumer": consumers,
+        }
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

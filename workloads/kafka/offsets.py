@@ -11,9 +11,11 @@ identifies it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, TopicPartition
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Once, Phases, Rate, Repeat
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, ok
@@ -21,6 +23,7 @@ from .operations.draining import WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
 from .operations.records import await_read_or_return_failure_result, format_offsets_for_history
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
@@ -28,7 +31,7 @@ TOPIC = "orders"
 SEND_SHARE = 0.4
 
 
-class Offsets(OneTopic):
+class Offsets(OneTopic, ReadsLogBack):
     name = "offsets"
     topic = TOPIC
     two_for = "one to send and one to query offsets"
@@ -39,6 +42,9 @@ class Offsets(OneTopic):
     default_concurrency = 6
 
     _sends: Generator
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        return {"producer": range(0, concurrency, 2)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

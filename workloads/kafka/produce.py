@@ -7,15 +7,18 @@ topic back. The history alone shows which records were lost, duplicated, changed
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 from ...harness.api.capabilities import Log, TopicPartition
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Rate
 from ...harness.api.settings import Setting, Value
 from ...harness.api.workload import Client, Test
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
 from .operations.poll import Polls, TailingConsumer
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
@@ -23,7 +26,7 @@ TOPIC = "orders"
 SEND_SHARE = 0.6
 
 
-class Produce(OneTopic):
+class Produce(OneTopic, ReadsLogBack):
     name = "produce"
     topic = TOPIC
     description = (
@@ -53,6 +56,9 @@ class Produce(OneTopic):
     async def setup(self, test: Test) -> None:
         self._reached = {}
         await super().setup(test)
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        return {"producer": range(0, concurrency, 2), "consumer": range(1, concurrency, 2)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

@@ -18,10 +18,11 @@ removed records.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, DefiniteFailure, Log, Record, TopicPartition
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat, Stateless, Wait
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
@@ -60,6 +61,9 @@ class Queue(OneTopic):
 
     def get_consumer_groups(self, config: Mapping[str, Any]) -> tuple[str, ...]:
         return (GROUP,)
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        return {"producer": range(0, concurrency, 2), "consumer": range(1, concurrency, 2)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

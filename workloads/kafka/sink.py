@@ -22,19 +22,20 @@ After recovery the pipelines drain the topic, the rows are read, and the topic i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, cast
 
 import msgspec
 
 from ...harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ...harness.api.errors import UserError
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
-from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
+from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .eos.ownership import Drain, Hazards, Ownership, Transfers
 from .operations.draining import WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
@@ -47,6 +48,7 @@ from .operations.records import (
     format_record_for_history,
     list_partitions,
 )
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends
 from .operations.topics import create_topics
 from .sink_databases import Database, Mode, PostgresDatabase, SqliteDatabase
@@ -63,7 +65,7 @@ def _make_probability_setting(name: str, default: float, doc: str) -> Setting:
     return workload(name, default, doc, minimum=0, maximum=1)
 
 
-class Sink(Workload):
+class Sink(ReadsLogBack):
     description = (
         "copies records from the log to a database, using inserts, upserts or offsets stored in the database"
     )
@@ -145,6 +147,10 @@ class Sink(Workload):
         if self._prepared is not None:
             self._prepared.lock.release()
 
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        feeders = _get_producer_workers(concurrency)
+        return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}
+
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
         log: Log = test.system.client("log", test.cluster, host, config)
@@ -174,8 +180,10 @@ class Sink(Workload):
         sending = Rate(Sends([str(p) for p in _list_source_partitions(config)]), test.rate * SEND_SHARE)
         sinking = Rate(SinkOperations(Transfers(self._ownership, hazards)), test.rate * (1 - SEND_SHARE))
         self._sends = sending
-        slots: dict[int, Generator] = dict.fromkeys(_get_producer_workers(test), sending)
-        slots.update(dict.fromkeys(range(_get_producer_workers(test).stop, test.concurrency), sinking))
+        slots: dict[int, Generator] = dict.fromkeys(_get_producer_workers(test.concurrency), sending)
+        slots.update(
+            dict.fromkeys(range(_get_producer_workers(test.concurrency).stop, test.concurrency), sinking)
+        )
         return BySlot(slots)
 
     def final_generator(self, test: Test) -> Generator:
@@ -183,10 +191,10 @@ class Sink(Workload):
         names = [str(p) for p in _list_source_partitions(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.1)
-            for slot in _get_producer_workers(test)
+            for slot in _get_producer_workers(test.concurrency)
         }
         draining: dict[int, Generator] = dict.fromkeys(
-            range(_get_producer_workers(test).stop, test.concurrency),
+            range(_get_producer_workers(test.concurrency).stop, test.concurrency),
             SinkOperations(Drain(self._ownership, names, limit_ms=limit_ms * 0.4)),
         )
         return Phases(
@@ -201,15 +209,15 @@ def _list_source_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
     return list_partitions(TOPIC, int(config["sink.partitions"]))
 
 
-def _get_producer_workers(test: Test) -> range:
-    return range(max(1, test.concurrency // 3))
+def _get_producer_workers(concurrency: int) -> range:
+    return range(max(1, concurrency // 3))
 
 
 def _count_log_to_database_pipelines(test: Test) -> int:
     """Return the number of log-to-database pipelines to run. At least one client worker is left spare, so
     that it can take a pipeline over.
     """
-    slots = test.concurrency - _get_producer_workers(test).stop
+    slots = test.concurrency - _get_producer_workers(test.concurrency).stop
     return max(1, min(int(test.config["sink.pipelines"]), slots - 1, int(test.config["sink.partitions"])))
 
 

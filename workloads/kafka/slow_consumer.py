@@ -11,10 +11,11 @@ records at full speed.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Log
+from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test
@@ -23,13 +24,14 @@ from .operations.final_read import ReadBack, Reader
 from .operations.group_poll import SoleGroupConsumer
 from .operations.log_client import LogClient
 from .operations.poll import Polls
+from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
 TOPIC, GROUP = "orders", "slow"
 
 
-class SlowConsumer(OneTopic):
+class SlowConsumer(OneTopic, ReadsLogBack):
     name, topic = "slow-consumer", TOPIC
     two_for = "one to send and one to read"
     description = "a consumer that is slower than the producers: does its growing lag affect them?"
@@ -61,6 +63,9 @@ class SlowConsumer(OneTopic):
 
     def get_consumer_groups(self, config: Mapping[str, Any]) -> tuple[str, ...]:
         return (GROUP,)
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        return {"producer": range(concurrency - 1), "consumer": [concurrency - 1]}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

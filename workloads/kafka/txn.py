@@ -22,18 +22,18 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Fenced, Log, Producer, TopicPartition
 from ...harness.api.errors import UserError
+from ...harness.api.expiry import Party
 from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
-from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
+from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .eos.ownership import IDLE_MS, Hazards, Ownership
-from .eos.workload import STABLE_SLACK_MS
-from .operations.final_read import ReadBack, Reader
+from .operations.final_read import STABLE_SLACK_MS, ReadBack, Reader
 from .operations.log_client import LogClient
 from .operations.poll import TailingConsumer
 from .operations.records import (
@@ -43,6 +43,7 @@ from .operations.records import (
     list_partitions,
     parse_topic_partition_name,
 )
+from .operations.rereading import ReadsLogBack
 from .operations.topics import create_topics
 
 workload = Scope("workload")
@@ -56,7 +57,7 @@ def _make_probability_setting(name: str, default: float, doc: str) -> Setting:
     return workload(name, default, doc, minimum=0, maximum=1)
 
 
-class Txn(Workload):
+class Txn(ReadsLogBack):
     description = "Kafka transactions of sends and polls, checked with a transaction dependency graph"
     requires = frozenset({"log", "log-transactions"})
     settings: tuple[Setting, ...] = (
@@ -114,6 +115,9 @@ class Txn(Workload):
         self._reached = {}
         self._last = 0
         await create_topics(test, {TOPIC: int(test.config["txn.partitions"])})
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        return {"producer": range(concurrency)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

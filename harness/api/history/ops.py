@@ -14,6 +14,8 @@ import msgspec
 OpType = Literal["invoke", "ok", "fail", "info"]
 NEMESIS: Final = "nemesis"
 """The process id of fault events."""
+AS_LEADER = "as_leader"
+"""The field that marks a repeated final read for which its node was made the leader."""
 FINAL_AT: Final = "final_at"
 """The field that names the node at which a final read was repeated."""
 FINAL_MARKER: Final = "chaos-final"

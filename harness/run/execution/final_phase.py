@@ -44,6 +44,8 @@ class FinalPhase:
         if finished and recovered and reads.succeeded and self._run.plan.workload.repeatable_final_reads:
             repeated = self._run.plan.workload.select_final_reads_to_repeat(reads.succeeded)
             await self._read_each_replica(repeated)
+        elif finished and recovered and self._test.config[replica_reads.SETTING.name] == "leaders":
+            await self._reread_at_each_leader()
 
     def _avoid_followers(self, reads: Generator) -> Generator:
         plan = self._run.plan
@@ -79,7 +81,7 @@ class FinalPhase:
         where = self._test.config[replica_reads.SETTING.name]
         as_leader = where == "leaders"
         nodes = system.list_read_replicas(self._cluster, self._test.config) or (
-            self._cluster.members if as_leader else ()
+            system.list_electable_nodes(self._cluster) if as_leader else ()
         )
         nodes = [node for node in nodes if node in self._cluster.members]
         if where == "once" or len(nodes) < 2:
@@ -94,11 +96,32 @@ class FinalPhase:
             repeated = replica_reads.ReplicaReads(reads, node, as_leader=as_leader)
             await self._read(repeated, f"the final reads at {node}")
             if as_leader and not repeated.answered:
-                self._run.report(
-                    f"node {node} was made the leader at the end of the run but did not answer "
-                    "any final read: check the node's log",
-                    code="leader-unread",
-                )
+                self._report_silent_leader(node)
+
+    async def _reread_at_each_leader(self) -> None:
+        """Make each node the leader in turn, and let the workload read all data again."""
+        plan = self._run.plan
+        nodes = plan.system.list_electable_nodes(self._cluster)
+        for node in nodes if len(nodes) > 1 and plan.workload.can_reread else ():
+            # The old clients would begin with the former leaders, and with records from them.
+            for worker in self._group.workers:
+                await worker.switch_test(self._test)
+            if not await self._make_leader(node):
+                continue
+            reads = self._run.create_generator(lambda: plan.workload.reread_generator(self._test))
+            if reads is None:
+                return
+            repeated = replica_reads.Reread(reads, node)
+            await self._read(repeated, f"the final reads at {node}")
+            if not repeated.answered:
+                self._report_silent_leader(node)
+
+    def _report_silent_leader(self, node: str) -> None:
+        self._run.report(
+            f"node {node} was made the leader at the end of the run but did not answer "
+            "any final read: check the node's log",
+            code="leader-unread",
+        )
 
     def _pin(self, node: str) -> Test:
         """Return a copy of the test whose clients send all their requests to `node`."""

@@ -29,6 +29,7 @@ class MainPhase:
         self._overtime_ns = group.test.config.get(overtime.OVERTIME.name, 0) * 1_000_000
         self._deadline_ns = 0
         self.pacer: RunPacer | None = None
+        injector.site.workers = dict(zip(run.plan.topology.clients, group.workers, strict=True))
 
     async def run(self) -> None:
         run = self._run
@@ -62,6 +63,9 @@ class MainPhase:
         await asyncio.wait([faults])
         if not faults.cancelled():
             faults.result()
+        # The final reads need the clients, even if the faults are not healed.
+        for worker in self._group.workers:
+            worker.come_back()
         if run.exits is not None and spec.final != "all":
             # Some faults stay, so a failed start would prove nothing.
             run.exits.close(has_recovered=False)

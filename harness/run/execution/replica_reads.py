@@ -14,6 +14,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.generators import Context, Generator, Wait
+from ...api.history.ops import AS_LEADER as AS_LEADER
 from ...api.history.ops import FINAL_AT
 from ...api.settings import Scope
 from ...api.spec import Spec
@@ -24,11 +25,10 @@ SETTING = Scope("harness")(
     "final.reads",
     "replicas",
     "Nodes from which the data is read back at the end of a run. once: each key at any node; replicas: "
-    "also at every node that serves reads; leaders: also at every node after making it the leader",
+    "also at every node that serves reads; leaders: also at every node after making it the leader. "
+    "leaders is the default if time advances",
     choices=("once", "replicas", "leaders"),
 )
-AS_LEADER = "as_leader"
-"""The field that marks a repeated final read for which its node was made the leader."""
 MAX_ATTEMPTS = 3
 """The number of times that a read is tried at one replica."""
 MAX_REJECTIONS = 20
@@ -50,7 +50,7 @@ def validate_final_reads_setting(
             f"{option}: system '{spec.system}' cannot move leadership to a given node: remove the option, "
             "or define lead(node) in a single-file adapter or move_leader in an adapter class"
         )
-    if not workload.repeatable_final_reads:
+    if not (workload.repeatable_final_reads or workload.can_reread):
         raise UserError(
             f"{option}: workload '{spec.workload}' has no final reads that can be repeated: remove the option"
         )
@@ -118,6 +118,27 @@ class ReplicaReads:
         if attempt.number < MAX_ATTEMPTS:
             due_ms = context.now_ms + RETRY_MS
             self._left.append(_Attempt(attempt.position, attempt.read, attempt.number + 1, due_ms))
+
+
+class Reread:
+    """An operation generator that marks the reads of another as answered by the leader `node`. `answered`
+    counts the reads that succeeded.
+    """
+
+    def __init__(self, reads: Generator, node: str) -> None:
+        self._reads = reads
+        self._mark = {FINAL_AT: node, AS_LEADER: True}
+        self.answered = 0
+
+    def next(self, context: Context) -> Invocation | Wait | None:
+        step = self._reads.next(context)
+        if isinstance(step, Invocation):
+            return msgspec.structs.replace(step, extra=step.extra | self._mark)
+        return step
+
+    def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
+        self.answered += completion.type == "ok"
+        self._reads.completed(context, invocation, completion)
 
 
 class _Attempt(msgspec.Struct, frozen=True):

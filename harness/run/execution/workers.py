@@ -26,11 +26,14 @@ from ...api.history.history import HistoryWriter
 from ...api.history.ops import FINAL_AT, TIMEOUT
 from ...api.history.ops import PHASE_ENDED as PHASE_ENDED
 from ...api.workload import Client, Completion, Invocation, Test, Workload, fail, info
+from ...faults.conditions import wait_until
 from ...faults.injector import ProblemCallback
 
 OPEN_BACKOFF_MS = (100, 200, 400, 800, 1_000)
 MAX_SLEEP_MS = 10_000
 CLOSE_TIMEOUT_S = 2.0
+LEAVE_GRACE_S = 1.0
+"""How long the open operation of a client that is being shut down may take, before the client is killed."""
 OPEN = "connection"
 """The name under which a failure to open a client is observed."""
 
@@ -88,6 +91,8 @@ class Worker:
         self.next_test: Test | None = None
         """A test to switch to between two operations, while the worker runs."""
         self._opened_ns = 0
+        self._back: asyncio.Event | None = None
+        """While a fault keeps the worker away, the event that marks its return."""
 
     @property
     def node(self) -> str | None:
@@ -133,6 +138,9 @@ class Worker:
         """Perform operations until the generator has none left for this worker or `stopping` is set."""
         failures = 0
         while not self.stopping:
+            if self._back is not None:
+                await self._back.wait()
+                continue
             if self.next_test is not None:
                 await self.switch_test(self.next_test)
             if self._client is None:
@@ -142,6 +150,8 @@ class Worker:
                     failures += 1
                     continue
                 failures = 0
+                if self._back is not None:
+                    continue
             if self._was_killed():
                 await self._replace_client()
                 continue
@@ -152,6 +162,22 @@ class Worker:
                 return
             if isinstance(step, Wait) and not self.stopping:
                 await _sleep_until_due(step, self._shortest_sleep_ms)
+
+    async def leave(self, *, close: bool) -> None:
+        """Start no further operation until `come_back` is called. With `close`, also shut the client down."""
+        self._back = self._back or asyncio.Event()
+        if not close:
+            return
+        if not await wait_until(lambda: not self.busy, LEAVE_GRACE_S):
+            await self._host.kill()
+        elif self._client is not None:
+            await self.close()
+            self._process += self._test.concurrency
+
+    def come_back(self) -> None:
+        if self._back is not None:
+            self._back.set()
+        self._back = None
 
     async def _perform_due_operations(
         self, client: Client, op: Invocation, generator: Generator, start_ns: int

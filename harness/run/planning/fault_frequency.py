@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError
+from ...api.expiry import ADVANCE_TIME
 from ...api.nemesis import Nemesis
 from ...api.schedule import Fault, Schedule
 from ...api.settings import Scope
@@ -46,7 +47,8 @@ def schedule_at_frequency(
     frequency = config.get(SETTING.name, SETTING.default)
     if math.isnan(frequency):
         raise UserError(f"{SETTING.name}=nan: expected a number from {SETTING.minimum} to {SETTING.maximum}")
-    if frequency > 1 and not needs_time_to_restore_replicas(nemesis):
+    # A shorter absence would end before the system has forgotten anything.
+    if frequency > 1 and not needs_time_to_restore_replicas(nemesis) and ADVANCE_TIME not in nemesis.needs:
         longer = nemesis.schedule_for_seed(topology, int(time_limit_ms * frequency), rng, config, seed)
         if any(fault.scenario for fault in longer.faults):
             return longer

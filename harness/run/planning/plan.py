@@ -34,6 +34,7 @@ from ...nodes.server_options import validate_server_options
 from ..execution.replica_reads import validate_final_reads_setting
 from ..execution.run_secrets import expand_environment_references
 from . import timeouts
+from .absences import add_expiries, choose_absence_defaults
 from .clocks import enable_faketime_if_needed
 from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
@@ -123,7 +124,12 @@ def resolve_plan(spec: Spec) -> Plan:
     _reject_unrelated_settings(chosen, declared)
     defaults = _get_real_defaults(spec, workload)
     spec = msgspec.structs.replace(spec, rate=spec.rate or defaults.rate)
-    chosen = {**defaults.settings, **system.get_dependent_defaults(chosen), **chosen}
+    chosen = {
+        **defaults.settings,
+        **choose_absence_defaults(spec, system, workload),
+        **system.get_dependent_defaults(chosen),
+        **chosen,
+    }
     draws = draw_random_settings(chosen, declared, system, workload, spec.seed)
     config = dict(resolve_settings(declared, {**chosen, **draws}))
     # The plan keeps the references, so that they are what gets stored.
@@ -150,6 +156,7 @@ def resolve_plan(spec: Spec) -> Plan:
     system.validate(topology, expanded)
     system.check_backend(spec.backend, expanded)
     workload.validate(topology, expanded)
+    topology = add_expiries(topology, system, workload, config)
     validate_final_reads_setting(spec, system, workload, config)
     validate_load_options(spec, workload, config)
     has_own_command = registry.is_adapter_file_path(spec.system) or topology.applications

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...api import expiry
 from ...api.settings import Scope, Setting
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...explain import needed_steps
@@ -59,6 +60,7 @@ SETTINGS: tuple[Setting, ...] = (
     replica_reads.SETTING,
     replica_catch_up.SETTING,
     fault_frequency.SETTING,
+    *expiry.SETTINGS,
     ticks.SETTING,
     needed_steps.SETTING,
     overtime.OVERTIME,

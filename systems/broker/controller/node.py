@@ -23,6 +23,7 @@ from ..protocol.server import Server
 from ..requests.forwarding import (
     ALTER_CLIENT_QUOTAS,
     ALTER_CONFIGS,
+    ALTER_PARTITION_REASSIGNMENTS,
     CREATE_PARTITIONS,
     DELETE_TOPICS,
     ELECT_LEADERS,
@@ -35,6 +36,7 @@ from .elections import ElectionRules
 from .heartbeats import Heartbeats
 from .metadata_log import MetadataLog
 from .producer_ids import ProducerIds
+from .reassignments import Reassignments
 from .recovery import Recovery
 from .registration import Registration
 from .topic_changes import TopicChanges
@@ -120,6 +122,10 @@ class Controller:
                 self._client_quotas.on_alter_client_quotas,
             ),
             ELECT_LEADERS: (VERSIONS[ELECT_LEADERS], self._topic_changes.on_elect_leaders),
+            ALTER_PARTITION_REASSIGNMENTS: (
+                VERSIONS[ALTER_PARTITION_REASSIGNMENTS],
+                Reassignments(self.log).on_alter_partition_reassignments,
+            ),
             ALTER_PARTITION: (range(2, 4), self._alter_partition.on_alter_partition),
             BROKER_REGISTRATION: (range(3, 5), self._registration.on_broker_registration),
             BROKER_HEARTBEAT: (range(0, 2), self._heartbeats.on_broker_heartbeat),

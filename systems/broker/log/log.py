@@ -5,6 +5,7 @@ them.
 from __future__ import annotations
 
 import asyncio
+import math
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
@@ -61,6 +62,8 @@ class Log:
         self.producers = ProducerStates()
         self._disk = disk
         self._segment_bytes = segment_bytes
+        self.segment_ms: float = math.inf
+        """The longest span of timestamps in one segment."""
         self._flush_every_append = flush_every_append
         self._sent_from_file_bytes = sent_from_file_bytes
         self._segments: list[Segment] = []
@@ -125,6 +128,8 @@ class Log:
                 f"{self.folder}: cannot append a batch at offset {header.base_offset}, "
                 f"because the log ends at offset {self.end_offset}"
             )
+        # As in Kafka (`LogSegment.shouldRoll`), only a new batch ends a segment, and by its own timestamp.
+        self.roll_segment_if_older_than(self.segment_ms, header.max_timestamp)
         if self._segments[-1].size and self._segments[-1].size + len(batch) > self._segment_bytes:
             # Roll at the log end, not at the batch's base offset. Compaction may have left a gap between
             # them, and segments must be contiguous.
@@ -239,16 +244,10 @@ class Log:
     ) -> RetentionCutoff | None:
         return compute_retention_start(self._segments, limits, now_ms, end_offset)
 
-    def roll_segment_if_older_than(self, age_ms: int, now_ms: int) -> None:
-        """Start a new segment if the active one is older than `age_ms`, so that retention also applies to
-        a rarely written log.
-        """
+    def roll_segment_if_older_than(self, age_ms: float, now_ms: int) -> None:
+        """Start a new segment if the first record of the active one is older than `age_ms`."""
         segment = self._segments[-1]
-        created_ms = segment.first_timestamp
-        if (
-            segment.size
-            and (now_ms - created_ms if created_ms >= 0 else segment.measure_age_ms(now_ms)) > age_ms
-        ):
+        if segment.size and 0 <= segment.first_timestamp < now_ms - age_ms:
             self._start_new_segment(self.end_offset)
 
     async def delete_old_segments(self) -> int:

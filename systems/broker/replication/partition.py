@@ -86,6 +86,7 @@ class Partition:
             sent_from_file_bytes=self.env.config.get("fetch.sendfile.min.bytes"),
             bugs=self.env.bugs,
         )
+        self.log.segment_ms = config.max_segment_age_ms
         if self.log.last_batch_end_offset < self.log.end_offset:
             did = (
                 f"restarts and continues {self.name} at offset {self.log.end_offset}, "
@@ -142,6 +143,7 @@ class Partition:
         self.log.configure(
             segment_bytes=config.segment_bytes, flush_every_append=config.flushes_after_every_append
         )
+        self.log.segment_ms = config.max_segment_age_ms
         self._cleaner = Cleaner(self.env.disk, self.log, config.segment_bytes, self.env.bugs)
 
     def delete(self) -> None:
@@ -174,12 +176,9 @@ class Partition:
         self.appended.mark_dirty()
 
     async def enforce_retention(self, now_ms: int) -> None:
-        """Apply log retention: start a new segment if the active one is too old, and delete the segments
-        that exceed the retention limits or lie below the log start offset.
-        """
+        """Delete the segments that exceed the retention limits or lie below the log start offset."""
         log = self.log
         config = self.config
-        log.roll_segment_if_older_than(config.max_segment_age_ms, now_ms)
         if config.deletes and not config.retention.has_no_time_or_size_limit:
             bound = log.producers.compute_last_stable_offset(self.high_watermark)
             if "retention-past-hw-or-lso" in self.env.bugs:

@@ -15,6 +15,7 @@ ALTER_CONFIGS: Final = 33
 CREATE_PARTITIONS: Final = 37
 ELECT_LEADERS: Final = 43
 INCREMENTAL_ALTER_CONFIGS: Final = 44
+ALTER_PARTITION_REASSIGNMENTS: Final = 45
 ALTER_CLIENT_QUOTAS: Final = 49
 VERSIONS: Final[Mapping[int, range]] = {
     DELETE_TOPICS: range(1, 7),
@@ -22,6 +23,7 @@ VERSIONS: Final[Mapping[int, range]] = {
     CREATE_PARTITIONS: range(0, 4),
     ELECT_LEADERS: range(0, 3),
     INCREMENTAL_ALTER_CONFIGS: range(0, 2),
+    ALTER_PARTITION_REASSIGNMENTS: range(0, 1),
     ALTER_CLIENT_QUOTAS: range(0, 2),
 }
 _TIMEOUT_MS = 3000
@@ -94,6 +96,10 @@ def _elect_leaders_timeout(_: RequestContext, request: Any, detail: str) -> dict
     }
 
 
+def _reassignments_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
+    return {"error_code": _TIMED_OUT, "error_message": detail, "responses": []}
+
+
 def _alter_quotas_timeout(_: RequestContext, request: Any, detail: str) -> dict[str, Any]:
     return {
         "entries": [
@@ -116,6 +122,7 @@ _TIMEOUT_RESPONSE_BUILDERS: Final[Mapping[int, Callable[[RequestContext, Any, st
     CREATE_PARTITIONS: _create_partitions_timeout,
     ELECT_LEADERS: _elect_leaders_timeout,
     INCREMENTAL_ALTER_CONFIGS: _alter_configs_timeout,
+    ALTER_PARTITION_REASSIGNMENTS: _reassignments_timeout,
     ALTER_CLIENT_QUOTAS: _alter_quotas_timeout,
 }
 """API key -> function that builds the response fields if no controller is reachable."""

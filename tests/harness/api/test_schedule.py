@@ -47,7 +47,7 @@ def test_histories_that_are_stored_name_these() -> None:
 
 
 def test_fault_targets_and_subjects() -> None:
-    assert {"kill", "pause", "partition", "slow", "flaky", "datagrams"} == CLIENTS_TAKE
+    assert {"kill", "pause", "partition", "slow", "flaky", "datagrams", "away"} == CLIENTS_TAKE
     assert {
         "join",
         "leave",

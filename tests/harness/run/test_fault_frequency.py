@@ -31,7 +31,8 @@ def draw(name: str, frequency: float) -> tuple[Fault, ...]:
 
 
 @pytest.mark.parametrize(
-    "name", [name for name in list_names("nemeses") if name not in ("none", "upgrade", "checklist")]
+    "name",
+    [name for name in list_names("nemeses") if name not in ("none", "upgrade", "checklist", "absence")],
 )
 def test_the_number_of_faults_follows_the_frequency(name: str) -> None:
     nemesis, usual, more, fewer = load("nemeses", name), draw(name, 1), draw(name, 4), draw(name, 0.25)

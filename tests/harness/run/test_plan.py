@@ -98,7 +98,7 @@ def test_clients_are_paused_only_where_they_can_be() -> None:
             {"backend": "local", "schedule": Schedule((Fault(at_ms=0, kind="clock", selector="client-1"),))},
             (
                 "selector 'client-1' names a client; "
-                "on backend 'local' clients support only datagrams, flaky, kill"
+                "on backend 'local' clients support only away, datagrams, flaky, kill"
             ),
         ),
         (
@@ -110,7 +110,7 @@ def test_clients_are_paused_only_where_they_can_be() -> None:
         ),
         (
             {"schedule": Schedule((Fault(at_ms=0, kind="disk-full", selector="clients"),))},
-            "on backend 'sim' clients support only clock, datagrams",
+            "on backend 'sim' clients support only away, clock, datagrams",
         ),
     ],
 )

@@ -19,24 +19,27 @@ Settings select correct and incorrect ways to write the application:
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from ....harness.api.capabilities import Log, TopicPartition
 from ....harness.api.errors import UserError
+from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Phases, Rate
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Value
 from ....harness.api.topology import Topology
-from ....harness.api.workload import Client, Completion, Invocation, Test, Workload
+from ....harness.api.workload import Client, Completion, Invocation, Test
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
+from ..operations.final_read import STABLE_SLACK_MS as STABLE_SLACK_MS
 from ..operations.final_read import ReadBack, Reader
 from ..operations.log_client import LogClient
 from ..operations.poll import Polls, TailingConsumer
 from ..operations.records import list_partitions
+from ..operations.rereading import ReadsLogBack
 from ..operations.send import Sender, Sends
 from ..operations.topics import create_topics
 from .ownership import Drain, Hazards, Ownership, Transfers
@@ -45,8 +48,6 @@ from .settings import SETTINGS
 
 INPUT, OUTPUT, GROUP = "input", "output", "eos"
 FEED_SHARE, TRANSFER_SHARE, TAIL_SHARE = 0.5, 0.3, 0.2
-STABLE_SLACK_MS = 10_000.0
-"""The time beyond `transaction.timeout.ms` that a coordinator may need to abort an abandoned transaction."""
 
 
 class Roles(msgspec.Struct, frozen=True):
@@ -79,7 +80,7 @@ EXACTLY_ONCE_SETTINGS: Mapping[str, Value] = {
 """The settings that a pipeline needs to process each record exactly once."""
 
 
-class Eos(Workload):
+class Eos(ReadsLogBack):
     description = "transactional read-process-write pipelines that crash, stall and are replaced"
     requires = frozenset({"log", "log-transactions", "groups"})
     explored_settings: Mapping[str, Sequence[Value]] = {"eos.partitions": (2, 4)}
@@ -123,6 +124,10 @@ class Eos(Workload):
         self._ownership = Ownership(assign_client_roles(test.concurrency, test.config).pipeline_count)
         partitions = int(test.config["eos.partitions"])
         await create_topics(test, {INPUT: partitions, OUTPUT: partitions})
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        feeders = assign_client_roles(concurrency, config).feeders
+        return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config

@@ -18,23 +18,25 @@ metadata. After recovery the members drain the topic, and then the effects and t
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.capabilities import Groups, TopicPartition
 from ....harness.api.errors import UserError
+from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Setting, Value
 from ....harness.api.topology import Topology
-from ....harness.api.workload import Client, Invocation, Test, Workload
+from ....harness.api.workload import Client, Invocation, Test
 from ..operations.add_partitions import GrowingSends, PartitionAdder
 from ..operations.draining import WriteUntilSuccess
 from ..operations.final_read import ReadBack, Reader
 from ..operations.log_client import LogClient
 from ..operations.records import list_partitions
+from ..operations.rereading import ReadsLogBack
 from ..operations.send import Sender
 from ..operations.topics import create_topics
 from .effects import EffectsTopicReader as EffectsTopic
@@ -49,7 +51,7 @@ GROUP = "workers"
 SEND_SHARE = 0.6
 
 
-class Group(Workload):
+class Group(ReadsLogBack):
     description = (
         "a consumer group whose members crash, stall, leave and rejoin: "
         "is any record lost or processed twice?"
@@ -97,10 +99,15 @@ class Group(Workload):
             )
         self._rows = []
         partitions = int(test.config["group.partitions"])
-        topics = {TOPIC: partitions}
+        await create_topics(test, {TOPIC: partitions})
         if test.config["group.policy"] == EOS:
-            topics[EFFECTS] = _get_final_partition_count(test.config)
-        await create_topics(test, topics)
+            # An effect that has expired would look like a record that was never processed.
+            forever = {"retention.ms": "-1", "retention.bytes": "-1"}
+            await create_topics(test, {EFFECTS: _get_final_partition_count(test.config)}, forever)
+
+    def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
+        feeders = _get_producer_workers(concurrency)
+        return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
@@ -141,7 +148,7 @@ class Group(Workload):
         return LogClient(handlers, (sender, member, reader, store))
 
     def generator(self, test: Test) -> Generator:
-        feeders = _get_producer_workers(test)
+        feeders = _get_producer_workers(test.concurrency)
         partitions = int(test.config["group.partitions"])
         most = _get_final_partition_count(test.config)
         self._sends = Rate(GrowingSends(TOPIC, partitions, grow_to=most), test.rate * SEND_SHARE)
@@ -158,10 +165,10 @@ class Group(Workload):
         names = [str(p) for p in _list_partitions_of_events_topic(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.1)
-            for slot in _get_producer_workers(test)
+            for slot in _get_producer_workers(test.concurrency)
         }
         draining: dict[int, Generator] = dict.fromkeys(
-            range(_get_producer_workers(test).stop, test.concurrency),
+            range(_get_producer_workers(test.concurrency).stop, test.concurrency),
             DrainGroup(names, limit_ms=limit_ms * 0.4),
         )
         grown = (
@@ -191,5 +198,5 @@ def _is_partition_growth_enabled(config: Mapping[str, Any]) -> bool:
     return _get_final_partition_count(config) > int(config["group.partitions"])
 
 
-def _get_producer_workers(test: Test) -> range:
-    return range(max(1, test.concurrency // 4))
+def _get_producer_workers(concurrency: int) -> range:
+    return range(max(1, concurrency // 4))

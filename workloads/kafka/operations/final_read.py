@@ -33,6 +33,8 @@ IDLE_POLLS = 4
 """The number of consecutive empty polls after which a chunk is returned unfinished."""
 SETTLE_MS = 500.0
 RETRY_MS = 1_000.0
+STABLE_SLACK_MS = 10_000.0
+"""The time beyond `transaction.timeout.ms` that a coordinator may need to abort an abandoned transaction."""
 
 
 class Reader:

@@ -162,12 +162,11 @@ def test_a_search_by_time_finds_nothing_below_the_start() -> None:
 def test_an_old_segment_gets_a_successor() -> None:
     disk = MemoryDisk()
     log = _open(disk)
+    log.segment_ms = 1000
     log.append(*at(batch(timestamp=T0), 0))
-    log.roll_segment_if_older_than(1000, T0 + 500)
-    log.append(*at(batch(timestamp=T0), 1))
+    log.append(*at(batch(timestamp=T0 + 1000), 1))
     assert _bases(disk) == [0]
-    log.roll_segment_if_older_than(1000, T0 + 1500)
-    log.append(*at(batch(timestamp=T0), 2))
+    log.append(*at(batch(timestamp=T0 + 1001), 2))
     assert _bases(disk) == [0, 2]
 
 

@@ -1,0 +1,201 @@
+"""Long absences: a replica, the consumers or the producers stay away while days pass, and then return.
+
+The system's expiry settings (`Topology.expiries`) decide who is away, and for how long. An episode has these
+steps:
+
+1. The party leaves, and the others work on, so that there is something to forget.
+2. The producers pause. A segment or a table that is still being written would otherwise stay young, and the
+   consumers that are present would have unread records when these suddenly become old.
+3. The wall clocks advance, and the system gets time to notice.
+4. The producers resume, which triggers the cleanup that needs new data.
+5. The party returns. Consumers and producers resume, and the final reads are repeated at each replica.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from ..harness.api.errors import UserError, make_unknown_name_error
+from ..harness.api.expiry import ADVANCE_TIME, AWAY, LENGTH, PARTIES, PARTY, SETTING, WITHIN, Expiry
+from ..harness.api.formatting import format_duration
+from ..harness.api.nemesis import Nemesis, get_failover_ms
+from ..harness.api.schedule import Condition, Fault, Schedule
+from ..harness.api.topology import Topology
+from .aim import Aim
+from .rhythm import allowed_time_range, get_duration_of_fault_group_ms
+
+MARGIN = 0.1
+"""The fraction of a limit by which an absence exceeds it, or stays below it."""
+DRAIN_MS = 1_000
+"""How long the consumers have to catch up between the producers' pause and the advance of the clocks."""
+CHECKS = 2
+"""How many of its periodic checks the system gets after each step. The first may have begun too early."""
+BETWEEN_MS = 2_000
+"""The time for which a party works after its return, before the next one leaves."""
+
+
+class Absence(Nemesis):
+    description = (
+        "keeps a replica, the consumers or the producers away while a retention or expiry time passes"
+    )
+    needs = frozenset({ADVANCE_TIME})
+    included_in_any = False
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        _select_expiries(topology, config)
+
+    def schedule(
+        self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
+    ) -> Schedule:
+        return self.schedule_for_seed(topology, time_limit_ms, rng, config, rng.randrange(1 << 16))
+
+    def schedule_for_seed(
+        self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any], seed: int
+    ) -> Schedule:
+        """Schedule an absence of each party, as far as they fit. Consecutive seeds begin with different
+        parties, and test different limits of each.
+        """
+        if not topology.expiries:
+            return Schedule()
+        aim = Aim(topology, rng, config)
+        start_ms, end_ms = allowed_time_range(time_limit_ms)
+        faults: list[Fault] = []
+        for limits in _take_turns(_select_expiries(topology, config), seed, config):
+            episode = _build_episode(aim, limits)
+            start_ms += rng.randint(0, 500)
+            over_ms = start_ms + get_duration_of_fault_group_ms(episode)
+            # A shorter episode would not give the system time to forget anything.
+            if not faults and over_ms > time_limit_ms:
+                raise UserError(_explain_short_run(limits, over_ms))
+            if not faults or over_ms <= end_ms:
+                faults += [msgspec.structs.replace(f, at_ms=start_ms + f.at_ms) for f in episode]
+                start_ms = over_ms + BETWEEN_MS
+        return Schedule(tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+
+
+class _Limits(NamedTuple):
+    """The limit that an absence is measured against, and all those of the same party."""
+
+    tested: Expiry
+    of_party: Sequence[Expiry]
+
+    @property
+    def notice_ms(self) -> int:
+        return int(max(each.notice_ms for each in self.of_party))
+
+    @property
+    def check_ms(self) -> int:
+        return int(max(each.check_ms for each in self.of_party))
+
+
+def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expiry]:
+    """Return the limits that the settings `absence.*` select. Raises `UserError` if there are none."""
+    party = config.get(PARTY.name, PARTY.default)
+    setting = config.get(SETTING.name, SETTING.default)
+    if config.get(WITHIN.name) and config.get(LENGTH.name):
+        raise UserError(f"{WITHIN.name} and {LENGTH.name} both set the length of the absence: remove one")
+    if not topology.expiries:
+        raise UserError(
+            "--nemesis absence: the system declares nothing that expires with this workload and these "
+            "settings: use another nemesis, or a schedule with the fault advance-time"
+        )
+    known = dict.fromkeys(each.setting for each in topology.expiries)
+    if setting and setting not in known:
+        raise make_unknown_name_error(f"{SETTING.name} for this workload", setting, known)
+    named = [each for each in topology.expiries if setting in ("", each.setting)]
+    selected = [each for each in named if party in (PARTY.default, each.party)]
+    if not selected:
+        parties = " or ".join(dict.fromkeys(each.party for each in named))
+        raise UserError(
+            f"{PARTY.name}={party}: {setting or 'this test'} has no limit for that party: use {parties}"
+        )
+    return selected
+
+
+def _take_turns(expiries: Sequence[Expiry], seed: int, config: Mapping[str, Any]) -> list[_Limits]:
+    """Return the absences of one run, in their order."""
+    by_party = [own for party in PARTIES if (own := [each for each in expiries if each.party == party])]
+    turn, first = divmod(seed, len(by_party))
+    if config.get(WITHIN.name) or config.get(LENGTH.name):
+        # Several absences would add up for a consumer that has not caught up in between.
+        own = by_party[first]
+        return [_Limits(min(own, key=lambda each: (each.after_ms is None, each.after_ms)), own)]
+    return [_Limits(own[turn % len(own)], own) for own in (*by_party[first:], *by_party[:first])]
+
+
+def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
+    expiry = limits.tested
+    wait_ms = CHECKS * limits.check_ms
+    delays = 1 if expiry.delay_ms else 0
+    advance_at_ms = limits.notice_ms + DRAIN_MS
+    resume_at_ms = advance_at_ms + (1 + delays) * wait_ms
+    back_at_ms = resume_at_ms + (0 if expiry.party == "producer" else wait_ms)
+    faults = [_draw_departure(aim, expiry, back_at_ms)]
+    total_ms = _compute_advance_ms(expiry, back_at_ms, aim.config)
+    if not total_ms:
+        return faults
+    if expiry.party != "producer" and (producers := aim.topology.parties.get("producer")):
+        pause_ms = resume_at_ms - limits.notice_ms
+        faults.append(_send_away(producers, "producer", at_ms=limits.notice_ms, duration_ms=pause_ms))
+    first_ms = round(total_ms * expiry.delay_ms / (expiry.after_ms or 1))
+    for step, by_ms in enumerate((first_ms, total_ms - first_ms) if delays else (total_ms,)):
+        at_ms = advance_at_ms + step * wait_ms
+        if by_ms:
+            params = {"by_ms": by_ms}
+            faults.append(
+                Fault(at_ms=at_ms, kind=ADVANCE_TIME, selector="all", duration_ms=wait_ms, params=params)
+            )
+    return faults
+
+
+def _compute_advance_ms(expiry: Expiry, lasts_ms: int, config: Mapping[str, Any]) -> int:
+    """Return by how much the clocks advance during an absence that takes `lasts_ms` of the run."""
+    if length_ms := config.get(LENGTH.name):
+        option = f"{LENGTH.name}={length_ms}"
+    elif expiry.after_ms is None:
+        return 0
+    elif config.get(WITHIN.name):
+        length_ms = int(expiry.after_ms * (1 - MARGIN))
+        option = f"{WITHIN.name}: {expiry.setting} allows only {format_duration(expiry.after_ms)}"
+    else:
+        # The system's timer may start as late as the advance, so the time before that does not count.
+        return min(int(expiry.after_ms * (1 + MARGIN)) + 1, int(LENGTH.maximum or 0))
+    if length_ms < lasts_ms:
+        raise UserError(
+            f"{option}, but the shortest absence of a {expiry.party} takes {format_duration(lasts_ms)}: "
+            f"use a value above {format_duration(lasts_ms / (1 - MARGIN))}"
+        )
+    return int(length_ms - lasts_ms)
+
+
+def _draw_departure(aim: Aim, expiry: Expiry, duration_ms: int) -> Fault:
+    if expiry.party == "replica":
+        # An earlier absence must not leave this one without a quorum.
+        healthy = Condition("healthy", timeout_ms=20 * get_failover_ms(aim.config), otherwise="continue")
+        selector = aim.any_data_node_selector
+        return Fault(at_ms=0, kind="kill", selector=selector, duration_ms=duration_ms, start_when=healthy)
+    hosts = aim.topology.parties[expiry.party]
+    if expiry.awaits_response:
+        params = {"direction": "in"}
+        return Fault(
+            at_ms=0, kind="partition", selector="+".join(hosts), duration_ms=duration_ms, params=params
+        )
+    return _send_away(hosts, expiry.party, at_ms=0, duration_ms=duration_ms)
+
+
+def _send_away(hosts: Sequence[str], party: str, *, at_ms: int, duration_ms: int) -> Fault:
+    return Fault(
+        at_ms=at_ms, kind=AWAY, selector="+".join(hosts), duration_ms=duration_ms, params={"party": party}
+    )
+
+
+def _explain_short_run(limits: _Limits, needed_ms: int) -> str:
+    return (
+        f"--nemesis absence needs {format_duration(needed_ms)} for {limits.tested.setting}, because the "
+        f"system takes {format_duration(limits.notice_ms)} to notice the absence and looks for expired data "
+        f"every {format_duration(limits.check_ms)}: increase --time-limit, or shorten that interval"
+    )

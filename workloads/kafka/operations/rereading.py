@@ -1,0 +1,19 @@
+"""The base class for workloads whose final reads can be repeated with each broker as the leader."""
+
+from __future__ import annotations
+
+from ....harness.api.generators import Generator
+from ....harness.api.workload import Test, Workload
+from .final_read import STABLE_SLACK_MS, ReadBack
+
+
+class ReadsLogBack(Workload):
+    """A workload whose clients have the operation `final-read`, for the partitions that `subjects` lists."""
+
+    def reread_generator(self, test: Test) -> Generator:
+        config = test.config
+        return ReadBack(
+            self.subjects(config)["leader"],
+            limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.9,
+            stable_limit_ms=float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS,
+        )
