@@ -38,6 +38,8 @@ SYSTEMS = {
     "broker": "the bundled Kafka-compatible broker",
     "kafka": "Apache Kafka",
     "quorum": "the quorum store",
+    "cassandra": "the model of Cassandra",
+    "scylla": "the model of Cassandra with ScyllaDB's files",
 }
 LEGEND = (
     "Each table cell shows how many runs had the problem named in its column, out of the runs that tested "
@@ -273,8 +275,8 @@ def format_audit_result_for_terminal(
     for row in result.rows:
         if details := list(_describe_scenario(row, result)):
             lines += ["", f"{row.failure}: {row.title}", *details]
-    if show_settings and result.configuration:
-        lines += _format_settings(result.configuration)
+    if show_settings and result.inputs:
+        lines += _format_settings(result.inputs)
     lines += [*_format_section("Assumptions", result.assumptions), "", f"report  {_shorten_path(page)}"]
     return _add_verdict(result, lines, colour)
 

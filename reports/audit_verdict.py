@@ -163,8 +163,8 @@ def list_limits(result: AuditResult) -> Iterator[str]:
     for name in dict.fromkeys(limit.name for limit in short if not leading or limit.name != leading.name):
         yield describe_shortfall(next(limit for limit in short if limit.name == name))
     yield from map(describe_side_effect, result.side_effects)
-    if result.verdict is Verdict.VALID and result.configuration and result.configuration.conditions:
-        yield f"provided that {'; '.join(result.configuration.conditions)}"
+    if result.verdict is Verdict.VALID and result.inputs and result.inputs.conditions:
+        yield f"provided that {'; '.join(result.inputs.conditions)}"
     if result.interrupted and result.verdict is Verdict.INVALID:
         yield "the audit was interrupted"
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:

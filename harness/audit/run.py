@@ -15,6 +15,7 @@ from ..api.results import Verdict
 from ..campaign.executors import Executor
 from ..files.atomic_write import write_atomically
 from ..run.stored import store
+from .cassandra import config as cassandra_config
 from .experiments.assessment import (
     Assessment,
     Cause,
@@ -38,8 +39,8 @@ from .experiments.table import Row, run_scenarios
 from .kafka.config import Configuration
 from .kafka.config.live_cluster import write_snapshot
 from .kafka.subject import APACHE
-from .model import Unresolved
-from .request import AuditRequest, load_subject
+from .model import Inputs, Unresolved
+from .request import AuditRequest, choose_system, load_subject
 
 DEFAULT_ROOT = Path("chaos-audits")
 RESULT = "audit.json"
@@ -85,6 +86,12 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     side_effects: tuple[SideEffect, ...] = ()
     untested: tuple[str, ...] = ()
     """The common operations that no scenario tests."""
+    cassandra: cassandra_config.Configuration | None = None
+    """The counterpart of `configuration`, which is Kafka's, in an audit of Cassandra or ScyllaDB."""
+
+    @property
+    def inputs(self) -> Inputs | None:
+        return self.configuration or self.cassandra
 
     def iter_run_directories(self) -> Iterator[str]:
         """Yield the directories of the runs that the audit's result links to."""
@@ -102,6 +109,7 @@ class Audit:
 
     def __init__(self, request: AuditRequest) -> None:
         self._request = request
+        self.system = choose_system(request)[0]
         self.backend = request.backend or ("local" if request.system == APACHE else "sim")
         scenarios, self._needs = split_needs(request.tolerate)
         files = msgspec.structs.replace(request.files, needs=self._needs)
@@ -184,7 +192,7 @@ class Audit:
             limits=merge_limits(limit for each in assessments for limit in each.limits),
             side_effects=effects,
             untested=self.subject.list_untested(),
-            system=request.system,
+            system=self.system,
             backend=self.backend,
             seed=request.seed,
             seeds=seeds,
@@ -198,6 +206,7 @@ class Audit:
             ),
             assumptions=self.subject.list_assumptions(),
             configuration=inputs if isinstance(inputs, Configuration) else None,
+            cassandra=inputs if isinstance(inputs, cassandra_config.Configuration) else None,
             dir=str(folder),
         )
         runner.delete_unneeded_run_directories(keep=set(result.iter_run_directories()))

@@ -10,7 +10,7 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.settings import format_setting_value
-from .kafka.subject import BUNDLED
+from .cassandra.config import OPTIONS
 from .model import ReadOptions
 from .request import AuditRequest
 from .run import MAX_SEEDS
@@ -37,10 +37,15 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     assume: dict[str, Any] = {}
     only: Names = ()
     fixes: bool = True
-    system: str = BUNDLED
+    system: str | None = None
     on: str | None = None
     seeds: Annotated[int, msgspec.Meta(ge=1, le=MAX_SEEDS)] | None = None
     seed: int = 0
+    table: str | None = None
+    nodes: Annotated[int, msgspec.Meta(ge=1)] | None = None
+    read_consistency: str | None = msgspec.field(default=None, name="read-consistency")
+    write_consistency: str | None = msgspec.field(default=None, name="write-consistency")
+    repair_interval: str | None = msgspec.field(default=None, name="repair-interval")
 
     def build_audit_request(self, folder: Path) -> AuditRequest:
         """Build the audit request for this `[[audits]]` entry. Relative paths are resolved against
@@ -52,12 +57,13 @@ class AuditEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
                 roles={str(folder / path): role for path, role in self.roles.items()},
                 formats={str(folder / path): form for path, form in self.formats.items()},
                 client=self.client,
-                topic=self.topic,
-                brokers=self.brokers,
+                topic=self.topic or self.table,
+                brokers=self.brokers or self.nodes,
                 service=self.service,
                 profiles=_convert_names_to_tuple(self.profiles),
                 variables=dict(_flatten_table(self.variables)),
-                overrides=dict(_flatten_table(self.settings)),
+                overrides=dict(_flatten_table(self.settings))
+                | {name: value for name in OPTIONS if (value := getattr(self, name)) is not None},
                 assumed=dict(_flatten_table(self.assume)),
                 kafka_version=self.kafka_version,
                 accepted=_convert_names_to_tuple(self.accept),

@@ -10,16 +10,16 @@ from pathlib import Path
 from typing import Any
 
 import click
-from msgspec.structs import replace
 
 from ...reports import audit_html, audit_text
 from ..api.errors import UserError
 from ..api.registry import is_simulated
 from ..api.results import Verdict
+from ..audit.cassandra.config import OPTIONS
 from ..audit.experiments.runner import AuditProgress
-from ..audit.kafka.config.live_cluster import take_snapshot, write_snapshot
+from ..audit.kafka.config.live_cluster import write_snapshot
 from ..audit.model import ReadOptions, RiskName
-from ..audit.request import BACKENDS, SYSTEMS, AuditRequest
+from ..audit.request import BACKENDS, SYSTEMS, AuditRequest, add_snapshot
 from ..audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
@@ -42,6 +42,7 @@ MAX_WARNINGS = 4
             "--dry-run --verbose --show-settings --role --format --client --topic --brokers --kafka-version "
             "--service --profile --var --set --ignore"
         ),
+        "Cassandra": "--read-consistency --write-consistency --repair-interval",
         "Experiments": "--tolerate --assume --accept --only --no-fixes --system --on --seeds --seed --cores",
     },
 )
@@ -49,13 +50,13 @@ MAX_WARNINGS = 4
 @click.option(
     "--bootstrap",
     metavar="HOST:PORT",
-    help="Read the brokers and topics of a running cluster. chaos changes nothing in it.",
+    help="Read the settings of a running cluster, without changing it. Cassandra also needs --system.",
 )
 @click.option(
     "--login",
     default="",
     metavar="FILE",
-    help="Kafka client properties for authentication and TLS, such as sasl.username.",
+    help="Kafka client properties, or Cassandra's cqlshrc, for authentication and TLS.",
 )
 @click.option(
     "--snapshot",
@@ -93,15 +94,42 @@ MAX_WARNINGS = 4
     "--format",
     multiple=True,
     metavar="FILE=FORMAT",
-    help="Read FILE as properties, spring, describe, env, compose, strimzi, log or snapshot.",
+    help=(
+        "Read FILE as properties, spring, describe, env, compose, strimzi, log or snapshot; "
+        "for Cassandra as yaml, cql, nodetool, hocon, spring or snapshot."
+    ),
 )
 @click.option(
     "--client",
     metavar="NAME",
     help="Client library whose defaults apply: java, librdkafka, kafka-python or aiokafka.",
 )
-@click.option("--topic", metavar="NAME", help="Audit only this topic.  [default: all]")
-@click.option("--brokers", type=click.IntRange(min=1), metavar="N", help="Number of brokers in the cluster.")
+@click.option(
+    "--topic",
+    "--table",
+    "topic",
+    metavar="NAME",
+    help="Audit only this topic, keyspace or table.  [default: all]",
+)
+@click.option(
+    "--brokers",
+    "--nodes",
+    "brokers",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Number of brokers, or of nodes in the local data center.",
+)
+@click.option(
+    "--read-consistency", metavar="LEVEL", help="Weakest consistency level that the code uses for reads."
+)
+@click.option(
+    "--write-consistency", metavar="LEVEL", help="Weakest consistency level that the code uses for writes."
+)
+@click.option(
+    "--repair-interval",
+    metavar="TIME",
+    help="Longest time between two completed repairs of a node, such as 7d, or `never`.",
+)
 @click.option("--service", metavar="NAME", help="Compose service, or client.id in a log, to audit.")
 @click.option("--profile", multiple=True, metavar="NAME", help="Active Spring profile. Can be repeated.")
 @click.option(
@@ -136,9 +164,10 @@ MAX_WARNINGS = 4
 @click.option(
     "--system",
     type=click.Choice(SYSTEMS),
-    default=SYSTEMS[0],
-    show_default=True,
-    help="The bundled broker, Apache Kafka or the quorum store.",
+    help=(
+        "The bundled broker or Apache Kafka for Kafka's files, the quorum store, or the model of Cassandra "
+        "or ScyllaDB.  [default: from the files]"
+    ),
 )
 @click.option(
     "--on",
@@ -166,13 +195,14 @@ MAX_WARNINGS = 4
 @options.add_json_option
 @options.add_debug_option
 def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool, **given: Any) -> int:
-    """Test whether the Kafka configuration in FILES can lose acknowledged data, and print the smallest change
-    that prevents each loss.
+    """Test whether the Kafka or Cassandra configuration in FILES can lose acknowledged data, and print the
+    smallest change that prevents each loss.
 
-    FILES are startup logs of brokers and clients, snapshots of a cluster, or configuration files: Java
-    properties, Spring configuration, librdkafka settings, the output of kafka-topics or kafka-configs
-    --describe, Compose or env files, or Strimzi resources. chaos runs its own cluster with these settings and
-    never connects to an address in the files.
+    For Kafka, FILES are startup logs of brokers and clients, snapshots of a cluster, or configuration files:
+    Java properties, Spring configuration, librdkafka settings, the output of kafka-topics or kafka-configs
+    --describe, Compose or env files, or Strimzi resources. For Cassandra, they are cassandra.yaml or
+    scylla.yaml, CQL schemas, the output of nodetool status, application.conf, Spring configuration or
+    snapshots. chaos runs its own cluster with these settings and never connects to an address in the files.
 
     Example: chaos audit --bootstrap kafka:9092 application.log
 
@@ -182,10 +212,9 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
     request = _request_from_options(files, given)
     if given["bootstrap"] is not None:
         with Progress(quiet=as_json, activity="describing the cluster"):
-            snapshot = take_snapshot(given["bootstrap"], given["login"], given["topic"])
-        if given["snapshot"]:
-            write_snapshot(snapshot, given["snapshot"])
-        request = replace(request, snapshot=snapshot)
+            request = add_snapshot(request, given["bootstrap"], given["login"])
+        if given["snapshot"] and request.snapshot:
+            write_snapshot(request.snapshot, given["snapshot"])
     elif given["login"] or given["snapshot"]:
         raise UserError(
             "--login and --snapshot need --bootstrap HOST:PORT; to audit a saved snapshot, pass it as a file"
@@ -256,7 +285,8 @@ def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> Audi
             service=given["service"],
             profiles=given["profile"],
             variables=_parse_name_value_pairs(given["var"], "--var", "MIN_ISR=2"),
-            overrides=options.parse_key_value_settings(given["settings"]),
+            overrides=options.parse_key_value_settings(given["settings"])
+            | {name: given[name] for name in OPTIONS if given[name] is not None},
             kafka_version=given["kafka_version"],
             accepted=tuple(name.strip() for each in given["accept"] for name in each.split(",")),
             ignored=given["ignore"],

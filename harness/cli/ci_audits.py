@@ -72,7 +72,7 @@ def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bo
     result, page = run_audit(audit, root / "audits", cores, quiet=quiet)
     if result.interrupted:
         raise KeyboardInterrupt
-    warnings = result.configuration.warnings if result.configuration else ()
+    warnings = result.inputs.warnings if result.inputs else ()
     return SuiteTestResult(
         name=name,
         outcome=OUTCOMES[result.verdict],

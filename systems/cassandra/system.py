@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.anomalies import Cause
@@ -57,6 +57,12 @@ class CassandraSystem(CqlSystem):
     )
     settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, FAKETIME)
     node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000})
+
+    def describe_cluster(self, bootstrap: str, login: str, keys: Sequence[str]) -> dict[str, Any]:
+        """Describe a running cluster for `chaos audit --bootstrap`."""
+        from .cluster_description import describe_cluster
+
+        return describe_cluster(bootstrap, login, keys)
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         if config["commitlog_sync"] == "periodic" and strain.without_power:

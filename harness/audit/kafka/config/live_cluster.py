@@ -24,7 +24,7 @@ def take_snapshot(bootstrap: str, login: str = "", topic: str | None = None) -> 
     return msgspec.convert(described, Snapshot)
 
 
-def write_snapshot(snapshot: Snapshot, path: Path) -> None:
+def write_snapshot(snapshot: msgspec.Struct, path: Path) -> None:
     try:
         write_atomically(path, msgspec.json.format(msgspec.json.encode(snapshot), indent=1) + b"\n")
     except OSError as error:

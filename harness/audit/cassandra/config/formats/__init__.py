@@ -1,0 +1,1 @@
+"""Readers for the files of a Cassandra cluster and its clients. `detection` chooses the reader."""

@@ -1,0 +1,147 @@
+"""Builds the `Configuration` of an audit from its files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from ...files.ignored import parse_ignored
+from ...model import Change, ConfigFile, Origin, Unresolved
+from .files import LABELS, Files
+from .listing import list_settings
+from .model import Configuration, Server
+from .resolution import Resolution
+from .rules import LEVELS, READS, REPAIRS, RULES, STRATEGY, WRITES, list_names, parse_duration_ms
+
+
+def build_configuration(
+    files: Files, change: Change | None = None, table: str | None = None
+) -> Configuration:
+    """Return the configuration of the group of `table`, or of the weakest group, with `change` applied.
+
+    Raises `UserError` if the change is invalid.
+    """
+    resolution = Resolution(files, change or {}, table)
+    values = {name: entry.value for name, entry in resolution.values.items()}
+    is_buffered = "true" in (values["commitlog_compression"], values["commitlog_encryption"])
+    server = {name: values[name] for name in Server.__struct_fields__ if name in values} | {
+        "max_hint_window_ms": parse_duration_ms(values["max_hint_window"]),
+        "commitlog_sync_period_ms": parse_duration_ms(values["commitlog_sync_period"]),
+        "commitlog_is_buffered": is_buffered or values["commitlog_disk_access_mode"] in ("direct", "auto"),
+        "is_seed": values["seed"],
+    }
+    keyspace = resolution.keyspace
+    tablets = keyspace and keyspace.entries.get("tablets")
+    plain = {
+        "product": files.product,
+        "version": next((each.version for each in files.documents if each.version), None),
+        "server": server,
+        "keyspace": {
+            "name": keyspace.name if keyspace else "",
+            "strategy": values[STRATEGY],
+            "durable_writes": values["durable_writes"],
+            "tablets": tablets.value if tablets else False,
+        },
+        "table": {name: values[name] for name in list_names("table")},
+        READS: values[READS],
+        WRITES: values[WRITES],
+        "repair_interval_ms": parse_duration_ms(values[REPAIRS]) or values[REPAIRS] or None,
+    }
+    groups = [resolution.group, *(group for group in files.groups if group is not resolution.group)]
+    return msgspec.structs.replace(
+        msgspec.convert(plain, Configuration, strict=False),
+        data_centers=tuple(resolution.topology.data_centers),
+        files=tuple(_list_files(files)),
+        settings=tuple(list_settings(resolution)),
+        assumptions=tuple(dict.fromkeys(_list_assumptions(resolution))),
+        warnings=tuple(dict.fromkeys(_list_warnings(resolution))),
+        conditions=tuple(dict.fromkeys(_list_conditions(resolution))),
+        unresolved=tuple(_list_unresolved(resolution)),
+        topic_groups=tuple(tuple(member.name for member in group) for group in groups if group),
+    )
+
+
+def choose_bound(configuration: Configuration, *, safest: bool) -> dict[str, str]:
+    """Return the change that gives each unresolved setting its safest, or its weakest, plausible value."""
+    pairs = [
+        pair for item in configuration.unresolved for pair in (item.safer if safest else item.weaker).items()
+    ]
+    return dict(sorted(pairs, key=lambda pair: RULES[pair[0]].rank(pair[1]), reverse=not safest))
+
+
+def _list_files(files: Files) -> Iterator[ConfigFile]:
+    for path in files.sources:
+        documents = [each for each in files.documents if each.path == path]
+        roles = tuple("schema" if each.role == "keyspace" else each.role for each in documents)
+        reason = "given with --format" if path in files.options.formats else "content"
+        yield ConfigFile(path, documents[0].format, roles, reason)
+
+
+def _list_unresolved(resolution: Resolution) -> Iterator[Unresolved]:
+    files = resolution.files
+    ambiguities = list(resolution.list_ambiguities())
+    ignored = parse_ignored(
+        files.options.ignored, [*(each.origin.file for each in ambiguities), *files.sources]
+    )
+    found: dict[tuple[Origin, str], tuple[str, dict[str, str], dict[str, str]]] = {}
+    for each in ambiguities:
+        _, weaker, safer = found.setdefault((each.origin, each.problem), (each.option, {}, {}))
+        for name, values in each.values.items():
+            if name in resolution.overrides and not each.outranks_options:
+                continue
+            rule = RULES[name]
+            current = rule.rank(resolution.values[name].value)
+            plausible = sorted(values or (rule.weakest, rule.safest), key=rule.rank)
+            if rule.rank(plausible[0]) < current:
+                weaker[name] = plausible[0]
+            if rule.rank(plausible[-1]) > current:
+                safer[name] = plausible[-1]
+    for (origin, problem), (option, weaker, safer) in found.items():
+        if (weaker or safer) and origin not in ignored:
+            ignore = f" (--ignore {origin} skips this line)" if origin.line else ""
+            yield Unresolved(origin, problem, option + ignore, weaker, safer)
+
+
+def _list_assumptions(resolution: Resolution) -> Iterator[str]:
+    if evidence := resolution.files.evidence:
+        yield f"The inputs describe {LABELS[resolution.files.product]}, as {evidence} shows (--system)."
+    for document in resolution.files.documents:
+        yield from document.assumptions
+    yield from resolution.topology.assumptions
+    if not resolution.nodes:
+        yield (
+            f"The local data center has {resolution.values['nodes'].value} nodes (--nodes), and "
+            "their racks are unknown (pass the output of nodetool status)."
+        )
+    if len(resolution.servers) > 1:
+        yield "Where the files of the nodes differ, all nodes have the weakest value (--set)."
+    if resolution.clients and not resolution.overrides.keys() >= {*LEVELS}:
+        yield "The code does not override the level of its files (--read-consistency, --write-consistency)."
+
+
+def _list_conditions(resolution: Resolution) -> Iterator[str]:
+    values, overrides = resolution.values, resolution.overrides
+    if implied := [name for name in LEVELS if name not in overrides]:
+        yield " and ".join(f"all {name.partition('_')[0]}s use {values[name].value}" for name in implied)
+    if not resolution.servers:
+        yield "the nodes have the default settings"
+    elif values["auto_bootstrap"].value == "true":
+        yield "no JVM option or environment variable overrides the settings of the nodes"
+    if not resolution.table:
+        yield "the tables have no weaker settings of their own"
+    if values["replication_factor"].origin.source == "assumed":
+        yield "the keyspace has 3 replicas"
+    for document in resolution.files.documents:
+        yield from document.conditions
+
+
+def _list_warnings(resolution: Resolution) -> Iterator[str]:
+    for document in resolution.files.documents:
+        yield from document.warnings
+    yield from resolution.topology.warnings
+    if down := [node for node in resolution.nodes if node.is_down]:
+        yield f"{down[0].origin}: this node is down, but the audit starts from a healthy cluster"
+    auth = resolution.files.keyspaces.get("system_auth")
+    if auth and len(resolution.nodes) > 1 and [entry.value for entry in auth.factors.values()] == ["1"]:
+        yield f"{auth.origin}: system_auth has one replica, so a node can take roles and passwords with it"

@@ -1,0 +1,145 @@
+"""Finds the effective value of each setting for one group of tables, and what could change it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from ....api.errors import UserError
+from ...model import Change, Origin
+from .document import EVERYWHERE, Ambiguity, Document, Entry, suggest_options
+from .files import LABELS, Files, parse_change
+from .formats.levels import LOCAL_DATA_CENTER
+from .rules import LEVELS, REPLICATION, RULES, STRATEGY
+from .topology import expand_factors, override_factors, place_replicas
+
+MAX_NODES = 10_000
+_DESCRIBE = "pass the output of DESCRIBE KEYSPACE"
+_OF_UNREAD_SERVER = ("auto_bootstrap",)
+"""The settings of a node that can lose data whatever the schema and the levels are."""
+
+
+class Resolution:
+    """The settings of the group of `table`, with `change` applied. Raises `UserError` if they are invalid."""
+
+    def __init__(self, files: Files, change: Change, table: str | None) -> None:
+        self.files = files
+        self.group = files.find_group(table)
+        self.keyspace = self.group[0].keyspace if self.group else None
+        self.table = self.group[0].table if self.group else None
+        self.overrides = files.overrides | parse_change(change)
+        self.servers = [each for each in files.documents if each.role == "server"]
+        self.clients = [each for each in files.documents if each.role == "client"]
+        self.values = {name: self.overrides.get(name) or self._choose(name) for name in RULES}
+        self._place_replicas()
+        if "hinted_handoff_enabled" not in self.overrides:
+            self._apply_hint_lists()
+        if files.product == "cassandra" and self.values["tombstone_gc"].value != "timeout":
+            raise UserError(
+                f"{self.values['tombstone_gc'].origin}: only ScyllaDB has tombstone_gc: pass --system scylla"
+            )
+
+    def list_ambiguities(self) -> Iterator[Ambiguity]:
+        definitions = self.group[0].definitions if self.group else []
+        entries = [
+            *(entry for document in self.files.documents for entry in document.entries),
+            *(entry for each in definitions for entry in (*each.entries.values(), *each.factors.values())),
+        ]
+        yield from (entry.ambiguity for entry in entries if entry.ambiguity and not entry.ignored)
+        yield from (ambiguity for each in self.files.documents for ambiguity in each.ambiguities)
+        yield from (ambiguity for each in definitions for ambiguity in each.ambiguities)
+        # An audit without files asks about the defaults.
+        if self.files.documents:
+            yield from self._find_missing_inputs()
+
+    def _choose(self, name: str) -> Entry:
+        """Return the weakest value that a file gives a setting, or its default."""
+        rule = RULES[name]
+        default = Entry(
+            rule.role, name, rule.default, Origin(source=f"default of {LABELS[self.files.product]}")
+        )
+        if rule.role == "server":
+            candidates = [next(iter(find_entries([each], name)), default) for each in self.servers]
+        elif rule.role == "client":
+            candidates = find_entries(self.clients, name)
+            default.origin = Origin(source="default of the Java driver")
+            if not self.clients:
+                default.value, default.origin = rule.safest, Origin(source="assumed")
+        else:
+            definition = self.keyspace if rule.role == "keyspace" else self.table
+            candidates = [definition.entries[name]] if definition and name in definition.entries else []
+            if name in (REPLICATION, STRATEGY):
+                default.origin = Origin(source="assumed")
+        return min(candidates, key=lambda entry: (rule.rank(entry.value), entry is default), default=default)
+
+    def _place_replicas(self) -> None:
+        self.nodes = list(
+            {node.address: node for each in self.files.documents for node in each.nodes}.values()
+        )
+        nodes = self.nodes
+        names = list(dict.fromkeys(node.data_center for node in nodes))
+        local = next(iter(find_entries(self.clients, LOCAL_DATA_CENTER)), None)
+        written = (self.keyspace and self.keyspace.factors) or {EVERYWHERE: self._choose(REPLICATION)}
+        is_simple = self.values[STRATEGY].value == "SimpleStrategy"
+        if is_simple:
+            written = {EVERYWHERE: min(written.values(), key=lambda entry: int(entry.value))}
+            names = ["+".join(names)] if names else []
+            nodes = [node._replace(data_center=names[0]) for node in nodes]
+            local = None
+        self.factors = expand_factors(written, names or ([local.value] if local else []))
+        if given := self.overrides.get(REPLICATION):
+            self.factors = override_factors(self.factors, given)
+        size = self.overrides.get("nodes")
+        for entry in (*self.factors.values(), *filter(None, [size])):
+            if int(entry.value) > MAX_NODES:
+                raise UserError(
+                    f"{entry.origin}: {entry.name} is above the limit of {MAX_NODES:,}: correct it"
+                )
+        earlier = expand_factors(self.keyspace.earlier_factors, [*self.factors]) if self.keyspace else {}
+        self.topology = place_replicas(self.factors, earlier, nodes, local, size)
+        first = self.topology.data_centers[0]
+        self.values[REPLICATION] = self.factors[first.name]
+        origin = nodes[0].origin if nodes else Origin(source="assumed")
+        self.values["nodes"] = replace(
+            size or Entry("cluster", "nodes", "", Origin(origin.file, None, origin.source)),
+            value=str(first.nodes),
+        )
+
+    def _apply_hint_lists(self) -> None:
+        """Count hints as disabled if a node stores none for the local data center."""
+        local = self.topology.data_centers[0].name
+        is_named = bool(self.nodes or (self.keyspace and {*self.keyspace.factors} - {EVERYWHERE}))
+        for server in self.servers:
+            for entry, is_listed in ((server.without_hints, True), (server.with_hints, False)):
+                names = [name.strip() for name in entry.value.split(",") if name.strip()] if entry else []
+                if entry and names and (not is_named or (local in names) == is_listed):
+                    verb = "disables" if is_named else "may disable"
+                    note = f"{entry.spelling} {verb} hints for the local data center"
+                    self.values["hinted_handoff_enabled"] = Entry(
+                        "server", "hinted_handoff_enabled", "false", entry.origin, note=note
+                    )
+
+    def _find_missing_inputs(self) -> Iterator[Ambiguity]:
+        nowhere = Origin(source="missing input")
+        if not self.servers:
+            name = "scylla.yaml" if self.files.product == "scylla" else "cassandra.yaml"
+            yield Ambiguity(
+                nowhere,
+                "no input has the settings of the nodes",
+                f"pass {name}, or --set auto_bootstrap=true for the defaults",
+                dict.fromkeys(_OF_UNREAD_SERVER, ()),
+            )
+        if not self.clients:
+            option = f"{suggest_options(LEVELS)}, or the application's files"
+            yield Ambiguity(nowhere, "no input has the consistency levels", option, dict.fromkeys(LEVELS, ()))
+        if not self.keyspace or not (self.keyspace.is_created or self.keyspace.factors):
+            origin = self.keyspace.origin if self.keyspace else nowhere
+            option = f"{_DESCRIBE}, or --set {REPLICATION}=N"
+            yield Ambiguity(origin, "no input has the replication of the keyspace", option, {REPLICATION: ()})
+        if self.table and not self.table.is_created and "gc_grace_seconds" not in self.table.entries:
+            problem = f"no input creates the table {self.table.name}"
+            yield Ambiguity(self.table.origin, problem, _DESCRIBE, {"gc_grace_seconds": ()})
+
+
+def find_entries(documents: Sequence[Document], name: str) -> list[Entry]:
+    return [entry for each in documents for entry in each.entries if entry.name == name and not entry.ignored]

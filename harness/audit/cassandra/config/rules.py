@@ -1,0 +1,181 @@
+"""The settings that an audit of Cassandra tests: their defaults, their syntax and their order of safety.
+
+The defaults are those of `Config` and `TableParams` in Cassandra 5.0, and of the shipped `cassandra.yaml`
+where `Config` has none.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Literal, get_args
+
+from .model import Level
+
+Role = Literal["server", "keyspace", "table", "client", "cluster"]
+READS, WRITES, REPAIRS = "read_consistency", "write_consistency", "repair_interval"
+REPLICATION, STRATEGY = "replication_factor", "replication_strategy"
+LEVELS = (READS, WRITES)
+OPTIONS = {READS: "--read-consistency", WRITES: "--write-consistency", REPAIRS: "--repair-interval"}
+"""The settings that have an option of their own."""
+_UNITS_MS = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1_000, "ms": 1}
+_BOOLEANS = {"yes": "true", "on": "true", "no": "false", "off": "false"}
+
+
+@dataclass(frozen=True)
+class Rule:
+    name: str
+    role: Role
+    default: str
+    parse: Callable[[str], str | None]
+    """Returns the canonical text of a value, or None if it is invalid."""
+    expected: str
+    rank: Callable[[str], float]
+    """Returns a higher number for a safer value."""
+    weakest: str
+    safest: str
+    """The range of plausible values, for a setting that could not be read."""
+
+
+def parse_duration_ms(text: str) -> int | None:
+    """Parse a duration in the syntax of `cassandra.yaml`, such as `3h`."""
+    found = re.fullmatch(r"([0-9]{1,15})(d|h|m|s|ms)", text)
+    return int(found[1]) * _UNITS_MS[found[2]] if found else None
+
+
+def spell_duration(ms: int) -> str:
+    return next((f"{ms // size}{unit}" for unit, size in _UNITS_MS.items() if ms and not ms % size), "0ms")
+
+
+def _parse_choice(choices: Sequence[str], text: str) -> str | None:
+    word = text.lower().replace("-", "_")
+    if "true" in choices:
+        word = _BOOLEANS.get(word, word)
+    return next((each for each in choices if each.lower() == word), None)
+
+
+def _choice(name: str, role: Role, default: str, order: Sequence[str], *plausible: str) -> Rule:
+    weakest, safest = plausible or (order[0], order[-1])
+    expected = f"{', '.join(order[:-1])} or {order[-1]}"
+    return Rule(name, role, default, partial(_parse_choice, order), expected, order.index, weakest, safest)
+
+
+def _flag(name: str, role: Role, default: str, *, safe: str = "true") -> Rule:
+    return _choice(name, role, default, ("false", "true") if safe == "true" else ("true", "false"))
+
+
+def _number(name: str, role: Role, default: str, minimum: int, weakest: str, safest: str) -> Rule:
+    def parse(text: str) -> str | None:
+        return str(int(text)) if re.fullmatch("[0-9]{1,10}", text) and minimum <= int(text) < 2**31 else None
+
+    expected = f"a whole number from {minimum} to {2**31 - 1}"
+    return Rule(name, role, default, parse, expected, int, weakest, safest)
+
+
+def _parse_duration(text: str) -> str | None:
+    ms = parse_duration_ms(text)
+    return None if ms is None else spell_duration(ms)
+
+
+def _parse_interval(text: str) -> str | None:
+    return "never" if text.lower() == "never" else _parse_duration(text) if parse_duration_ms(text) else None
+
+
+def _longer_is_safer(text: str) -> float:
+    ms = parse_duration_ms(text)
+    return math.inf if ms is None else ms
+
+
+def _shorter_is_safer(text: str) -> float:
+    return -_longer_is_safer(text)
+
+
+def _parse_class(text: str) -> str | None:
+    return text.rpartition(".")[2] if re.fullmatch(r"[\w.$]+", text) else None
+
+
+def _level(name: str, *excluded: str) -> Rule:
+    order = [level for level in get_args(Level) if level not in excluded]
+    return _choice(name, "client", "LOCAL_ONE", order, "LOCAL_ONE", "LOCAL_QUORUM")
+
+
+_DURATION = "a whole number with the unit ms, s, m, h or d"
+_DISK_POLICIES = ("ignore", "best_effort", "stop", "stop_paranoid", "die")
+_ACCESS_MODES = ("direct", "auto", "standard", "mmap", "legacy")
+RULES = {
+    rule.name: rule
+    for rule in (
+        _flag("auto_bootstrap", "server", "true"),
+        _flag("seed", "server", "false", safe="false"),
+        _flag("hinted_handoff_enabled", "server", "true"),
+        Rule("max_hint_window", "server", "3h", _parse_duration, _DURATION, _longer_is_safer, "0ms", "3h"),
+        _choice("commitlog_sync", "server", "periodic", ("periodic", "group", "batch")),
+        Rule(
+            "commitlog_sync_period",
+            "server",
+            "10s",
+            _parse_duration,
+            _DURATION,
+            _shorter_is_safer,
+            "1m",
+            "10s",
+        ),
+        _flag("commitlog_compression", "server", "false", safe="false"),
+        _flag("commitlog_encryption", "server", "false", safe="false"),
+        _choice("commitlog_disk_access_mode", "server", "legacy", _ACCESS_MODES),
+        _choice("disk_failure_policy", "server", "ignore", _DISK_POLICIES, "ignore", "stop"),
+        Rule(
+            "endpoint_snitch",
+            "server",
+            "SimpleSnitch",
+            _parse_class,
+            "the name of a class",
+            lambda name: name != "SimpleSnitch",
+            "SimpleSnitch",
+            "GossipingPropertyFileSnitch",
+        ),
+        _choice(
+            STRATEGY, "keyspace", "NetworkTopologyStrategy", ("SimpleStrategy", "NetworkTopologyStrategy")
+        ),
+        _number(REPLICATION, "keyspace", "3", 0, "1", "3"),
+        _flag("durable_writes", "keyspace", "true"),
+        _number("gc_grace_seconds", "table", "864000", 0, "0", "864000"),
+        _choice("read_repair", "table", "BLOCKING", ("NONE", "BLOCKING")),
+        _number("default_time_to_live", "table", "0", 0, "0", "0"),
+        _flag("only_purge_repaired_tombstones", "table", "false"),
+        _choice("tombstone_gc", "table", "timeout", ("immediate", "timeout", "repair", "disabled")),
+        _level(READS, "ANY"),
+        _level(WRITES, "SERIAL", "LOCAL_SERIAL"),
+        Rule(
+            REPAIRS,
+            "cluster",
+            "",
+            _parse_interval,
+            f"{_DURATION}, or never",
+            _shorter_is_safer,
+            "never",
+            "1d",
+        ),
+        _number("nodes", "cluster", "", 1, "1", "3"),
+    )
+}
+OLD_NAMES = {f"{name}_in_ms": name for name in ("max_hint_window", "commitlog_sync_period")}
+"""The names before Cassandra 4.1, which take milliseconds. Later versions accept them too, and ScyllaDB knows
+no others.
+"""
+
+
+def list_names(role: Role) -> list[str]:
+    return [name for name, rule in RULES.items() if rule.role == role]
+
+
+def parse_value(spelling: str, name: str, text: str) -> str | None:
+    """Return the canonical text of a value that was written under the key `spelling`, or None if invalid."""
+    return RULES[name].parse(text.strip() + "ms" * (spelling in OLD_NAMES))
+
+
+def describe_expected(spelling: str, name: str) -> str:
+    return "a whole number of milliseconds" if spelling in OLD_NAMES else RULES[name].expected

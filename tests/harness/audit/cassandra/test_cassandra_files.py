@@ -1,0 +1,383 @@
+"""Reading the files of a Cassandra cluster, and expressing changes in their terms."""
+
+import shlex
+import subprocess
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.audit.cassandra.config import (
+    Snapshot,
+    build_configuration,
+    build_patches,
+    choose_bound,
+    read_files,
+)
+from chaos_harness.harness.audit.cassandra.config.snapshot import SERVER_KEYS
+from chaos_harness.harness.audit.model import ReadOptions
+from chaos_harness.harness.audit.request import AuditRequest, choose_system
+from chaos_harness.systems.cassandra.cluster_description import describe_tables
+
+SAMPLES = {path.name: path.read_text() for path in sorted(Path(__file__).with_name("files").iterdir())}
+TEAM = {name: text for name, text in SAMPLES.items() if name != "application.yml"}
+SECRET = "hunter2hunter2"
+KEYSPACE = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'dc': 3};\n"
+TABLE = "CREATE TABLE k.t (id int PRIMARY KEY)"
+LEVEL = "datastax-java-driver.basic.request.consistency"
+SPRING = "spring.cassandra.request.consistency"
+SAFE = {
+    "cassandra.yaml": "commitlog_sync: periodic\n",
+    "schema.cql": f"{KEYSPACE}{TABLE};\n",
+    "application.conf": f"{LEVEL} = LOCAL_QUORUM\n",
+}
+
+
+@pytest.fixture(autouse=True)
+def _work_in_temporary_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write(files, **options):
+    for name, text in files.items():
+        Path(name).write_bytes(text.encode())
+    return ReadOptions(tuple(files), **options)
+
+
+def load(files, **options):
+    options = write(files, **options)
+    system, evidence = choose_system(AuditRequest(files=options))
+    return read_files(options, {}, system, evidence)
+
+
+def read(files, **options):
+    return build_configuration(load(files, **options))
+
+
+def complete(files):
+    """Add safe files for whatever `files` lack."""
+    has_client = any(name.startswith("application") for name in files)
+    return {
+        name: text for name, text in SAFE.items() if not (has_client and name == "application.conf")
+    } | files
+
+
+def test_the_files_of_a_team():
+    found = read(TEAM)
+    assert (found.server.auto_bootstrap, found.server.max_hint_window_ms) == (False, 21_600_000)
+    assert [(each.name, each.replicas, each.racks, each.down) for each in found.data_centers] == [
+        ("east", 3, {"a": 2, "b": 1, "c": 1}, 1),
+        ("west", 2, {"rack1": 2}, 0),
+    ]
+    assert found.topic_groups == (("shop.carts",), ("shop.orders",))
+    assert (found.table.gc_grace_seconds, found.table.read_repair) == (3600, "NONE")
+    assert (found.read_consistency, found.write_consistency, found.unresolved) == ("ONE", "ONE", ())
+    origins = [
+        str(found.find_origin(name)) for name in ("auto_bootstrap", "gc_grace_seconds", "read_consistency")
+    ]
+    assert origins == ["cassandra.yaml:10", "schema.cql:27", "application.conf:7"]
+    assert read(TEAM, topic="orders").table.gc_grace_seconds == 864_000
+
+
+def test_no_secret_is_kept():
+    assert SECRET not in msgspec.json.encode(read(SAMPLES)).decode()
+
+
+@pytest.mark.parametrize(
+    ("files", "name", "value"),
+    [
+        ({"cassandra.yaml": "max_hint_window_in_ms: 3600000"}, "max_hint_window", "1h"),
+        ({"cassandra.yaml": "max_hint_window: 90m # short"}, "max_hint_window", "90m"),
+        ({"cassandra.yaml": "# auto_bootstrap: false\nnum_tokens: 4"}, "auto_bootstrap", "true"),
+        ({"cassandra.yaml": "auto_bootstrap: true\nauto_bootstrap: No"}, "auto_bootstrap", "false"),
+        ({"cassandra.yaml": '{"auto_bootstrap": false}'}, "auto_bootstrap", "false"),
+        (
+            {"cassandra.yaml": "commitlog_sync: batch", "b.yaml": "num_tokens: 4"},
+            "commitlog_sync",
+            "periodic",
+        ),
+        ({"cassandra.yaml": SAMPLES["cassandra.yaml"].replace("10.0.0.4", "10.0.1.1")}, "seed", "true"),
+        (
+            {"cassandra.yaml": "num_tokens: 4\nhinted_handoff_disabled_datacenters: [dc]"},
+            "hinted_handoff_enabled",
+            "false",
+        ),
+        (
+            {"cassandra.yaml": "num_tokens: 4\nhinted_handoff_disabled_datacenters: [x]"},
+            "hinted_handoff_enabled",
+            "true",
+        ),
+        ({"scylla.yaml": "hinted_handoff_enabled: x,y"}, "hinted_handoff_enabled", "false"),
+        ({"scylla.yaml": "hinted_handoff_enabled: dc,y"}, "hinted_handoff_enabled", "true"),
+        ({"scylla.yaml": "max_hint_window: 1h"}, "max_hint_window", "3h"),
+        ({"v2.cql": "use k; alter table t with GC_GRACE_SECONDS=0;"}, "gc_grace_seconds", "0"),
+        ({"v2.cql": "-- ALTER TABLE k.t WITH gc_grace_seconds = 0;"}, "gc_grace_seconds", "864000"),
+        (
+            {"v2.cql": "ALTER TABLE k.t ADD x int; /* ; */ ALTER KEYSPACE k WITH durable_writes = false"},
+            "durable_writes",
+            "false",
+        ),
+        (
+            {"v2.cql": "CREATE TABLE u (a int PRIMARY KEY) WITH gc_grace_seconds = 1; DROP TABLE u;"},
+            "gc_grace_seconds",
+            "864000",
+        ),
+        (
+            {"v2.cql": "ALTER TABLE k.t WITH tombstone_gc = {'mode': 'immediate'};"},
+            "tombstone_gc",
+            "immediate",
+        ),
+        (
+            {"schema.cql": "me@cqlsh> DESCRIBE KEYSPACE k\n\n" + KEYSPACE.replace("3", "2")},
+            "replication_factor",
+            "2",
+        ),
+        (
+            {"schema.cql": KEYSPACE.replace("'dc': 3", "'replication_factor': 3, 'b': 1")},
+            "replication_factor",
+            "1",
+        ),
+        ({"v2.cql": KEYSPACE.replace(" k ", " system_auth ").replace("3", "1")}, "replication_factor", "3"),
+        (
+            {"application.conf": "datastax-java-driver { basic.request.timeout = 1s }"},
+            "read_consistency",
+            "LOCAL_ONE",
+        ),
+        (
+            {"application.conf": f'level: "ALL"\n{LEVEL} = ONE\n{LEVEL} = ${{level}}'},
+            "read_consistency",
+            "ALL",
+        ),
+        ({"application.yml": SAMPLES["application.yml"]}, "write_consistency", "LOCAL_QUORUM"),
+        (
+            {"application.properties": "spring.data.cassandra.consistency-level=two"},
+            "write_consistency",
+            "TWO",
+        ),
+        (
+            {
+                "application.properties": f"spring.profiles.active=prod\n{SPRING}=one",
+                "application-prod.properties": "spring.cassandra.request.consistency=local-quorum",
+            },
+            "write_consistency",
+            "LOCAL_QUORUM",
+        ),
+        (
+            {
+                "application.properties": f"spring.cassandra.config=classpath:a.conf\n{SPRING}=all",
+                "a.conf": f"{LEVEL} = ONE",
+            },
+            "write_consistency",
+            "ALL",
+        ),
+    ],
+)
+def test_effective_value(files, name, value):
+    found = read(complete(files))
+    assert (found.find_setting(name).value, found.unresolved) == (value, ())
+
+
+@pytest.mark.parametrize(
+    ("files", "origin", "name"),
+    [
+        ({"cassandra.yaml": "auto_bootstrap: {{ bootstrap }}"}, "cassandra.yaml:1", "auto_bootstrap"),
+        ({"cassandra.yaml": "auto_bootstrap: ${BOOT:-true}"}, "cassandra.yaml:1", "auto_bootstrap"),
+        ({"cassandra.yaml": "num_tokens: 4\nauto_boostrap: false"}, "cassandra.yaml:2", "auto_bootstrap"),
+        (
+            {"cassandra.yaml": "num_tokens: 4\nx:\n  auto_bootstrap: false"},
+            "cassandra.yaml:3",
+            "auto_bootstrap",
+        ),
+        ({"cassandra.yaml": "num_tokens: 4\n..."}, "cassandra.yaml:2", "auto_bootstrap"),
+        ({"schema.cql": KEYSPACE.replace("3", "${RF}")}, "schema.cql:1", "replication_factor"),
+        ({"schema.cql": KEYSPACE.replace("3", "'3/1'")}, "schema.cql:1", "replication_factor"),
+        ({"schema.cql": f"{TABLE};"}, "schema.cql:1", "replication_factor"),
+        ({"schema.cql": f"{KEYSPACE}{TABLE} WITH comment = ''"}, "schema.cql:2", "gc_grace_seconds"),
+        (
+            {"schema.cql": f"{KEYSPACE}{TABLE};\nAND gc_grace_seconds = 0;"},
+            "schema.cql:3",
+            "gc_grace_seconds",
+        ),
+        ({"dev.cql": KEYSPACE.replace("3", "1")}, "dev.cql:1", "replication_factor"),
+        (
+            {"application.conf": f"{LEVEL} = QUORUM\n{LEVEL} = ${{?CL}}"},
+            "application.conf:2",
+            "read_consistency",
+        ),
+        (
+            {"application.conf": f'{LEVEL} = QUORUM\ninclude url("http://x.invalid/a")'},
+            "application.conf:2",
+            "read_consistency",
+        ),
+        (
+            {"application.conf": f"{LEVEL} = QUORUM\n{LEVEL.replace('.', '.profiles.a.', 1)} = ONE"},
+            "application.conf:2",
+            "write_consistency",
+        ),
+        (
+            {"application.properties": f"{SPRING}=quorum\nshop.read-consistency=ONE"},
+            "application.properties:2",
+            "read_consistency",
+        ),
+        (
+            {"application.properties": f"spring.data.cassandra.port=1\n{SPRING}=quorum"},
+            "application.properties:2",
+            "read_consistency",
+        ),
+        (
+            {"application.properties": "spring.cassandra.port=1", "application.conf": f"{LEVEL} = QUORUM"},
+            "application.conf:1",
+            "read_consistency",
+        ),
+    ],
+)
+def test_what_was_not_understood_is_unresolved(files, origin, name):
+    files = complete(files)
+    (item,) = read(files).unresolved
+    assert (str(item.origin), name in item.weaker) == (origin, True)
+    assert read(files, ignored=(origin,)).unresolved == ()
+
+
+def test_missing_inputs_are_unresolved_until_options_replace_them():
+    files = {"status.txt": SAMPLES["status.txt"]}
+    bound = choose_bound(read(files), safest=False)
+    assert bound == {
+        "auto_bootstrap": "false",
+        "read_consistency": "LOCAL_ONE",
+        "write_consistency": "LOCAL_ONE",
+        "replication_factor": "1",
+    }
+    assert read(files, overrides=bound).unresolved == ()
+
+
+def test_a_variable_resolves_a_substitution(monkeypatch):
+    monkeypatch.setenv("CL", "ALL")
+    files = complete({"application.conf": f"{LEVEL} = QUORUM\n{LEVEL} = ${{?CL}}"})
+    assert read(files).read_consistency == "QUORUM"
+    found = read(files, variables={"CL": "TWO"})
+    assert (found.read_consistency, found.unresolved) == ("TWO", ())
+
+
+def test_an_altered_keyspace_keeps_its_earlier_factor():
+    (only,) = read(complete({"v2.cql": KEYSPACE.replace("CREATE", "ALTER").replace("3", "5")})).data_centers
+    assert (only.replicas, only.earlier_replicas) == (5, 3)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "message"),
+    [
+        ("cassandra.yaml", "num_tokens: 4\nmax_hint_window: 3", "2: max_hint_window is `3`"),
+        ("cassandra.yaml", "max_hint_window_in_ms: 3h", "1: .* milliseconds"),
+        ("cassandra.yaml", "max_hint_window: 3h\nmax_hint_window_in_ms: 1", "2: .* two names"),
+        ("cassandra.yaml", "num_tokens: 4\nauto_bootstrap: [", "2: invalid YAML"),
+        ("schema.cql", f"{KEYSPACE}{TABLE} WITH gc_grace_seconds = -1;", "2: gc_grace_seconds is `-1`"),
+        ("schema.cql", f"{KEYSPACE}{TABLE} WITH gc_grace_seconds = 864,000;", "2: invalid CQL"),
+        ("schema.cql", f"{KEYSPACE}{TABLE} WITH comment = 'a;", "2: .* never closed"),
+        ("schema.cql", f"{KEYSPACE}CREATE TABLE k.t (id int", "2: invalid CQL"),
+        ("schema.cql", KEYSPACE.replace("NetworkTopology", "Simple"), "1: .* only 'replication_factor'"),
+        ("schema.cql", KEYSPACE.replace("NetworkTopology", "Everywhere"), "1: class is"),
+        ("schema.cql", KEYSPACE.replace("3", "0"), "1: the keyspace has no replicas"),
+        ("status.txt", "Datacenter: dc\nUN  10.0.0.1  1 GiB  16", "2: this node has no host ID"),
+        ("application.conf", f"a = {SECRET}\n{LEVEL} = QUOROM", "2: .* is `QUOROM`"),
+        ("application.conf", f'{LEVEL} = ONE\npassword = "{SECRET}', "2: invalid HOCON"),
+        ("compose.yaml", "services:\n  db:\n    image: cassandra:5", "1: no Cassandra settings"),
+    ],
+)
+def test_bad_input_names_its_file_and_line(name, text, message):
+    with pytest.raises(UserError, match=f"^{name}:{message}") as caught:
+        read(complete({name: text}))
+    assert SECRET not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("files", "system"),
+    [
+        *(({name: text}, "cassandra") for name, text in SAMPLES.items()),
+        ({"node.yaml": "num_tokens: 4\napi_port: 10000"}, "scylla"),
+        ({"producer.properties": "client.id=cassandra-sink\nacks=1"}, "broker"),
+        ({"application.properties": "spring.cassandra.port=1\nspring.kafka.producer.acks=1"}, "broker"),
+        ({"application.conf": f"{LEVEL} = ONE\nkafka.acks = 1"}, "broker"),
+    ],
+)
+def test_the_product_follows_from_the_files(files, system):
+    assert choose_system(AuditRequest(files=write(files)))[0] == system
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        TEAM,
+        {name: text.replace("\n", "\r\n") for name, text in TEAM.items()},
+        complete({"cassandra.yaml": "commitlog_sync_period_in_ms: 10000\nmax_hint_window_in_ms: 1\n"})
+        | {"application.conf": "datastax-java-driver {}"},
+        complete({"application.yml": "spring:\n  cassandra:\n    port: 9042\n"}),
+        complete({"application.properties": "spring.data.cassandra.consistency-level=one\n"}),
+    ],
+)
+def test_applying_the_patches_gives_the_changed_configuration(files):
+    change = {
+        "auto_bootstrap": "true",
+        "max_hint_window": "2d",
+        "commitlog_sync": "batch",
+        "replication_factor": "4",
+        "gc_grace_seconds": "1000000",
+        "read_repair": "BLOCKING",
+        "read_consistency": "QUORUM",
+        "write_consistency": "QUORUM",
+    }
+    files = {name: text for name, text in files.items() if name != "status.txt"}
+    patches = build_patches(load(files), change)
+    assert SECRET not in str(patches)
+    for patch in patches:
+        if patch.diff:
+            subprocess.run(["patch", "-s", "-p0", "--binary"], input=patch.diff.encode(), check=True)
+    statements = [
+        shlex.split(each)[2] for patch in patches for each in patch.commands if each.startswith("cqlsh")
+    ]
+    after = load(
+        {name: Path(name).read_bytes().decode() for name in files} | {"fix.cql": "\n".join(statements)}
+    )
+    found = build_configuration(after, table=read(files).topic_groups[0][0])
+    assert {name: found.find_setting(name).value for name in change} == change
+    assert found.find_origin("commitlog_sync_period").file is None
+
+
+def test_a_fix_hides_a_secret_on_the_line_that_it_changes():
+    text = f"datastax-java-driver {{ basic.request.consistency = ONE, advanced.x = {SECRET} }}\n"
+    (patch,) = build_patches(load(complete({"application.conf": text})), {"read_consistency": "QUORUM"})
+    assert "consistency = QUORUM" in patch.diff
+    assert SECRET not in patch.diff
+
+
+def test_a_higher_factor_needs_nodes_and_a_repair():
+    (patch,) = build_patches(load(TEAM), {"replication_factor": "3"})
+    assert "'east': 3, 'west': 3}" in patch.commands[0]
+    assert patch.commands[1] == "nodetool repair -full shop"
+    assert "until west has 3" in patch.note
+
+
+def test_a_snapshot_has_the_settings_of_the_system_tables():
+    settings = {"max_hint_window": "1h", "max_hint_window_in_ms": "3600000", "keystore_password": SECRET}
+    replication = {"class": "org.apache.cassandra.locator.NetworkTopologyStrategy", "dc": "2"}
+    tables = {
+        "system.local": [{"release_version": "4.1.3", "data_center": "dc", "rack": "a"}],
+        "system.peers": [{"data_center": "dc", "rack": "b"}],
+        "system_views.settings": [{"name": name, "value": value} for name, value in settings.items()],
+        "system_schema.keyspaces": [
+            {"keyspace_name": "k", "replication": replication, "durable_writes": True},
+            {"keyspace_name": "system", "replication": {"class": "LocalStrategy"}, "durable_writes": True},
+        ],
+        "system_schema.tables": [{"keyspace_name": "k", "table_name": "t", "gc_grace_seconds": 5}],
+    }
+    text = msgspec.convert(describe_tables("db:9042", tables.get, SERVER_KEYS), Snapshot).to_source().text
+    assert SECRET not in text
+    found = read({"cluster.json": text})
+    assert (found.version, found.server.max_hint_window_ms, found.table.gc_grace_seconds) == (
+        "4.1",
+        3_600_000,
+        5,
+    )
+    assert [(each.replicas, each.racks) for each in found.data_centers] == [(2, {"a": 1, "b": 1})]
+    with pytest.raises(UserError, match="damaged"):
+        read({"cluster.json": text[:-9]})
