@@ -244,6 +244,7 @@ class HealthChecks:
                 await self._probe_progress(run_workers)
                 await self._probe_keys(run_workers, READ)
                 await self._probe_keys(run_workers, WRITE)
+                await self._settle_stall(run_workers)
                 await self._test_replaced_drivers()
             elif not self.may_cause_exit and self._recording.phases.recovered_ns is not None:
                 # Only reads, which rarely fail at the end. Further writes would alter most simulated runs.
@@ -324,6 +325,17 @@ class HealthChecks:
         self._show_wait("the failing keys to work again", wait_s * 1000)
         probes = Probes(lambda: stalls.list_key_probes(group))
         await self._run_unrecorded(run_workers, probes, is_over, deadline_ns)
+
+    async def _settle_stall(self, run_workers: RunWorkers) -> None:
+        """Read once if the writes have stalled and no read was tried, because the signature depends on it."""
+        list_reads = self.stalls.list_settling_reads
+        if self._uses_kafka or not list_reads():
+            return
+        now_ns = self._cluster.now_ns
+        deadline_ns = now_ns() + int((self._test.config["op.timeout.ms"] / 1000 + RETRY_S) * 1e9)
+        await self._run_unrecorded(
+            run_workers, Probes(list_reads), lambda: not list_reads() or now_ns() > deadline_ns, deadline_ns
+        )
 
     async def _test_replaced_drivers(self) -> None:
         if self._pool is None or self._recording.phases.recovered_ns is None or self.stalls.stalled:

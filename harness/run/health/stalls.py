@@ -11,6 +11,8 @@ import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+import msgspec
+
 from ...api.cluster import Cluster
 from ...api.failures import STALL, Failure
 from ...api.formatting import format_seconds, join_names_as_english_list
@@ -52,6 +54,7 @@ RETRY_S = 5.0
 """How long new clients get to start, in addition to the time that their operations may take."""
 CLIENT_LIBRARY = "client-library"
 SOME_KEYS = "keys"
+ALL_OPERATIONS = "all-operations"
 MAX_ERROR_LENGTH = 300
 MAX_KEYS_NAMED = 10
 _EXHAUSTED = re.compile(
@@ -120,6 +123,10 @@ class StallMonitor:
         self.keys = FailingKeys()
         self._streaks: dict[str, _Streak] = {}
         self._succeeded_ns: dict[str, int] = {}
+        self._read_failed_ns = -1
+        """When a read, or the opening of a client, last failed."""
+        self._unsettled: Failure | None = None
+        """A stall of writes during which no read was tried. The next read decides whether it is total."""
         self._since_ns = -1
         self._absent = cast("frozenset[str] | None", None)
         self._has_recovered = False
@@ -141,6 +148,10 @@ class StallMonitor:
         group = GROUPS.get(op.f, "")
         now_ns = self._cluster.now_ns()
         self.keys.record(op, done)
+        if self._unsettled is not None and (done.type == "ok" or group in (READ, OPEN)):
+            self._settle(is_total=done.type != "ok")
+        if done.type != "ok" and group in (READ, OPEN):
+            self._read_failed_ns = now_ns
         if done.type == "ok":
             self._succeeded_ns[group] = self._succeeded_ns[OPEN] = now_ns
             if self._streaks and self._refresh():
@@ -167,6 +178,21 @@ class StallMonitor:
         if streak.renewed_ns is not None or self._simulated:
             streak.retried_slots.add(slot)
 
+    def _settle(self, *, is_total: bool) -> None:
+        self._refresh()
+        failure, self._unsettled = self._unsettled, None
+        if failure is None:
+            return
+        if is_total:
+            self._is_dead = not failure.doubt
+        elif failure.cause == ALL_OPERATIONS:
+            self._failures[self._failures.index(failure)] = msgspec.structs.replace(failure, cause="writes")
+
+    def list_settling_reads(self) -> list[Invocation]:
+        """Return reads that would show whether a stall of writes is a stall of all operations."""
+        self._refresh()
+        return self.keys.list_reads() if self._unsettled is not None else []
+
     def _end_streak(self, group: str, opened_ns: int, op: Invocation) -> None:
         self._streaks.pop(OPEN, None)
         streak = self._streaks.pop(group, None)
@@ -189,6 +215,7 @@ class StallMonitor:
             self._absent = self.faults.find_absent(self._cluster.members)
             self.stalled = set()
             self._is_dead = False
+            self._unsettled = None
             self._streaks.clear()
         is_due = (
             self._absent is not None
@@ -301,8 +328,10 @@ class StallMonitor:
         doubt = "the system may lack a resource" if is_exhausted else self._find_doubt()
         is_total = self._succeeded_ns[OPEN] < streak.start_ns
         self.stalled.add(group)
-        self._is_dead = is_total and not doubt
-        cause = "minority-down" if self._absent else "all-operations" if is_total else f"{group}s"
+        # A workload that rarely reads may have sent only writes, and its data may still be readable.
+        lacks_reads = is_total and group == WRITE and self._read_failed_ns < streak.start_ns
+        self._is_dead = is_total and not lacks_reads and not doubt
+        cause = "minority-down" if self._absent else ALL_OPERATIONS if is_total else f"{group}s"
         summary = self._describe(group, streak)
         if self._has_spared_other_keys(group, streak):
             cause = SOME_KEYS
@@ -310,6 +339,8 @@ class StallMonitor:
         elif streak.keys:
             summary += f" (tried {_name_keys(streak.keys)})"
         self._report(streak, summary, cause=cause, doubt=doubt, ended_run=True)
+        if lacks_reads:
+            self._unsettled = self._failures[-1]
 
     def _has_spared_other_keys(self, group: str, streak: _Streak) -> bool:
         """Return True if only failing keys were tried, after another key had worked since the last fault."""

@@ -17,11 +17,11 @@ from tests.command_line import invoke, spawn
 FILES = Path(__file__).parents[2] / "plugins" / "one_file"
 ADAPTER = FILES / "stalling.py"
 SQLITE = Path(__file__).parents[3] / "examples" / "drivers" / "sqlite"
-RESTART = Fault(at_ms=700, kind="kill", selector="n1", duration_ms=100)
-STAY_DOWN = Fault(at_ms=700, kind="kill", selector="n1")
 ENOUGH_WRITES = Condition("writes", count=20)
+RESTART = Fault(at_ms=700, kind="kill", selector="n1", duration_ms=100, start_when=ENOUGH_WRITES)
+STAY_DOWN = Fault(at_ms=700, kind="kill", selector="n1")
 AFTER_WORK = Fault(at_ms=700, kind="kill", selector="n1", duration_ms=600_000, start_when=ENOUGH_WRITES)
-QUICK = {"stall.timeout.ms": 1_500, "final.catch.up.ms": 1_000}
+QUICK = {"stall.timeout.ms": 1_500, "final.catch.up.ms": 1_000, "overtime.ms": 60_000}
 pytestmark = pytest.mark.real
 slow = pytest.mark.campaign
 
@@ -73,8 +73,10 @@ def signatures(result):
     return {anomaly.data.get("signature", anomaly.name) for anomaly in result.anomalies}
 
 
-def test_a_server_that_rejects_all_writes_has_stalled(run, tmp_path):
-    result = run(RESTART, behavior="read-only")
+@pytest.mark.parametrize("read_share", [0.0, pytest.param(0.05, marks=slow)])
+def test_a_server_that_rejects_all_writes_has_stalled(run, tmp_path, read_share):
+    """The signature is the same whether or not the workload happens to read during the stall."""
+    result = run(RESTART, behavior="read-only", write_once_read_share=read_share)
     assert signatures(result) == {"stall:writes"}, result
     assert result.anomalies[0].blame == "server"
     assert "read-only mode" in result.anomalies[0].summary
@@ -115,7 +117,7 @@ def test_a_queue_that_accepts_messages_but_delivers_none_has_stalled(tmp_path):
                 ),
             )
         ),
-        settings=QUICK | {"overtime.ms": 60_000, "final.timeout.ms": 5_000},
+        settings=QUICK | {"final.timeout.ms": 5_000},
         out=tmp_path,
     )
     assert "stall:reads" in signatures(result), result
@@ -161,13 +163,15 @@ def test_a_crash_just_before_a_fault_is_reported(run, tmp_path, kind):
     )
     ended = Condition("logged", of="n1", pattern="the server has ended")
     fault = Fault(at_ms=0, kind=kind, selector="n1", duration_ms=100, start_when=ended)
-    result = run(fault, system=adapter, overtime_ms=60_000)
+    result = run(fault, system=adapter)
     assert [anomaly.name for anomaly in result.anomalies] == ["crash"], result
 
 
 @slow
-def test_a_server_that_hangs_has_stalled(run):
-    result = run(RESTART, behavior="hang", op_timeout_ms=1_000, recovery_timeout_ms=3_000)
+@pytest.mark.parametrize("read_share", [0.0, 0.05])
+def test_a_server_that_hangs_has_stalled(run, read_share):
+    timeouts = {"op_timeout_ms": 1_000, "recovery_timeout_ms": 3_000}
+    result = run(RESTART, behavior="hang", write_once_read_share=read_share, **timeouts)
     assert signatures(result) == {"stall:all-operations"}, result
 
 
@@ -178,8 +182,7 @@ def test_a_server_that_hangs_has_stalled(run):
 )
 def test_a_server_that_hangs_after_the_last_heal(run, behavior, signature):
     timeouts = {"op_timeout_ms": 1_000, "ready_timeout_ms": 20_000, "recovery_timeout_ms": 25_000}
-    settings = {"overtime_ms": 60_000, "final_timeout_ms": 600_000}
-    result = run(AFTER_WORK, workload="register", behavior=behavior, **timeouts, **settings)
+    result = run(AFTER_WORK, workload="register", behavior=behavior, final_timeout_ms=600_000, **timeouts)
     assert signatures(result) == {signature}, result
 
 
@@ -191,9 +194,7 @@ def test_a_server_that_hangs_after_the_last_heal(run, behavior, signature):
     ],
 )
 def test_keys_that_never_work_again_are_named(run, behavior):
-    restart = Fault(at_ms=700, kind="kill", selector="n1", duration_ms=100, start_when=ENOUGH_WRITES)
-    settings = {"register_keys": 3, "op_timeout_ms": 2_000, "overtime_ms": 60_000}
-    result = run(restart, workload="register", behavior=behavior, **settings)
+    result = run(RESTART, workload="register", behavior=behavior, register_keys=3, op_timeout_ms=2_000)
     assert signatures(result) == {"stall:keys"}, result
     assert re.match(r"keys? r[02](, r2)? stopped working", result.anomalies[0].summary), result
 
