@@ -50,7 +50,7 @@ REAL = f"--on local --nemesis {FAULTS} --time-limit 20s --rate 20 --seeds 3 --se
 
 def run_series(options: str, out: str, *, simulated: bool) -> tuple[Counter[str], int]:
     """Run one series, print its runs that are not valid, and return its verdicts and its number of alarms."""
-    command = [CHAOS, "test", *options.split(), "--cores", "1", "--json", "--out", out]
+    command = [CHAOS, "test", *options.split(), "--jobs", "1", "--json", "--out", out]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode == 2:
         print(f"could not run {options}: {done.stderr.strip()[-600:]}", flush=True)

@@ -54,7 +54,7 @@ def search(case: Case, mode: str, directory: Path, options: argparse.Namespace) 
     """Search one mode of a program, and describe the result."""
     prefix = "set -e; D={data}; "
     command = [
-        *(sys.executable, "-m", "chaos_harness", "explore", "--json", "--seed", "0", "--cores", "1"),
+        *(sys.executable, "-m", "chaos_harness", "explore", "--json", "--seed", "0", "--jobs", "1"),
         *("--budget", options.budget, "--out", str(options.out.absolute())),
         *("--setup", prefix + case.setup),
         *("--check", prefix + case.check.replace("$OUTPUT", "{output}")),

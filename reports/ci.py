@@ -15,13 +15,13 @@ from markupsafe import Markup
 
 from ..harness.files.atomic_write import write_atomically
 from .html import HERE, get_jinja_environment
+from .junit import Case, render_junit
 from .markdown import LINE_BREAKS, escape_markdown
 
 Answers = Sequence[Mapping[str, Any]]
 MARKS = {"passed": "✅", "failed": "❌", "unknown": "❔"}
 SIGNS = {"passed": "✓", "failed": "✕", "unknown": "?"}
 """Status symbols for HTML, because not every machine has an emoji font."""
-_NOT_IN_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 _IN_MESSAGES = str.maketrans({"%": "%25", "\r": "%0D", "\n": "%0A"})
 _IN_PROPERTIES = {**_IN_MESSAGES, ord(":"): "%3A", ord(","): "%2C"}
 MAX_ANNOTATIONS = 10
@@ -32,28 +32,19 @@ SUMMARY_BYTES = 1 << 20
 
 def render_junit_xml(answers: Answers) -> bytes:
     """Return JUnit XML with one test case per test. An `unknown` outcome is reported as an error."""
-    from junitparser import Error, Failure, TestCase, TestSuite
-
-    suite = TestSuite("chaos")
-    for answer in answers:
-        case = TestCase(answer["name"], classname="chaos", time=answer["seconds"])
-        if answer["outcome"] != "passed":
-            kind = Failure if answer["outcome"] == "failed" else Error
-            result = kind(answer["reason"], answer["outcome"])
-            result.text = "\n".join([answer["reason"], *_describe_failed_runs_of_test(answer)])
-            case.result = [result]
-        suite.add_testcase(case)
-    return serialize_junit_suite(suite)
-
-
-def serialize_junit_suite(suite: Any) -> bytes:
-    """Return the XML of a `junitparser.TestSuite`, without the characters that XML forbids."""
-    from junitparser import JUnitXml
-
-    xml = JUnitXml("chaos")
-    xml.add_testsuite(suite)
-    tostring: Any = xml.tostring
-    return _NOT_IN_XML.sub("\ufffd", bytes(tostring()).decode()).encode()
+    cases = (
+        Case(
+            answer["name"],
+            "chaos",
+            answer["outcome"],
+            answer["reason"],
+            answer["outcome"],
+            "\n".join([answer["reason"], *_describe_failed_runs_of_test(answer)]),
+            answer["seconds"],
+        )
+        for answer in answers
+    )
+    return render_junit("chaos", cases)
 
 
 def render_markdown_summary(answers: Answers, seconds: float) -> str:

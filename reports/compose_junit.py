@@ -2,46 +2,49 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from ..harness.api.formatting import shorten_path
-from ..harness.api.results import Verdict
 from ..harness.compose.summary import Summary
-from .ci import serialize_junit_suite
 from .compose_properties import describe_result, list_evidence
+from .junit import STATUSES, Case, Status, render_junit
 
 
 def render_compose_junit(summary: Summary) -> bytes:
     """A failure that was not confirmed is an error, and a scenario that tested nothing is skipped."""
-    from junitparser import Error, Failure, Skipped, TestCase, TestSuite
+    verdict = Case(
+        "verdict", summary.project, STATUSES[summary.verdict], summary.headline, summary.verdict.value
+    )
+    cases = [verdict, *_list_scenarios(summary), *_list_properties(summary)]
+    return render_junit(f"chaos compose {summary.project}", cases)
 
-    suite = TestSuite(f"chaos compose {summary.project}")
-    verdict = TestCase("verdict", classname=summary.project, time=0)
-    if summary.verdict is not Verdict.VALID:
-        kind = Failure if summary.verdict is Verdict.INVALID else Error
-        verdict.result = [kind(summary.headline, summary.verdict.value)]
-    suite.add_testcase(verdict)
 
+def _list_scenarios(summary: Summary) -> Iterator[Case]:
     for row in summary.scenarios:
-        case = TestCase(row.name, classname=summary.project, time=row.seconds)
+        case = Case(row.name, summary.project, seconds=row.seconds)
         if row.status == "failed" and row.finding:
             group = summary.findings[row.finding - 1]
-            result = (Failure if group.is_confirmed else Error)(row.reason, group.finding.anomaly)
+            status: Status = "failed" if group.is_confirmed else "unknown"
             lines = [group.sentence, group.finding.detail, f"chaos replay {shorten_path(group.run)}"]
-            result.text = "\n".join([*lines, group.finding.output])
-            case.result = [result]
+            details = "\n".join([*lines, group.finding.output])
+            case = case._replace(
+                status=status, message=row.reason, kind=group.finding.anomaly, details=details
+            )
         elif row.status == "failed":
-            case.result = [Failure(row.reason)]
+            case = case._replace(status="failed", message=row.reason)
         elif row.status != "passed":
-            case.result = [Skipped(f"{row.status}: {row.reason}")]
-        suite.add_testcase(case)
+            case = case._replace(status="skipped", message=f"{row.status}: {row.reason}")
+        yield case
 
+
+def _list_properties(summary: Summary) -> Iterator[Case]:
     for each in summary.properties:
-        case = TestCase(f"{each.kind}: {each.message}", classname=f"{summary.project}.properties", time=0)
+        name, group = f"{each.kind}: {each.message}", f"{summary.project}.properties"
         if each.failure and not each.is_accepted:
-            result = Failure(each.sentence, each.signature)
             lines = [f"{title}: {text}" for title, text in list_evidence(each)]
-            result.text = "\n".join([*lines, each.failure.details])
-            case.result = [result]
+            details = "\n".join([*lines, each.failure.details])
+            yield Case(name, group, "failed", each.sentence, each.signature, details)
         elif each.status != "passed":
-            case.result = [Skipped(describe_result(each))]
-        suite.add_testcase(case)
-    return serialize_junit_suite(suite)
+            yield Case(name, group, "skipped", describe_result(each))
+        else:
+            yield Case(name, group)

@@ -12,6 +12,7 @@ from ..harness.campaign.crash_states.programs.findings import read_check_log
 from ..harness.campaign.crash_states.programs.results import ProgramFinding, ProgramSearch, ProgramTest
 from ..harness.files.atomic_write import write_atomically
 from ..harness.run.stored.crash_state import DIRECTORY
+from .junit import STATUSES, Case, render_junit
 
 
 def format_title(finding: ProgramFinding) -> str:
@@ -96,22 +97,11 @@ def write_program_page(path: Path, test: ProgramTest, result: ProgramSearch) -> 
 
 def render_program_junit(test: ProgramTest, result: ProgramSearch) -> bytes:
     """Return a test case for the verdict, and one for each finding. An inconclusive search is an error."""
-    from junitparser import Error, Failure, TestCase, TestSuite
-
-    from .ci import serialize_junit_suite
-
     name = Path(test.command[0]).name
-    suite = TestSuite(f"chaos explore {name}")
-    verdict = TestCase("verdict", classname=name, time=result.seconds)
-    if result.verdict is not Verdict.VALID:
-        outcome, sentence = describe_outcome(result)
-        verdict.result = [(Failure if result.found else Error)(sentence, outcome)]
-    suite.add_testcase(verdict)
+    outcome, sentence = describe_outcome(result)
+    cases = [Case("verdict", name, STATUSES[result.verdict], sentence, outcome, seconds=result.seconds)]
     for finding in result.found:
-        case = TestCase(format_title(finding), classname=name, time=0)
-        failure = Failure(finding.check, finding.kind)
         lines = [f"{label}: {text}" for label, text in list_details(finding)]
-        failure.text = "\n".join([*lines, read_check_log(finding)])
-        case.result = [failure]
-        suite.add_testcase(case)
-    return serialize_junit_suite(suite)
+        details = "\n".join([*lines, read_check_log(finding)])
+        cases.append(Case(format_title(finding), name, "failed", finding.check, finding.kind, details))
+    return render_junit(f"chaos explore {name}", cases)

@@ -29,7 +29,7 @@ from chaos_harness.harness.campaign import exit_codes
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.explore import steps
 from chaos_harness.harness.campaign.published_bugs.record import load_track_record
-from chaos_harness.harness.cli import group
+from chaos_harness.harness.cli import group, series_options
 from chaos_harness.harness.faults.conditions import CONDITIONS
 from chaos_harness.harness.run.planning import timeouts
 
@@ -48,7 +48,8 @@ def render_pages() -> dict[str, str]:
         "driver-protocol.md": runpy.run_path(str(HERE / "driver_protocol.py"))["render"](),
     }
     pages = {name: f"{NOTE}\n{text.rstrip()}\n" for name, text in pages.items()}
-    return pages | {"bugs-found.md": _fill_in((HERE / "bugs-found.md").read_text(), _render_bug_tables())}
+    blocks = {"bugs-found.md": _render_bug_tables(), "features.md": {"series": _render_series_options()}}
+    return pages | {name: _fill_in((HERE / name).read_text(), tables) for name, tables in blocks.items()}
 
 
 def _fill_in(page: str, tables: Mapping[str, str]) -> str:
@@ -102,6 +103,23 @@ def _render_commands() -> str:
         ]
     options = _format_table(("Name", "Aliases", "Meaning"), _list_test_options())
     return _join([*parts, "## What describes a test", TEST_OPTIONS, options])
+
+
+def _render_series_options() -> str:
+    meanings = [(f"`{flag}`", text) for flag, text in series_options.MEANINGS.items()]
+    complete = [f"`{name}`" for name, reasons in series_options.OMITTED.items() if not reasons]
+    omitted = [
+        (f"`{name}`", _format_names(flag for flag in reasons if reasons[flag] == reason), reason)
+        for name, reasons in series_options.OMITTED.items()
+        for reason in dict.fromkeys(reasons.values())
+    ]
+    return _join(
+        [
+            _format_table(("Option", "Meaning"), meanings),
+            f"{', '.join(complete[:-1])} and {complete[-1]} take all of them. The others lack these:",
+            _format_table(("Command", "Options", "Reason"), omitted),
+        ]
+    )
 
 
 def _list_test_options() -> Iterator[tuple[str, ...]]:

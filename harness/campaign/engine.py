@@ -8,6 +8,7 @@ interprets the results. The engine handles execution, stopping and journaling.
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 from collections.abc import Callable, Iterable, Iterator
 from itertools import count
@@ -84,7 +85,7 @@ class Engine:
 
     Run directories are created under `root`, or not at all if it is None. With a journal, a specification
     that is already recorded or in progress is not run again. `reaching` keeps each run's `reached` field,
-    which is much larger than the rest of the result.
+    which is much larger than the rest of the result. With `fail_fast`, no run starts after `record_failure`.
     """
 
     def __init__(
@@ -96,6 +97,7 @@ class Engine:
         budget: Budget | None = None,
         journal: Journal | None = None,
         reaching: bool = False,
+        fail_fast: bool = False,
     ) -> None:
         self._where = where or ProcessPool()
         self._root = root
@@ -105,6 +107,26 @@ class Engine:
         self.budget = budget or Budget()
         self.interrupted = False
         """True if Ctrl-C stopped the campaign. The results are then partial, and no further runs start."""
+        self.fail_fast = fail_fast
+        self.has_failed_fast = False
+        self._has_left_runs = False
+
+    def record_failure(self) -> None:
+        self.has_failed_fast = self.fail_fast
+
+    @property
+    def stop_reason(self) -> str:
+        """Why no further run starts, or an empty string."""
+        if self.interrupted:
+            return "interrupted"
+        if self.has_failed_fast:
+            return "stopped at the first failure"
+        return "the budget is spent" if self.budget.is_exhausted or self._has_left_runs else ""
+
+    @property
+    def can_resume(self) -> bool:
+        """True if Ctrl-C or the budget ended the series before it was decided."""
+        return (self.interrupted or self._has_left_runs) and not self.has_failed_fast
 
     def run(
         self,
@@ -131,7 +153,11 @@ class Engine:
 
         def iter_pending_specs() -> Iterator[tuple[str, Spec] | None]:
             left = iter(asked)
-            while not (self.interrupted or self.budget.is_exhausted):
+            # A run that is repeated `anew` examines the failure.
+            while not (self.interrupted or (self.has_failed_fast and not anew)):
+                if self.fail_fast and len(waiting) >= getattr(self._where, "cores", math.inf):
+                    yield None  # A queued run would start even after a failure.
+                    continue
                 try:
                     one = next(left)
                 except StopIteration:
@@ -144,6 +170,9 @@ class Engine:
                 known = None if journal is None else journal.get(wanted)
                 if known is not None:
                     hear(name, known)
+                elif self.budget.is_exhausted:
+                    self._has_left_runs = True
+                    return
                 elif wanted in waiting:
                     waiting[wanted][1].append(name)
                 else:

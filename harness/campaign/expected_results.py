@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from ..api import registry
 from ..api.results import Verdict
 from .exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from .expect import parse_expected_anomalies
+from .expect import Expectation, parse_expected_anomalies
+from .runs import RunLine
 from .tally import Summary, Tally
 
 
@@ -28,6 +29,13 @@ def compute_exit_code(summary: Summary, expected: Sequence[str] = ()) -> int:
             else VALID
         )
     return {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}[summary.verdict]
+
+
+def is_failure(run: RunLine, expected: Expectation) -> bool:
+    """Return True if the run is invalid for a reason that is not expected."""
+    if not run.anomalies:
+        return run.verdict is Verdict.INVALID
+    return bool(expected.find_unexpected_anomalies(finding.name for finding in run.anomalies))
 
 
 def validate_expected_anomalies(names: Sequence[str]) -> None:

@@ -53,10 +53,15 @@ def is_journal_of_runs(path: Path) -> bool:
 class Journal:
     """A store of finished runs, kept only in memory if `path` is None. An invalid or unwritable file
     raises `UserError`.
+
+    `is_named` means that the user chose the file. Unless the journal `remembers` new runs, it only writes
+    them, which saves memory in a long series.
     """
 
-    def __init__(self, path: Path | None = None) -> None:
+    def __init__(self, path: Path | None = None, *, is_named: bool = True, remembers: bool = True) -> None:
         self._path = path
+        self._is_named = is_named
+        self._remembers = remembers
         self._lines: dict[str, _Line] = {}
         if path is not None and path.exists():
             self._load_from_file(path)
@@ -64,7 +69,10 @@ class Journal:
     @property
     def resume_instructions(self) -> str | None:
         """Instructions for resuming an interrupted campaign, or None if the journal has no file."""
-        return None if self._path is None else f"resume with the same command and `--journal {self._path}`"
+        if self._path is None or not (self._is_named or self._path.exists()):
+            return None
+        option = f"--journal {self._path}" if self._is_named else "--resume"
+        return f"resume with the same command and `{option}`"
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -82,7 +90,8 @@ class Journal:
 
     def add(self, spec: Spec, run: RunLine) -> None:
         line = _Line(hash_run_spec_and_chaos_version(spec), run, spec)
-        self._lines[line.asked] = line
+        if self._remembers:
+            self._lines[line.asked] = line
         if self._path is None:
             return
         try:

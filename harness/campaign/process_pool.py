@@ -299,7 +299,7 @@ def _defer_signals(*, forget: bool = False) -> Iterator[None]:
 
 _KILLED = UserError(
     "a worker process was killed, possibly because the machine ran out of memory: "
-    "run fewer seeds at once with --cores, or look at the newest run directory"
+    "run fewer seeds at once with --jobs, or look at the newest run directory"
 )
 
 

@@ -129,6 +129,8 @@ def run_bug_verification(
         nonlocal done
         done += 1
         _record_verification_result(proofs[asked.entry.name], asked, run)
+        if proofs[asked.entry.name].alarms:
+            engine.record_failure()
         observe(done, run.seed)
 
     engine.run(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import click
@@ -15,12 +14,13 @@ from ..app.comparison import DeliveryGuarantee
 from ..app.front_end import build_app_test
 from ..app.options import DEFAULTS, NEMESIS, SYSTEMS
 from ..campaign.definition import Test
-from ..campaign.engine import Engine
 from ..campaign.process_pool import ProcessPool
 from . import options
 from .exploration import explore_application
 from .help_sections import SectionedCommand
+from .series_options import SeriesOptions, with_series_options
 from .test import run_many_seeds, run_single_seed
+from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_TEST = Test(system="program", workload="program", backend="local", nemesis=NEMESIS)
 HELP_TEXTS = {
@@ -232,11 +232,18 @@ EXCLUDED_FIELDS = frozenset(
     ),
 )
 @options.with_test_options(DEFAULT_TEST, without=EXCLUDED_FIELDS, told=HELP_TEXTS)
-@options.with_out_option("Parent directory for run directories.")
-@options.add_json_option
+@with_series_options(
+    "app",
+    notes={
+        "--shard": "Each part has consecutive seeds.",
+        "--junit": "The verdict and each seed are test cases.",
+    },
+    defaults={"--jobs": "all cores in simulation, and otherwise 1"},
+    has_test=True,
+)
 @options.add_debug_option
 def command(
-    program: str, given: dict[str, Any], out: Path, as_json: bool, explore: str | None = None, **app: Any
+    program: str, given: dict[str, Any], series: SeriesOptions, explore: str | None = None, **app: Any
 ) -> int:
     """Test a Kafka application under faults. chaos produces input records, injects faults into the brokers,
     the network and the application, and then matches the output records to the inputs.
@@ -251,15 +258,19 @@ def command(
     given |= {name: value for name, value in app.items() if source(name) is not ParameterSource.DEFAULT}
     defaults = None if explore is None else {"nemesis": ANY}
     test = options.print_chosen_defaults(build_app_test(program, given, Test(), defaults=defaults))
+    spec, out, as_json = test.to_run_spec(), series.out, series.as_json
     if explore is not None:
-        return explore_application(test.to_run_spec(), explore, out, as_json)
-    if test.seeds > 1:
-        # Each real run starts its own cluster, so running several in parallel would only slow them down.
-        simulated = registry.is_simulated(test.backend)
-        engine = Engine(
-            ProcessPool(None if simulated else 1, of_command=True),
-            root=out,
-            after=write_report_or_remove_valid_run if simulated else write_unless_valid,
-        )
-        return run_many_seeds(test.to_run_spec(), test.seeds, engine, (), (), as_json)
-    return run_single_seed(test.to_run_spec(), out, (), (), as_json)
+        warn_about_ineffective_flags("--fail-fast", "with --explore, which always ends at its first anomaly")
+        warn_about_ineffective_flags("--shard", "with --explore: give each machine another --seed")
+        return explore_application(spec, explore, out, as_json, series=series)
+    if test.seeds == 1 and not (series.resume or series.shard):
+        warn_about_ineffective_flags("--jobs --budget --fail-fast", "in a single run: add --seeds")
+        return run_single_seed(spec, out, (), (), as_json, series=series)
+    # Real runs would compete for the application's ports and external outputs, unless the user knows better.
+    simulated = registry.is_simulated(test.backend)
+    engine = series.create_engine(
+        ProcessPool(series.jobs or (None if simulated else 1), of_command=True),
+        root=out,
+        after=write_report_or_remove_valid_run if simulated else write_unless_valid,
+    )
+    return run_many_seeds(spec, test.seeds, engine, (), (), as_json, series=series)

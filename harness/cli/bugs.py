@@ -3,28 +3,28 @@
 from __future__ import annotations
 
 import textwrap
-from pathlib import Path
 
 import click
 import msgspec
 
+from ...reports.junit import Case
 from ..api import registry
 from ..api.catalogue import Entry
 from ..api.errors import UserError
 from ..api.spec import Spec
 from ..campaign.engine import Engine
-from ..campaign.exit_codes import INTERRUPTED, INVALID, VALID
-from ..campaign.journal import Journal
+from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
 from ..campaign.published_bugs.record import load_track_record
+from ..campaign.shard import Shard
 from ..campaign.verify_bugs import BugVerification, DetectionStats, VerificationOptions, run_bug_verification
 from ..run.planning.random_settings import mark_random_settings
-from ..run.stored import store
 from ..run.stored.repro import format_repro_command as reproduce
 from . import options
 from .help_sections import SectionedCommand
 from .progress import Progress
 from .published_bugs import list_published_bugs, reproduce_published_bugs
+from .series_options import NO_OPTIONS, SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 COLOURS = {"caught": "green", "missed": "yellow", "misnamed": "red"}
@@ -39,7 +39,7 @@ MILESTONES = (1, 5, 20, 100, 500)
     sections={
         "Catalogue": "--system",
         "Verification": "--verify --faults --until-caught --twins",
-        "Published bugs": "--published --reproduce --runs --out",
+        "Published bugs": "--published --reproduce --runs",
     },
 )
 @click.argument("names", nargs=-1)
@@ -58,7 +58,6 @@ MILESTONES = (1, 5, 20, 100, 500)
 @click.option(
     "--seeds", type=click.IntRange(min=1), default=5, show_default=True, help="Seeds per bug for --verify."
 )
-@click.option("--seed", type=int, default=0, show_default=True, help="First seed.")
 @click.option(
     "--faults",
     type=click.Choice(["both", "directed", "random"]),
@@ -98,33 +97,27 @@ MILESTONES = (1, 5, 20, 100, 500)
         "until the bug is found."
     ),
 )
-@click.option(
-    "--out",
-    type=click.Path(file_okay=False, path_type=Path),
-    default=store.DEFAULT_ROOT,
-    show_default=True,
-    help="Directory for the runs of --reproduce.",
+@with_series_options(
+    "bugs",
+    notes={
+        "--fail-fast": "That is a control run with an anomaly, or a published bug that is not reproduced.",
+        "--shard": "The parts divide the bugs.",
+        "--junit": "Each bug is a test case.",
+    },
 )
-@options.add_journal_option
-@click.option("--cores", type=click.IntRange(min=1), help="Number of parallel runs.  [default: all cores]")
-@options.add_json_option
 @options.add_debug_option
 def command(
     names: tuple[str, ...],
     system: str | None,
     verify: bool,
     seeds: int,
-    seed: int,
     faults: str,
     until_caught: bool,
     twins: bool,
-    journal: Path | None,
-    cores: int | None,
-    as_json: bool,
+    series: SeriesOptions,
     published: bool = False,
     is_reproducing: bool = False,
     runs: int = 3,
-    out: Path = Path(store.DEFAULT_ROOT),
 ) -> int:
     """List the catalogue of real-world bugs and misconfigurations, with the test that exposes each and the
     expected anomaly.
@@ -136,15 +129,18 @@ def command(
     With --reproduce, run a published bug in real software. The exit code is 1 if the bug is not found or a
     control run is not valid.
     """
+    seed, as_json = series.seed or 0, series.as_json
     is_published = published or is_reproducing or _are_published_bugs(names)
     if not is_reproducing:
-        warn_about_ineffective_flags("--runs --out", "without --reproduce")
+        warn_about_ineffective_flags("--runs", "without --reproduce")
     if is_published:
         warn_about_ineffective_flags(
-            "--system --verify --seeds --faults --until-caught --twins --journal --cores", "on published bugs"
+            "--system --verify --seeds --faults --until-caught --twins --resume --journal --jobs",
+            "on published bugs",
         )
         if is_reproducing:
-            return reproduce_published_bugs(names, runs, seed, out, as_json)
+            return reproduce_published_bugs(names, runs, seed, series.out, as_json, series=series)
+        warn_about_ineffective_flags("--budget --fail-fast --shard --junit --out", "without --reproduce")
         return list_published_bugs(names, as_json)
     system = system or _find_owning_system(names)
     entries = _load_catalogue_entries(system, names)
@@ -156,15 +152,15 @@ def command(
             until_caught=until_caught,
             twins=twins,
         )
-        return _verify_that_bugs_are_detected(
-            system,
-            entries,
-            ask,
-            Engine(ProcessPool(cores, of_command=True), journal=Journal(journal)),
-            as_json,
-        )
+        entries = tuple((series.shard or Shard()).select(entries))
+        if not entries:
+            return series.report_empty_shard("[]")
+        engine = series.create_engine(ProcessPool(series.jobs, of_command=True), root=None, shares_runs=True)
+        return _verify_that_bugs_are_detected(system, entries, ask, engine, as_json, series)
     warn_about_ineffective_flags(
-        "--seeds --seed --faults --until-caught --twins --journal --cores", "without --verify"
+        "--seeds --seed --faults --until-caught --twins --resume --journal --jobs --budget --fail-fast "
+        "--shard --junit --out",
+        "without --verify",
     )
     if as_json:
         click.echo(msgspec.json.encode(entries).decode())
@@ -231,7 +227,12 @@ def _print_catalogue_entry(system: str, entry: Entry) -> None:
 
 
 def _verify_that_bugs_are_detected(
-    system: str, entries: tuple[Entry, ...], ask: VerificationOptions, engine: Engine, as_json: bool
+    system: str,
+    entries: tuple[Entry, ...],
+    ask: VerificationOptions,
+    engine: Engine,
+    as_json: bool,
+    series: SeriesOptions = NO_OPTIONS,
 ) -> int:
     with Progress(quiet=as_json) as progress:
 
@@ -251,10 +252,27 @@ def _verify_that_bugs_are_detected(
                 f"{', '.join(proof.name for proof in proofs if not proof.has_verification_results)}"
             )
         _print_verification_summary(tried, ask)
+    early_stop = engine.stop_reason if engine.can_resume or engine.has_failed_fast else ""
+    if early_stop:
+        click.echo(f"chaos: not every seed was run: {early_stop}", err=True)
+    series.finish(engine)
+    cases = [_make_case(system, proof, early_stop) for proof in proofs]
+    series.write_junit("chaos bugs", cases)
+    statuses = {case.status for case in cases}
     if engine.interrupted:
         return INTERRUPTED
-    right = all(_was_bug_caught(proof) and not proof.alarms for proof in proofs)
-    return VALID if right else INVALID
+    return INVALID if "failed" in statuses else UNKNOWN if "unknown" in statuses else VALID
+
+
+def _make_case(system: str, proof: BugVerification, early_stop: str) -> Case:
+    if proof.alarms:
+        alarms = "; ".join(f"seed {seed}: {names}" for seed, names in proof.alarms.items())
+        return Case(proof.name, system, "failed", f"a control run reported an anomaly: {alarms}")
+    if _was_bug_caught(proof):
+        return Case(proof.name, system)
+    if early_stop:
+        return Case(proof.name, system, "unknown", f"not caught so far: {early_stop}")
+    return Case(proof.name, system, "failed", proof.random.outcome)
 
 
 def _print_verification_summary(proofs: list[BugVerification], ask: VerificationOptions) -> None:

@@ -4,13 +4,16 @@ integration.
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import time
 from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
 import msgspec
+from click.core import ParameterSource
 
 from ...reports.hooks import report_or_remove, write_unless_valid
 from ..api import registry
@@ -20,15 +23,15 @@ from ..api.results import Verdict
 from ..api.spec import Spec
 from ..campaign.ci import corpus, run, suite
 from ..campaign.ci.searches import run_search_of_test
-from ..campaign.engine import Budget, Engine
+from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.expect import parse_expected_anomalies
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
+from ..campaign.shard import Shard
 from ..campaign.shrink.case import Case, count_operations, replace_spec_fields
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search
 from ..run.execution.execute import Outcome
-from ..run.planning.config_parsing import parse_shard
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from ..run.stored.build_id import hash_build
@@ -39,6 +42,7 @@ from .ci_programs import load_suite_programs, run_suite_programs
 from .help_sections import SectionedCommand
 from .output_files import prepare_output_files
 from .progress import Progress
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import print_warning
 
 COLOURS = {run.PASSED: "green", run.FAILED: "red", run.UNKNOWN: "yellow"}
@@ -48,34 +52,27 @@ SHRINK_S = 60.0
 @click.command(
     "ci",
     cls=SectionedCommand,
-    sections={"Suite": "--budget --shard --record", "Output": "--junit --summary --html"},
+    sections={"Suite": "--record", "Output": "--summary --html"},
 )
 @click.argument("file", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "--budget", help="Wall-clock time limit, such as 90s or 10m.  [default: from the file, or unlimited]"
-)
-@click.option(
-    "--shard",
-    metavar="I/N",
-    help="Run every N-th test, starting with the I-th, to split the suite across N machines.",
-)
 @click.option("--record", is_flag=True, help="Shrink each new failure and add it to the regression corpus.")
-@click.option("--junit", type=click.Path(path_type=Path), metavar="FILE", help="Write JUnit XML.")
 @click.option("--summary", type=click.Path(path_type=Path), metavar="FILE", help="Write a Markdown summary.")
 @click.option(
     "--html", type=click.Path(path_type=Path), metavar="FILE", help="Write an HTML index of the failures."
 )
-@options.add_json_option
+@with_series_options(
+    "ci",
+    notes={"--shard": "The parts divide the tests.", "--junit": "Each test is a test case."},
+    defaults={
+        "--jobs": "from the file, or all cores",
+        "--budget": "from the file, or unlimited",
+        "--seed": "that of each test",
+        "--out": "from the file, or chaos-runs beside it",
+    },
+)
 @options.add_debug_option
 def command(
-    file: Path | None,
-    budget: str | None,
-    shard: str | None,
-    record: bool,
-    junit: Path | None,
-    summary: Path | None,
-    html: Path | None,
-    as_json: bool,
+    file: Path | None, record: bool, summary: Path | None, html: Path | None, series: SeriesOptions
 ) -> int:
     """Run the test suite in chaos.toml, or in [tool.chaos] of pyproject.toml, and exit with 0 if every test
     passes.
@@ -85,35 +82,31 @@ def command(
     """
     started = time.monotonic()
     path = suite.find_suite_file(file, Path())
-    asked = suite.load_suite(path, options.print_chosen_defaults)
-    index, count = (1, 1) if shard is None else parse_shard(shard)
-    tests = run.select_tests_for_shard(asked.tests, index, count)
-    audits = load_suite_audits(asked, path)[index - 1 :: count]
-    projects = load_suite_projects(asked, path)[index - 1 :: count]
-    programs = load_suite_programs(asked, path)[index - 1 :: count]
+    asked = suite.load_suite(path, options.print_chosen_defaults, seed=series.seed)
+    series = _apply_suite_defaults(series, asked, path)
+    shard, jobs, as_json = series.shard or Shard(), series.jobs, series.as_json
+    tests = run.select_tests_for_shard(asked.tests, *shard)
+    audits = shard.select(load_suite_audits(asked, path))
+    projects = shard.select(load_suite_projects(asked, path))
+    programs = shard.select(load_suite_programs(asked, path))
     folder = path.parent / asked.corpus
     if asked.corpus != suite.CORPUS and not folder.is_dir() and not record:
         raise UserError(
             f"{path}: corpus: the directory {folder} does not exist: "
             "`chaos ci --record` creates it when it records a failure"
         )
-    entries = corpus.read_regression_corpus(folder) if index == 1 else []
-    limit = budget if budget is not None else asked.budget
+    entries = corpus.read_regression_corpus(folder) if shard.number == 1 else []
 
     def show_progress(done: int, total: int, finished: RunLine) -> None:
         progress.draw_progress_line(f"{done}/{total} runs  seed {finished.seed} {finished.verdict}")
 
-    seconds = None
-    if limit is not None:
-        seconds = options.parse_duration_ms(str(limit), "--budget" if budget else "budget") / 1000
-    prepare_output_files(junit, summary, html)
+    prepare_output_files(series.junit, summary, html)
     errors: list[UserError] = []
-    left = Budget(seconds)
-    progress = Progress(quiet=as_json, budget_s=seconds)
+    progress = Progress(quiet=as_json, budget_s=series.budget_s)
     with progress:
-        with ProcessPool(asked.cores, of_command=True) as cores:
-            root = (path.parent / asked.out).resolve()
-            engine = Engine(cores, root=root, after=delete_or_report, budget=left)
+        with ProcessPool(jobs, of_command=True) as pool:
+            root = series.out.resolve()
+            engine = series.create_engine(pool, root=root, after=delete_or_report)
             gate = run.SuiteRunner(
                 asked,
                 tuple(test for test in tests if test.explore is None),
@@ -121,36 +114,54 @@ def command(
                 show_progress,
                 report_or_remove,
             )
-            answers = gate.replay_regression_corpus(entries)
-            for answer in answers:
-                _print_test_result(answer, progress, as_json)
-            for answer in [*gate.run(), *gate.resume_searches()]:
-                answers.append(answer)
-                _print_test_result(answer, progress, as_json)
+            answers: list[run.SuiteTestResult] = []
+
+            def report(results: Iterable[run.SuiteTestResult]) -> None:
+                for result in results:
+                    answers.append(result)
+                    _print_test_result(result, progress, as_json)
+                    if result.outcome == run.FAILED:
+                        engine.record_failure()
+
+            report(gate.replay_regression_corpus(entries))
+            report(gate.run())
+            report(gate.resume_searches())
         for test in tests:
-            if test.explore is not None and not engine.interrupted:
+            if test.explore is not None and engine.has_failed_fast:
+                report([run.make_untested(test.name, run.explain_not_run(engine))])
+            elif test.explore is not None and not engine.interrupted:
                 progress.draw_progress_line(f"exploring {test.name}")
-                answers.append(run_search_of_test(test, left, root, asked.cores, write_unless_valid))
-                _print_test_result(answers[-1], progress, as_json)
-        for answer in run_suite_audits(audits, root, asked.cores, engine, quiet=as_json):
-            answers.append(answer)
-            _print_test_result(answer, progress, as_json)
-        for answer in run_suite_projects(projects, root, engine, errors, quiet=as_json):
-            answers.append(answer)
-            _print_test_result(answer, progress, as_json)
-        for answer in run_suite_programs(programs, root, asked.cores, engine, quiet=as_json):
-            answers.append(answer)
-            _print_test_result(answer, progress, as_json)
+                report([run_search_of_test(test, engine.budget, root, jobs, write_unless_valid)])
+        report(run_suite_audits(audits, root, jobs, engine, quiet=as_json))
+        report(run_suite_projects(projects, root, engine, errors, quiet=as_json))
+        report(run_suite_programs(programs, root, jobs, engine, quiet=as_json))
         if record and not engine.interrupted:
-            _record_failures(folder, left, asked.cores, tests, answers, progress, as_json)
-    _write_ci_reports(answers, time.monotonic() - started, junit, summary, html)
+            _record_failures(folder, engine.budget, jobs, tests, answers, progress, as_json)
+    series.finish(engine)
+    _write_ci_reports(answers, time.monotonic() - started, series.junit, summary, html)
     if as_json:
         click.echo(msgspec.json.encode({"tests": answers}).decode())
     else:
-        click.echo(_format_verdict(answers, shard, is_interrupted=engine.interrupted))
+        click.echo(_format_verdict(answers, series.shard, is_interrupted=engine.interrupted))
     if errors:
         raise errors[0]
     return INTERRUPTED if engine.interrupted else _exit_code_of(answers)
+
+
+def _apply_suite_defaults(series: SeriesOptions, asked: suite.Suite, path: Path) -> SeriesOptions:
+    """Take from the suite's file the options that the command line leaves out."""
+    budget_s = series.budget_s
+    if budget_s is None and asked.budget is not None:
+        budget_s = options.parse_duration_ms(str(asked.budget), "budget") / 1000
+    has_out = click.get_current_context().get_parameter_source("out") is not ParameterSource.DEFAULT
+    return dataclasses.replace(
+        series,
+        jobs=series.jobs or asked.jobs or asked.cores,
+        budget_s=budget_s,
+        fail_fast=series.fail_fast or asked.fail_fast,
+        junit=series.junit or (path.parent / asked.junit if asked.junit else None),
+        out=series.out if has_out else path.parent / asked.out,
+    )
 
 
 def delete_or_report(outcome: Outcome) -> tuple[str, ...]:
@@ -165,7 +176,7 @@ def delete_or_report(outcome: Outcome) -> tuple[str, ...]:
     return write_unless_valid(outcome)
 
 
-def _format_verdict(answers: list[run.SuiteTestResult], shard: str | None, *, is_interrupted: bool) -> str:
+def _format_verdict(answers: list[run.SuiteTestResult], shard: Shard | None, *, is_interrupted: bool) -> str:
     counts = Counter(answer.outcome for answer in answers)
     outcomes = [outcome for outcome in (run.FAILED, run.UNKNOWN, run.PASSED) if counts[outcome]]
     if not outcomes and not is_interrupted:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ..api.errors import UserError
 from ..api.results import Verdict
-from ..campaign.ci.run import FAILED, PASSED, UNKNOWN, SuiteTestResult
+from ..campaign.ci.run import FAILED, PASSED, UNKNOWN, SuiteTestResult, explain_not_run, make_untested
 from ..campaign.ci.suite import Suite
 from ..campaign.engine import Engine
 from ..run.planning.config_parsing import convert_config_data_to_type
@@ -52,16 +52,13 @@ def run_suite_audits(
     already started always runs to completion.
     """
     for name, audit in audits:
-        if not (engine.interrupted or engine.budget.is_exhausted):
+        if not engine.stop_reason:
             try:
                 yield _run_audit(name, audit, root, cores, quiet)
                 continue
             except KeyboardInterrupt:
                 engine.interrupted = True
-        reason = "interrupted" if engine.interrupted else "not run, because the budget is spent"
-        yield SuiteTestResult(
-            name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
-        )
+        yield make_untested(name, explain_not_run(engine))
 
 
 def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bool) -> SuiteTestResult:

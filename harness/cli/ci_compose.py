@@ -12,7 +12,7 @@ import msgspec
 from ...reports.hooks import write_unless_valid
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import UNKNOWN, SuiteRunner, SuiteTestResult
+from ..campaign.ci.run import SuiteRunner, SuiteTestResult, explain_not_run, make_untested
 from ..campaign.ci.suite import Suite, Test, split_command
 from ..campaign.engine import Engine
 from ..campaign.process_pool import ProcessPool
@@ -65,8 +65,8 @@ def run_suite_projects(
     The error of a project that does not work is added to `errors`, so that the other results are reported.
     """
     for name, subject in projects:
-        if engine.interrupted or engine.budget.is_exhausted:
-            yield _skip(name, "interrupted" if engine.interrupted else "not run, because the budget is spent")
+        if engine.stop_reason:
+            yield make_untested(name, explain_not_run(engine))
             continue
         try:
             if subject.request.is_series:
@@ -75,13 +75,7 @@ def run_suite_projects(
                 yield _run_project(name, subject, root, engine, quiet=quiet)
         except UserError as error:
             errors.append(UserError(f"{name}: {error}"))
-            yield _skip(name, str(error))
-
-
-def _skip(name: str, reason: str) -> SuiteTestResult:
-    return SuiteTestResult(
-        name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
-    )
+            yield make_untested(name, str(error))
 
 
 def _run_series(
@@ -105,7 +99,9 @@ def _run_series(
         for test in [series.build(start, nemesis)]
     ] or [series.build(start)]
     with ProcessPool(1, of_command=True) as pool:
-        own = Engine(pool, root=root, after=write_unless_valid, budget=engine.budget)
+        own = Engine(
+            pool, root=root, after=write_unless_valid, budget=engine.budget, fail_fast=engine.fail_fast
+        )
         results = SuiteRunner(Suite(tests=tuple(tests)), tuple(tests), own).run()
     engine.interrupted = own.interrupted
     return results

@@ -12,7 +12,7 @@ import msgspec
 from ...reports import program_search as report
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import UNKNOWN, SuiteTestResult
+from ..campaign.ci.run import SuiteTestResult, explain_not_run, make_untested
 from ..campaign.ci.suite import Suite, split_command
 from ..campaign.crash_states.programs.results import ProgramTest
 from ..campaign.engine import Budget, Engine
@@ -79,21 +79,14 @@ def run_suite_programs(
 ) -> Iterator[SuiteTestResult]:
     """Run the searches, each with what remains of the suite's budget at most."""
     for program in programs:
-        if engine.interrupted or engine.budget.is_exhausted:
-            reason = "interrupted" if engine.interrupted else "not run, because the budget is spent"
-            yield _make_untested(program, reason)
+        if engine.stop_reason:
+            yield make_untested(program.name, explain_not_run(engine))
             continue
         try:
             yield _run_program(program, root, cores, engine, quiet=quiet)
         except UserError as error:
             # A program that fails without a fault must not cost the results of the other tests.
-            yield _make_untested(program, str(error))
-
-
-def _make_untested(program: Program, reason: str) -> SuiteTestResult:
-    return SuiteTestResult(
-        name=program.name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
-    )
+            yield make_untested(program.name, str(error))
 
 
 def _run_program(
@@ -101,7 +94,7 @@ def _run_program(
 ) -> SuiteTestResult:
     left_s = engine.budget.remaining_seconds
     budget = Budget(program.budget_s if left_s is None else min(program.budget_s, left_s))
-    result = run_search(program.test, budget, root, cores, quiet=quiet)
+    result = run_search(program.test, budget, root, cores, quiet=quiet, fail_fast=engine.fail_fast)
     engine.interrupted = result.interrupted
     _, outcome = report.describe_outcome(result)
     return SuiteTestResult(

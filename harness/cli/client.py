@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 import shlex
 import time
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,12 +14,16 @@ from typing import Any
 import click
 import msgspec
 
+from ...reports import junit
+from ...reports.series_junit import make_verdict_case
 from ...reports.terminal import format_anomaly
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.error_response import ERROR_RESPONSE
 from ..api.errors import UserError, make_unknown_name_error
+from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
+from ..campaign.shard import Shard
 from ..drivers.command import anchor_command
 from ..drivers.kafka import DEFAULTS
 from ..drivers.pool import read_declaration
@@ -38,9 +43,16 @@ from ..self_test.kafka_suite import (
 )
 from . import options
 from .help_sections import SectionedCommand
+from .series_options import SeriesOptions, with_series_options
 from .single_run import execute_run_with_progress_line
 
 BUDGET_S = 600
+JUNIT_STATUSES: dict[str, junit.Status] = {
+    "pass": "passed",
+    "fail": "failed",
+    "unknown": "unknown",
+    "unsupported": "skipped",
+}
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -78,14 +90,6 @@ class Row(msgspec.Struct, frozen=True):
     help="The bundled broker, or Apache Kafka.",
 )
 @options.settings
-@click.option("--seed", type=int, default=0, show_default=True, help="Random seed of the workloads.")
-@click.option(
-    "--out",
-    type=click.Path(path_type=Path),
-    default="chaos-runs",
-    show_default=True,
-    help="Directory for the runs.",
-)
 @click.option(
     "--why/--no-why",
     default=None,
@@ -94,7 +98,14 @@ class Row(msgspec.Struct, frozen=True):
         "and only until the suite has taken 10 minutes."
     ),
 )
-@options.add_json_option
+@with_series_options(
+    "client",
+    notes={
+        "--budget": "A guarantee that has not started by then is unknown.",
+        "--shard": "The parts divide the guarantees.",
+        "--junit": "Each guarantee is a test case.",
+    },
+)
 @options.add_debug_option
 def command(
     driver: str,
@@ -102,16 +113,16 @@ def command(
     defaults: bool,
     system: str,
     settings: tuple[str, ...],
-    seed: int,
-    out: Path,
-    as_json: bool,
     why: bool | None,
+    series: SeriesOptions,
 ) -> int:
     """Test the guarantees of a Kafka client library. DRIVER is the command of its driver.
 
     Each guarantee gets one run, and the result pass, fail, unknown or unsupported. The exit code is 1 if any
     run finds an anomaly, and otherwise 3 if any result is unknown or none is supported.
     """
+    seed, out, as_json = series.seed or 0, series.out, series.as_json
+    budget = Budget(series.budget_s)
     given = options.parse_key_value_settings(settings) | ({DEFAULTS.name: True} if defaults else {})
     declaration = read_declaration(anchor_command(driver, Path()), given)
     if "log" not in declaration.capabilities:
@@ -124,28 +135,43 @@ def command(
     words = ["chaos", "client", driver, "--system", system, "--seed", str(seed), *["--defaults"] * defaults]
     words += [word for setting in settings for word in ("--set", setting)]
     deadline = math.inf if why else 0.0 if as_json or why is False else time.monotonic() + BUDGET_S
+    if budget.remaining_seconds is not None:
+        deadline = min(deadline, time.monotonic() + budget.remaining_seconds)
+    names = (series.shard or Shard()).select(list(dict.fromkeys(only or GUARANTEES)))
+    library = {"library": declaration.library, "version": declaration.version}
+    if not names:
+        return series.report_empty_shard(msgspec.json.encode({**library, "rows": []}).decode())
     rows: dict[str, Row] = {}
     interrupted = False
     try:
-        for name in dict.fromkeys(only or GUARANTEES):
-            rows[name] = suite.test(name, shlex.join([*words, "--only", name]))
+        for name in names:
+            if series.fail_fast and suite.is_invalid:
+                rows[name] = suite.omit(name, "stopped at the first failure")
+            elif budget.is_out_of_time:
+                rows[name] = suite.omit(name, "the budget is spent")
+            else:
+                rows[name] = suite.test(name, shlex.join([*words, "--only", name]))
         for name in (name for name, row in rows.items() if row.status == "fail"):
             rows[name] = suite.add_error_codes(rows[name], deadline)
     except KeyboardInterrupt:
         interrupted = True
     if as_json:
-        result = {"library": declaration.library, "version": declaration.version, "rows": list(rows.values())}
-        click.echo(msgspec.json.encode(result))
+        click.echo(msgspec.json.encode({**library, "rows": list(rows.values())}))
     statuses = {row.status for row in rows.values()} - {"unsupported"}
-    return (
-        INTERRUPTED
-        if interrupted
-        else INVALID
-        if suite.is_invalid
-        else VALID
-        if statuses == {"pass"}
-        else UNKNOWN
-    )
+    # The guarantees that a library supports may all be in other shards.
+    has_passed = statuses == {"pass"} or (series.shard is not None and not statuses)
+    code = INTERRUPTED if interrupted else INVALID if suite.is_invalid else VALID if has_passed else UNKNOWN
+    series.write_junit("chaos client", _list_cases(declaration.library, list(rows.values()), code))
+    return code
+
+
+def _list_cases(library: str, rows: list[Row], exit_code: int) -> Iterator[junit.Case]:
+    counts = Counter(row.status for row in rows)
+    yield make_verdict_case(library, exit_code, ", ".join(f"{n} {status}" for status, n in counts.items()))
+    for row in rows:
+        status = JUNIT_STATUSES[row.status]
+        kind = ", ".join(row.anomalies) or None
+        yield junit.Case(row.guarantee, library, status, row.detail, kind, row.report, row.wall_seconds)
 
 
 @dataclass
@@ -196,6 +222,9 @@ class _Suite:
         if report:
             lines.append(f"  report     {report}")
         return self._print(row, *lines)
+
+    def omit(self, name: str, reason: str) -> Row:
+        return self._print(Row(name, "unknown", f"not run: {reason}"))
 
     def add_error_codes(self, row: Row, deadline: float) -> Row:
         """Find and print the error codes that a failure needs, unless that would take past the deadline."""

@@ -25,6 +25,7 @@ from ..run.execution.execute import execute_spec
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from .progress import Progress
+from .series_options import SeriesOptions
 from .sweep import run_and_print_sweep
 from .test import run_many_seeds, run_single_seed
 
@@ -37,7 +38,7 @@ def run_series(series: Series, out: Path, *, as_json: bool) -> int:
         rows = tuple(Row(name=name, settings=dict(changes)) for name, changes in series.variants.items())
         start = Matrix(name="compose", nemeses=series.nemeses or ("schedule",), rows=rows, seeds=seeds)
         folder = create_sweep_directory(out.resolve(), series.build(start, Spec().nemesis))
-        return run_and_print_sweep(folder, LOCAL, 1, as_json)
+        return run_and_print_sweep(folder, LOCAL, SeriesOptions(jobs=1, as_json=as_json))
     spec = series.build(Spec())
     if seeds == 1:
         return run_single_seed(spec, out, (), (), as_json)

@@ -67,10 +67,11 @@ def plan_state_search(
 
 
 def search_states(search: CrashStateSearch, progress: Progress, display: SearchProgress) -> Exploration:
-    def draw(states: StateSearch) -> None:
-        display.announce((each.finding, each.folder) for each in states.found)
+    def draw(states: StateSearch) -> bool:
+        should_end = display.announce((each.finding, each.folder) for each in states.found)
         found = format_count(len(states.found), "finding")
         progress.draw_progress_line(f"checked {describe_scope(states)}; {found}")
+        return should_end
 
     states = search.run(draw)
     exploration = Exploration(

@@ -13,6 +13,8 @@ import click
 import msgspec
 
 from ...reports.hooks import try_write_report
+from ...reports.junit import Case
+from ...reports.series_junit import make_verdict_case
 from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
@@ -34,6 +36,7 @@ from ..run.planning.config_parsing import parse_duration_ms
 from .crash_states import describe_scope, describe_state_finding, print_state_search
 from .progress import Progress
 from .search_progress import SearchProgress
+from .series_options import NO_OPTIONS, SeriesOptions
 from .unused_options import print_warning
 
 Details = list[tuple[str, str]]
@@ -47,11 +50,15 @@ def write_report_if_invalid(outcome: Outcome) -> tuple[str, ...]:
     return try_write_report(outcome.folder)[1]
 
 
-def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> int:
+def explore_application(
+    spec: Spec, duration: str, out: Path, as_json: bool, *, series: SeriesOptions = NO_OPTIONS
+) -> int:
     """Run the search of `chaos app --explore` until its first anomaly, and return the exit code."""
     if reason := find_reason_against_branching(spec):
         raise UserError(f"--explore: {reason}: change the test, or remove --explore")
-    budget = Budget(parse_duration_ms(duration, "--explore") / 1000)
+    seconds = parse_duration_ms(duration, "--explore") / 1000
+    budget = Budget(seconds if series.budget_s is None else min(seconds, series.budget_s))
+    journal = series.prepare_journal() if series.identity else None
     with Progress(quiet=as_json, budget_s=budget.remaining_seconds) as progress:
         display = SearchProgress(progress, budget, quiet=as_json)
 
@@ -59,11 +66,20 @@ def explore_application(spec: Spec, duration: str, out: Path, as_json: bool) -> 
             display.observe(exploration)
             return bool(exploration.found)
 
-        exploration = run_branching_search(spec, budget, root=out.resolve(), observe=observe)
-    return report_exploration(exploration, spec, as_json, out)
+        exploration = run_branching_search(
+            spec, budget, root=out.resolve(), cores=series.jobs, journal=journal, observe=observe
+        )
+    return report_exploration(exploration, spec, as_json, out, series=series)
 
 
-def report_exploration(exploration: Exploration, spec: Spec, as_json: bool, out: Path | None = None) -> int:
+def report_exploration(
+    exploration: Exploration,
+    spec: Spec,
+    as_json: bool,
+    out: Path | None = None,
+    *,
+    series: SeriesOptions = NO_OPTIONS,
+) -> int:
     """Write the reports of the kept runs and the search's page in `out`, print the result and return the
     exit code.
     """
@@ -78,10 +94,10 @@ def report_exploration(exploration: Exploration, spec: Spec, as_json: bool, out:
         verdict += (
             f"; {format_count(len(untried), 'pattern of yours was', 'patterns of yours were')} not tried"
         )
+    title = f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
     if out is not None:
         from ...reports.exploration import write_search_page  # Jinja takes long to import.
 
-        title = f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
         page = out.resolve() / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.html"
         try:
             write_search_page(page, exploration, title, verdict, _add_timelines(findings))
@@ -104,6 +120,16 @@ def report_exploration(exploration: Exploration, spec: Spec, as_json: bool, out:
         for name, reason in untried.items():
             click.echo(f"pattern {name} was not tried: {reason}")
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
+    code = _compute_exit_code(exploration)
+    cases = [make_verdict_case(title, code, verdict, exploration.seconds)]
+    for finding, _, details in findings:
+        text = "\n".join(f"{label}: {text}" for label, text in details)
+        cases.append(Case(finding.identity, title, "failed", finding.summary, finding.name, text))
+    series.write_junit("chaos explore", cases)
+    return code
+
+
+def _compute_exit_code(exploration: Exploration) -> int:
     if exploration.interrupted:
         return INTERRUPTED
     if exploration.found:

@@ -21,7 +21,7 @@ from ..campaign.explore.enumeration.search import EnumeratingSearch
 from ..campaign.explore.patterns import BUNDLED, read_patterns
 from ..campaign.explore.search import Exploration, Search
 from ..campaign.explore.untried_patterns import explain_untried
-from ..campaign.journal import Journal, is_journal_of_runs
+from ..campaign.journal import is_journal_of_runs
 from ..campaign.process_pool import ProcessPool
 from ..campaign.resolution import build_test_from_user_options
 from ..run.planning.plan import resolve_plan
@@ -31,20 +31,19 @@ from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
 from .exploration import report_exploration, write_report_if_invalid
 from .help_sections import SectionedCommand
-from .output_files import prepare_output_files
 from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
+DEFAULT_BUDGET_S = 600
 BRANCHING_DEFAULTS = Test(nemesis=ANY, time_limit_ms=60_000)
 DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 """The defaults of `--strategy mutate`."""
 
 
-@click.command(
-    "explore", cls=SectionedCommand, sections={"Any program": "--setup --check --test-timeout --junit"}
-)
+@click.command("explore", cls=SectionedCommand, sections={"Any program": "--setup --check --test-timeout"})
 @click.argument("program", nargs=-1, metavar="[-- PROGRAM...]")
 @click.option("--setup", metavar="COMMAND", help="A shell command that fills {data}. Its files are durable.")
 @click.option(
@@ -62,23 +61,11 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
     metavar="DURATION",
     help="Time limit for the setup, each run of the program and each check.",
 )
-@click.option(
-    "--junit",
-    type=click.Path(path_type=Path),
-    metavar="FILE",
-    help="Write JUnit XML, with a test for the verdict and for each finding.",
-)
 @options.with_test_options(BRANCHING_DEFAULTS, without=("seeds", "expect", "situations", "episodes"))
-@click.option("--budget", default="10m", show_default=True, help="Wall-clock time limit, after downloads.")
 @click.option(
     "--runs",
     type=click.IntRange(min=1),
     help="Maximum number of runs. The branches from one checkpoint count as one run.",
-)
-@click.option(
-    "--cores",
-    type=click.IntRange(min=1),
-    help="Number of parallel runs.  [default: all cores, or as many real clusters as the load permits]",
 )
 @click.option(
     "--strategy",
@@ -107,22 +94,24 @@ DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 @click.option(
     "--keep",
     type=click.Path(path_type=Path),
-    metavar="FOLDER",
+    metavar="DIR",
     help="Save the schedules that increased coverage in this directory.",
 )
-@options.with_out_option("Parent directory for the search's page and the first run that shows each anomaly.")
-@options.add_journal_option
-@options.add_json_option
+@with_series_options(
+    "explore",
+    notes={
+        "--budget": "Downloads do not count.",
+        "--junit": "The verdict and each finding are test cases.",
+    },
+    defaults={"--budget": "10m", "--jobs": "all cores, or as many real clusters as the load permits"},
+    has_test=True,
+)
 @options.add_debug_option
 def command(
     given: dict[str, Any],
-    budget: str,
+    series: SeriesOptions,
     runs: int | None,
-    cores: int | None,
     keep: Path | None,
-    out: Path,
-    journal: Path | None,
-    as_json: bool,
     strategy: str | None = None,
     executor: str = LOCAL,
     pattern_files: tuple[Path, ...] = (),
@@ -131,7 +120,6 @@ def command(
     setup: str | None = None,
     checks: tuple[str, ...] = (),
     test_timeout: str = DEFAULT_TIMEOUT,
-    junit: Path | None = None,
 ) -> int:
     """Search for anomalies until the budget is spent.
 
@@ -152,16 +140,15 @@ def command(
     that were never reached, with the verdict as its last line. The exit code is 1 if it found an anomaly. It
     is 3 if every run was inconclusive, or if no mutated run reached the situations that the nemesis targets.
     """
-    seconds = options.parse_duration_ms(budget, "--budget") / 1000
+    seconds = DEFAULT_BUDGET_S if series.budget_s is None else series.budget_s
+    out, cores, as_json = series.out, series.jobs, series.as_json
     if program or checks or setup is not None:
         program_test = build_program_test(given, program, setup, checks, test_timeout, Path.cwd())
-        unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --journal"
+        unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --resume --journal"
         warn_about_ineffective_flags(unused, "with a program")
-        prepare_output_files(junit)
-        return explore_program(program_test, Budget(seconds), out, cores, junit, as_json)
-    if junit is not None:
-        raise UserError("--junit needs a program after `--`: for other searches, use `chaos ci --junit`")
+        return explore_program(program_test, Budget(seconds), series)
     warn_about_ineffective_flags("--test-timeout", "without a program")
+    journal = series.prepare_journal()
     is_chosen = strategy is not None
     strategy = _choose_strategy(given, strategy, journal)
     test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
@@ -185,7 +172,7 @@ def command(
             has_workload="workload" in parse_test_options(given, Test),
         )
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
-        display = SearchProgress(progress, limit, quiet=as_json)
+        display = SearchProgress(progress, limit, quiet=as_json, fail_fast=series.fail_fast)
         observe = display.observe
         if states and (strategy == "states" or states.is_embedded):
             for flag in ("--executor", "--time-limit", "--nemesis", "--keep", "--patterns"):
@@ -223,8 +210,9 @@ def command(
                 root=out.resolve(),
                 after=write_report_if_invalid,
                 budget=limit,
-                journal=None if journal is None else Journal(journal),
+                journal=series.open_journal(journal),
                 reaching=True,
+                fail_fast=series.fail_fast,
             )
             exploration = Search(spec, engine, observe).run()
     if pattern_files:
@@ -233,7 +221,7 @@ def command(
         exploration.untried_patterns = explain_untried(own, exploration, spec)
     if keep is not None:
         _save_novel_schedules(keep, exploration)
-    return report_exploration(exploration, spec, as_json, out)
+    return report_exploration(exploration, spec, as_json, out, series=series)
 
 
 def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:

@@ -16,10 +16,10 @@ SHARED_SECTIONS = {
     "Expected results": "--expect --accept --sometimes --consistency-model",
     "Seeds and execution": (
         "--seed --seeds --guided --runs --budget --explore --strategy --patterns --no-known-patterns "
-        "--cores --executor --journal"
+        "--jobs --executor --fail-fast --shard --resume"
     ),
     "Investigation": "--why --trace --verify-determinism",
-    "Output": "--out --keep --json",
+    "Output": "--out --keep --junit --json",
 }
 """Section title -> its options, separated by spaces. Used by every command that has these options."""
 

@@ -14,7 +14,7 @@ import click
 from click.core import ParameterSource
 
 from ..api.spec import Field, list_user_settable_spec_fields, unwrap_annotated_type
-from ..campaign.definition import Test
+from ..campaign.definition import Test, parse_test_options
 from ..campaign.resolution import Resolution
 from ..run.planning.config_parsing import parse_duration_ms as parse_duration_ms
 from ..run.planning.config_parsing import parse_key_value_settings as parse_key_value_settings
@@ -23,6 +23,9 @@ from .unused_options import print_warning
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T", bound=Test)
+
+JSON_HELP = "Print one JSON object and nothing else."
+SEED_HELP = "Random seed: a number, or 'random' to generate and print one."
 
 
 def print_chosen_defaults(resolution: Resolution[T]) -> T:
@@ -60,24 +63,33 @@ def with_out_option(help: str) -> Callable[[F], F]:
 
 
 def add_journal_option(command: F) -> F:
-    return click.option(
-        "--journal",
-        type=click.Path(path_type=Path, dir_okay=False),
-        metavar="FILE",
-        help="Record finished runs in FILE, and resume from it if it exists.",
-    )(command)
+    """Add the released spelling of `--resume`, which also names the journal's file."""
+    path = click.Path(path_type=Path, dir_okay=False)
+    return click.option("--journal", cls=SharedOption, type=path, hidden=True)(command)
 
 
 def add_json_option(command: F) -> F:
-    return click.option("--json", "as_json", is_flag=True, help="Print one JSON object and nothing else.")(
-        command
-    )
+    return click.option("--json", "as_json", cls=SharedOption, is_flag=True, help=JSON_HELP)(command)
+
+
+def with_seed_option(help: str | None = None) -> Callable[[F], F]:
+    help = help or f"{SEED_HELP}  [default: 0]"
+    return click.option("--seed", cls=SharedOption, former=["first-seed"], metavar="N", help=help)
+
+
+def choose_seed(text: str | None, *, as_json: bool) -> int | None:
+    """Return the number that `--seed` gives. For `random`, draw one and print it."""
+    if text == "random":
+        seed = secrets.randbelow(2**31)
+        click.echo(f"seed {seed}", err=as_json)
+        return seed
+    return None if text is None else parse_test_options({"--seed": text}, Test)["seed"]
 
 
 class AliasedOption(click.Option):
     """A click option that also accepts its `former` names, without showing them in the help."""
 
-    def __init__(self, *args: Any, former: Collection[str], **kwargs: Any) -> None:
+    def __init__(self, *args: Any, former: Collection[str] = (), **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._former = [f"--{name}" for name in former]
 
@@ -86,6 +98,10 @@ class AliasedOption(click.Option):
         self.opts = [*spellings, *self._former]
         super().add_to_parser(parser, ctx)
         self.opts = spellings
+
+
+class SharedOption(AliasedOption):
+    """One of the options that `series_options` lists. No command may define its own option of that name."""
 
 
 def with_test_options(
@@ -113,9 +129,9 @@ def with_test_options(
                 for field, value in every.items()
                 if source(field.name) is not ParameterSource.DEFAULT
             }
-            if given.get("--seed") == "random":
-                given["--seed"] = secrets.randbelow(2**31)
-                click.echo(f"seed {given['--seed']}", err=bool(options.get("as_json")))
+            if "--seed" in given:
+                as_json = bool(click.get_current_context().params.get("as_json"))
+                given["--seed"] = choose_seed(given["--seed"], as_json=as_json)
             return command(given=given, **options)
 
         for field in reversed(taken):
@@ -136,6 +152,8 @@ def with_test_option(name: str, default: Any = None, told: str | None = None) ->
 def _make_click_option(field: Field, default: Any, help_text: str | None) -> Callable[[F], F]:
     asked = field.asked
     assert asked is not None
+    if field.name == "seed":
+        return with_seed_option()
     kind: Any = unwrap_annotated_type(field.type)
     if asked.choices:
         kind = click.Choice(asked.choices)
@@ -143,7 +161,7 @@ def _make_click_option(field: Field, default: Any, help_text: str | None) -> Cal
         kind = click.Path(path_type=Path)
     elif field.minimum is not None:
         kind = click.IntRange(min=field.minimum)
-    elif field.is_repeatable or field.name in ("seed", "rate") or field.name.endswith("_ms"):
+    elif field.is_repeatable or field.name == "rate" or field.name.endswith("_ms"):
         kind = str
     if field.name.endswith("_ms"):
         default = f"{default / 1000:g}s"

@@ -27,6 +27,7 @@ from ..disk.model import Rules
 from ..run.planning.config_parsing import parse_duration_ms
 from .crash_states import format_names
 from .progress import Progress
+from .series_options import SeriesOptions, write_junit
 from .unused_options import print_warning
 
 EXAMPLE = f"chaos explore --check 'jq . {DATA}/settings.json' -- ./save.sh {DATA}"
@@ -70,25 +71,23 @@ def build_program_test(
     )
 
 
-def explore_program(
-    test: ProgramTest, budget: Budget, out: Path, cores: int | None, junit: Path | None, as_json: bool
-) -> int:
+def explore_program(test: ProgramTest, budget: Budget, series: SeriesOptions) -> int:
     """Search, print the result and return the exit code."""
-    result = run_search(test, budget, out.resolve(), cores, quiet=as_json)
+    as_json = series.as_json
+    result = run_search(
+        test, budget, series.out.resolve(), series.jobs, quiet=as_json, fail_fast=series.fail_fast
+    )
     if as_json:
         click.echo(msgspec.json.encode(result, order="deterministic").decode())
     else:
         _print_result(result)
-    if junit is not None:
-        try:
-            junit.write_bytes(report.render_program_junit(test, result))
-        except OSError as error:
-            raise UserError(f"cannot write {junit}: {error.strerror}") from None
+    if series.junit is not None:
+        write_junit(series.junit, report.render_program_junit(test, result))
     return INTERRUPTED if result.interrupted else EXIT_CODES[result.verdict]
 
 
 def run_search(
-    test: ProgramTest, budget: Budget, root: Path, cores: int | None, *, quiet: bool
+    test: ProgramTest, budget: Budget, root: Path, cores: int | None, *, quiet: bool, fail_fast: bool = False
 ) -> ProgramSearch:
     """Search with a progress line, and write the page under `root`."""
     printed: set[str] = set()
@@ -96,7 +95,7 @@ def run_search(
         quiet=quiet, budget_s=budget.remaining_seconds, activity="recording the program"
     ) as progress:
 
-        def print_news(result: ProgramSearch) -> None:
+        def print_news(result: ProgramSearch) -> bool:
             for line in (*map("warning: {}".format, result.warnings), *map(_announce, result.found)):
                 if line not in printed:
                     printed.add(line)
@@ -106,6 +105,7 @@ def run_search(
                 progress.draw_progress_line(
                     f"{report.describe_scope(result)}; {report.count_findings(result)}"
                 )
+            return fail_fast and any(NOT_REDUCED not in each.notes for each in result.found)
 
         result = search_program(test, budget, root, cores, print_news)
     for warning in result.warnings:

@@ -8,10 +8,14 @@ from pathlib import Path
 import click
 import msgspec
 
+from ...reports.junit import Case
 from ..api.published_bugs import PublishedBug, Side
-from ..campaign.exit_codes import INVALID, VALID
+from ..campaign.engine import Budget
+from ..campaign.exit_codes import INVALID, UNKNOWN, VALID
 from ..campaign.published_bugs.record import load_track_record, select_bugs
 from ..campaign.published_bugs.reproduce import Reproduction, Trial, reproduce_bug
+from ..campaign.shard import Shard
+from .series_options import NO_OPTIONS, SeriesOptions
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 
@@ -31,10 +35,24 @@ def list_published_bugs(names: Sequence[str], as_json: bool) -> int:
     return VALID
 
 
-def reproduce_published_bugs(names: Sequence[str], runs: int, seed: int, out: Path, as_json: bool) -> int:
+def reproduce_published_bugs(
+    names: Sequence[str],
+    runs: int,
+    seed: int,
+    out: Path,
+    as_json: bool,
+    *,
+    series: SeriesOptions = NO_OPTIONS,
+) -> int:
     """Run both sides of each bug, print the difference and return the exit code."""
-    results = []
-    for bug in select_bugs(load_track_record(), names):
+    bugs = (series.shard or Shard()).select(select_bugs(load_track_record(), names))
+    if not bugs:
+        return series.report_empty_shard("[]")
+    budget = Budget(series.budget_s)
+    results: list[Reproduction] = []
+    for bug in bugs:
+        if budget.is_out_of_time or (series.fail_fast and results and not results[-1].succeeded):
+            break
         if not as_json:
             click.echo(f"{click.style(bug.name, bold=True)}: {bug.software}: {bug.title}\n  {bug.source}")
         report = (lambda side, trial: None) if as_json else _print_trial
@@ -45,7 +63,15 @@ def reproduce_published_bugs(names: Sequence[str], runs: int, seed: int, out: Pa
         click.echo(msgspec.json.encode(results).decode())
     elif len(results) > 1:
         click.echo(f"{sum(result.succeeded for result in results)} of {len(results)} reproduced")
-    return VALID if all(result.succeeded for result in results) else INVALID
+    cases = [
+        Case(bug.name, bug.software, "passed" if result.succeeded else "failed", "not reproduced")
+        for bug, result in zip(bugs, results, strict=False)
+    ]
+    if left := bugs[len(results) :]:
+        click.echo(f"chaos: not started: {' '.join(bug.name for bug in left)}", err=True)
+        cases += [Case(bug.name, bug.software, "unknown", "not started") for bug in left]
+    series.write_junit("chaos bugs", cases)
+    return INVALID if not all(result.succeeded for result in results) else UNKNOWN if left else VALID
 
 
 def _print_details(bug: PublishedBug) -> None:

@@ -31,6 +31,7 @@ from ..run.stored.stored_code import format_code_notices
 from . import options
 from .output import format_summary_json, print_run_summary
 from .programs import replay_program
+from .series_options import SeriesOptions, with_series_options
 from .single_run import execute_run_with_progress_line
 from .unused_options import warn_about_ineffective_flags
 
@@ -44,16 +45,16 @@ from .unused_options import warn_about_ineffective_flags
     metavar="N",
     help="Replay a run of a real backend this many times, and print how often each finding recurred.",
 )
-@options.with_out_option("Parent directory for the new run directory.")
-@options.add_json_option
+@with_series_options("replay")
 @options.add_debug_option
-def command(run: Path, repeat: int, out: Path, as_json: bool) -> int:
+def command(run: Path, repeat: int, series: SeriesOptions) -> int:
     """Repeat a stored run with its recorded seed and fault schedule, and compare the history and event trace.
 
     Only simulated runs are compared with their replays. The exit code is 3 if the replay differs from the
     stored run, and otherwise that of its verdict. The comparison ignores the descriptive text of fault
     events. For a crash state that `chaos explore` has kept, open a copy of that state and check it again.
     """
+    out, as_json = series.out, series.as_json
     if (run / programs.FILE).exists():
         warn_about_ineffective_flags("--repeat", "for a crash state, which is the same each time")
         return replay_program(run.resolve(), as_json)

@@ -14,21 +14,28 @@ from .progress import Progress
 
 
 class SearchProgress:
-    """Writes to standard error, unless it is `quiet`."""
+    """Writes to standard error, unless it is `quiet`.
 
-    def __init__(self, progress: Progress, budget: Budget, *, quiet: bool) -> None:
+    `observe` and `announce` return True if the search should end, because of `fail_fast`.
+    """
+
+    def __init__(self, progress: Progress, budget: Budget, *, quiet: bool, fail_fast: bool = False) -> None:
+        self._fail_fast = fail_fast
+        self._has_found = False
         self._progress = progress
         self._budget = budget
         self._quiet = quiet
         self._announced: set[tuple[str, str | None]] = set()
 
-    def observe(self, exploration: Exploration) -> None:
-        self.announce(exploration.found)
+    def observe(self, exploration: Exploration) -> bool:
+        should_end = self.announce(exploration.found)
         draw_search_progress(self._progress, exploration)
+        return should_end and not exploration.reducing
 
-    def announce(self, found: Iterable[tuple[Finding, str | None]]) -> None:
+    def announce(self, found: Iterable[tuple[Finding, str | None]]) -> bool:
         """Print the findings whose runs are new. A reduction replaces a finding's run with a smaller one."""
         for finding, folder in found:
+            self._has_found = True
             if self._quiet or (finding.identity, folder) in self._announced:
                 continue
             self._announced.add((finding.identity, folder))
@@ -37,6 +44,7 @@ class SearchProgress:
             click.echo(
                 f"chaos: found {finding.name} at {self._budget.elapsed_seconds:.0f} s{place}", err=True
             )
+        return self._fail_fast and self._has_found
 
 
 def draw_search_progress(progress: Progress, exploration: Exploration) -> None:

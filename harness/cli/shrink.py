@@ -34,6 +34,7 @@ from ..run.stored import store
 from ..run.stored.stored_code import format_code_notices
 from . import options
 from .progress import Progress
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 FRESH_RUNS = 5
@@ -43,7 +44,6 @@ FRESH_RUNS = 5
 @click.command("shrink")
 @click.argument("run", type=click.Path(path_type=Path))
 @click.option("--anomaly", help="Anomaly to preserve.  [default: the most severe one in the run]")
-@click.option("--budget", help="Stop after this time: 90s, 5m, …  [default: 5m in simulation, 30m elsewhere]")
 @click.option(
     "--runs",
     type=click.IntRange(min=1),
@@ -51,17 +51,11 @@ FRESH_RUNS = 5
     show_default=True,
     help="Stop after this many runs.",
 )
-@click.option(
-    "--cores",
-    type=click.IntRange(min=1),
-    help="Number of parallel runs.  [default: all cores; 1 on ssh]",
+@with_series_options(
+    "shrink", defaults={"--jobs": "all cores; 1 on ssh", "--budget": "5m in simulation, 30m elsewhere"}
 )
-@options.with_out_option("Parent directory for the minimized run.")
-@options.add_json_option
 @options.add_debug_option
-def command(
-    run: Path, anomaly: str | None, budget: str | None, runs: int, cores: int | None, out: Path, as_json: bool
-) -> int:
+def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) -> int:
     """Minimize a failing run: reduce its faults, operations, clients, nodes and duration while keeping the
     same anomaly.
 
@@ -71,7 +65,7 @@ def command(
     is fixed.
     """
     folder = store.find_run_directory(run).resolve()
-    out = out.resolve()
+    out, as_json = series.out.resolve(), series.as_json
     spec = store.read_run_spec(folder)
     for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
@@ -88,16 +82,16 @@ def command(
     alone = backend.one_at_a_time
     if alone:
         warn_about_ineffective_flags(
-            "--cores", f"with backend {spec.backend}, which runs one cluster at a time"
+            "--jobs", f"with backend {spec.backend}, which runs one cluster at a time"
         )
-    limit = Budget(options.parse_duration_ms(budget or ("30m" if real else "5m"), "--budget") / 1000, runs)
+    limit = Budget((30 if real else 5) * 60 if series.budget_s is None else series.budget_s, runs)
     with (
         Progress(
             quiet=as_json,
             activity="repeating the run, to see whether it fails again",
             budget_s=limit.remaining_seconds,
         ) as progress,
-        ProcessPool(1 if alone else cores, RUNS_PER_PROCESS, of_command=True) as workers,
+        ProcessPool(1 if alone else series.jobs, RUNS_PER_PROCESS, of_command=True) as workers,
     ):
 
         def show_progress(name: str, smaller: Case, tried: int) -> None:

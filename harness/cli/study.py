@@ -11,15 +11,20 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
+from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.study import summarize_study
+from . import options
 from .help_sections import SectionedCommand
+from .series_options import SeriesOptions, with_series_options
 from .sweep import (
     add_sweep_options,
     build_matrix_from_options,
+    find_sweeps_to_resume,
     load_matrix_with_options,
     reject_resume_conflicts,
+    report_early_stop,
     run_sweep_with_progress,
     write_sweep_report,
 )
@@ -28,14 +33,10 @@ from .sweep import (
 @click.command("study", cls=SectionedCommand, sections={"Matrix": "--vary --nemesis"})
 @click.argument("question")
 @add_sweep_options
+@with_series_options("study", out=sweeps.DEFAULT_ROOT, has_test=True)
+@options.add_debug_option
 def command(
-    question: str,
-    given: dict[str, Any],
-    vary: tuple[str, ...],
-    where: str,
-    cores: int | None,
-    out: Path,
-    as_json: bool,
+    question: str, given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
 ) -> int:
     """Run the same tests as `chaos sweep`, but answer a question in prose instead of printing a table.
 
@@ -47,16 +48,15 @@ def command(
     The summary states which anomalies occurred under which conditions, in how many runs, and the statistical
     confidence for those that did not occur. The exit code is 3 if a cell of the matrix is inconclusive.
     """
-    folder = _find_or_create_sweep(question, given, vary, out)
+    folder = _find_or_create_sweep(question, given, vary, series)
     asked = sweeps.read_stored_sweep_definition(folder)
-    cells = run_sweep_with_progress(folder, where, cores, quiet=as_json)
-    ended_early = sweeps.describe_unfinished_sweep(folder, cells)
+    budget = Budget(series.budget_s)
+    cells = run_sweep_with_progress(folder, where, series.jobs, quiet=series.as_json, budget=budget)
     summary = summarize_study(cells)
     code = VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
-    if ended_early is not None:
-        click.echo(f"chaos: {ended_early}", err=True)
+    if report_early_stop(folder, cells, budget):
         code = INTERRUPTED
-    if as_json:
+    if series.as_json:
         click.echo(
             msgspec.json.encode({"question": asked.question, "answer": summary, "dir": str(folder)}).decode()
         )
@@ -69,12 +69,14 @@ def command(
     return code
 
 
-def _find_or_create_sweep(question: str, given: Mapping[str, Any], vary: tuple[str, ...], out: Path) -> Path:
+def _find_or_create_sweep(
+    question: str, given: Mapping[str, Any], vary: tuple[str, ...], series: SeriesOptions
+) -> Path:
     """Return the directory of the sweep for `question`: the given directory if a study is resumed, or else
     a new one.
     """
     if Path(question).is_dir():
-        reject_resume_conflicts(question, "question")
+        reject_resume_conflicts(question, "question", "resume")
         return Path(question).resolve()
     if question.strip().endswith("?"):
         asked = msgspec.structs.replace(build_matrix_from_options(given, vary), question=question)
@@ -85,4 +87,5 @@ def _find_or_create_sweep(question: str, given: Mapping[str, Any], vary: tuple[s
             f"{question} has no question for the study to answer: "
             'add a line such as question = "Does acks=1 lose data?"'
         )
-    return sweeps.create_sweep_directory(out.resolve(), asked)
+    (folder,) = find_sweeps_to_resume([asked], series)
+    return folder or sweeps.create_sweep_directory(series.out.resolve(), asked)

@@ -10,12 +10,16 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from ...reports.junit import Case
+from ...reports.series_junit import list_cell_cases
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
+from ..campaign.engine import Budget
 from ..campaign.executors import LOCAL, create_executor
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine
+from ..campaign.shard import Shard
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
 from ..campaign.sweep.cells import Cell
@@ -23,11 +27,12 @@ from ..campaign.sweep.study import summarize_study
 from . import options
 from .help_sections import SectionedCommand
 from .progress import Progress
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 LIST = "list"
 ALL = "all"
-RESUME_COMPATIBLE_OPTIONS = ("where", "cores", "as_json", "debug")
+RESUME_COMPATIBLE_OPTIONS = ("where", "jobs", "budget", "fail_fast", "junit", "as_json", "debug")
 MATRIX_DEFINED_OPTIONS = frozenset({"workload", "schedule", "vary"})
 """Options that conflict with `--matrix`, because the matrix defines them."""
 DEFAULT_MATRIX = matrix.Matrix(name="sweep", nemeses=("none",), rows=())
@@ -71,27 +76,13 @@ def add_sweep_options(command: F) -> F:
                 show_default=True,
                 help="Where to execute the runs: local or dask://host:port.",
             ),
-            click.option(
-                "--cores",
-                type=click.IntRange(min=1),
-                help="Number of parallel local runs.  [default: all cores]",
-            ),
-            click.option(
-                "--out",
-                type=click.Path(path_type=Path),
-                default=sweeps.DEFAULT_ROOT,
-                show_default=True,
-                help="Parent directory for the sweep's directory.",
-            ),
-            options.add_json_option,
-            options.add_debug_option,
         )
     ):
         command = option(command)
     return command
 
 
-@click.command("sweep", cls=SectionedCommand, sections={"Matrix": "--matrix --resume --vary --nemesis"})
+@click.command("sweep", cls=SectionedCommand, sections={"Matrix": "--matrix --vary --nemesis"})
 @click.option(
     "--matrix",
     "named",
@@ -102,19 +93,21 @@ def add_sweep_options(command: F) -> F:
         "Other options override its values."
     ),
 )
-@click.option(
-    "--resume", type=click.Path(path_type=Path), metavar="FOLDER", help="Resume an interrupted sweep."
-)
 @add_sweep_options
+@with_series_options(
+    "sweep",
+    notes={
+        "--fail-fast": "That is an anomaly that its cell does not expect.",
+        "--shard": "The parts divide the configurations.",
+        "--resume": "With DIR, continue that sweep without repeating its options.",
+        "--junit": "Each cell is a test case.",
+    },
+    out=sweeps.DEFAULT_ROOT,
+    has_test=True,
+)
+@options.add_debug_option
 def command(
-    named: tuple[str, ...],
-    resume: Path | None,
-    given: dict[str, Any],
-    vary: tuple[str, ...],
-    where: str,
-    cores: int | None,
-    out: Path,
-    as_json: bool,
+    named: tuple[str, ...], given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
 ) -> int:
     """Run every configuration under every nemesis, with many seeds each, and print a table of the anomalies
     found. `chaos study` runs the same tests, but answers a question in prose.
@@ -132,9 +125,9 @@ def command(
         for name in matrix.list_bundled_sweep_definitions():
             click.echo(f"{name:<14}{matrix.load_matrix(name).about.split('. ')[0]}")
         return VALID
-    if resume is not None:
+    if isinstance(series.resume, Path):
         reject_resume_conflicts("--resume", "resume")
-        return run_and_print_sweep(resume.resolve(), where, cores, as_json)
+        return run_and_print_sweep(series.resume.resolve(), where, series)
     if named:
         asked = [
             load_matrix_with_options(name, given)
@@ -145,15 +138,54 @@ def command(
     # Validate every matrix up front, because the first one may run for hours.
     for one in asked:
         matrix.validate_matrix(one)
+    return run_matrices(asked, where, series)
+
+
+def run_matrices(matrices: list[matrix.Matrix], where: str, series: SeriesOptions) -> int:
+    """Run the shard's part of each matrix within one budget, and return the exit code."""
+    matrices = _select_rows(matrices, series.shard or Shard())
+    if not matrices:
+        return series.report_empty_shard('{"dir":null,"cells":[]}')
+    budget = Budget(series.budget_s)
     codes: list[int] = []
-    for one in asked:
-        codes.append(
-            run_and_print_sweep(sweeps.create_sweep_directory(out.resolve(), one), where, cores, as_json)
-        )
-        if codes[-1] == INTERRUPTED and (left := asked[len(codes) :]):
+    cases: list[Case] = []
+    for one, folder in zip(matrices, find_sweeps_to_resume(matrices, series), strict=True):
+        if INTERRUPTED in codes or (codes and budget.is_exhausted) or (series.fail_fast and INVALID in codes):
+            left = matrices[len(codes) :]
             click.echo(f"not started: {' '.join(f'--matrix {later.name}' for later in left)}", err=True)
+            cases += [Case("all cells", later.name, "unknown", "not started") for later in left]
+            codes.append(UNKNOWN)
             break
+        code, cells = _run_sweep(
+            folder or sweeps.create_sweep_directory(series.out.resolve(), one), where, series, budget
+        )
+        codes.append(code)
+        cases += list_cell_cases(one.name, cells)
+    series.write_junit("chaos sweep", cases)
     return next(code for code in (INTERRUPTED, INVALID, UNKNOWN, VALID) if code in codes)
+
+
+def _select_rows(matrices: list[matrix.Matrix], shard: Shard) -> list[matrix.Matrix]:
+    """Divide rows rather than runs, because an expectation applies to all seeds of a cell."""
+    rows = shard.select([(at, row) for at, one in enumerate(matrices) for row in one.rows])
+    return [
+        msgspec.structs.replace(one, rows=own)
+        for number, one in enumerate(matrices)
+        if (own := tuple(row for at, row in rows if at == number))
+    ]
+
+
+def find_sweeps_to_resume(matrices: list[matrix.Matrix], series: SeriesOptions) -> list[Path | None]:
+    """Return the directory that `--resume` continues for each matrix. A finished command starts again."""
+    if series.resume:
+        folders = [sweeps.find_latest_sweep(series.out.resolve(), one) for one in matrices]
+        if any(folders) and any(
+            each is None or sweeps.describe_unfinished_sweep(each, sweeps.summarize_sweep(each))
+            for each in folders
+        ):
+            return folders
+        series.print_nothing_to_resume()
+    return [None] * len(matrices)
 
 
 def load_matrix_with_options(name: str, given: Mapping[str, Any]) -> matrix.Matrix:
@@ -193,12 +225,20 @@ def reject_resume_conflicts(option: str, *but: str) -> None:
     warn_about_ineffective_flags("--out", "when a sweep is resumed: it continues in its own directory")
 
 
-def run_sweep_with_progress(folder: Path, where: str, cores: int | None, *, quiet: bool) -> list[Cell]:
+def run_sweep_with_progress(
+    folder: Path,
+    where: str,
+    cores: int | None,
+    *,
+    quiet: bool,
+    budget: Budget | None = None,
+    fail_fast: bool = False,
+) -> list[Cell]:
     """Execute the remaining runs of a sweep, showing a progress line unless `quiet` is set."""
     name = sweeps.read_stored_sweep_definition(folder).name
     if where != LOCAL and click.get_current_context(silent=True):
         warn_about_ineffective_flags(
-            "--cores", "with --executor, whose workers limit the number of parallel runs"
+            "--jobs", "with --executor, whose workers limit the number of parallel runs"
         )
     with Progress(quiet=quiet) as progress:
 
@@ -209,18 +249,39 @@ def run_sweep_with_progress(folder: Path, where: str, cores: int | None, *, quie
                 f"{name}  {so_far.done}/{so_far.total} runs  seed {run.seed} {run.verdict}{estimate}"
             )
 
-        return sweeps.run_sweep(folder, create_executor(where, cores), show_progress)
+        return sweeps.run_sweep(
+            folder, create_executor(where, cores), show_progress, budget=budget, fail_fast=fail_fast
+        )
 
 
-def run_and_print_sweep(folder: Path, where: str, cores: int | None, as_json: bool) -> int:
+def run_and_print_sweep(folder: Path, where: str, series: SeriesOptions) -> int:
     """Execute the remaining runs of a sweep, print its table and return the exit code."""
-    cells = run_sweep_with_progress(folder, where, cores, quiet=as_json)
-    _print_sweep_results(folder, cells, as_json)
-    ended_early = sweeps.describe_unfinished_sweep(folder, cells)
-    if ended_early is not None:
-        click.echo(f"chaos: {ended_early}", err=True)
-        return INTERRUPTED
-    return _compute_sweep_exit_code(cells)
+    code, cells = _run_sweep(folder, where, series, Budget(series.budget_s))
+    series.write_junit(
+        "chaos sweep", list_cell_cases(sweeps.read_stored_sweep_definition(folder).name, cells)
+    )
+    return code
+
+
+def _run_sweep(folder: Path, where: str, series: SeriesOptions, budget: Budget) -> tuple[int, list[Cell]]:
+    cells = run_sweep_with_progress(
+        folder, where, series.jobs, quiet=series.as_json, budget=budget, fail_fast=series.fail_fast
+    )
+    _print_sweep_results(folder, cells, series.as_json)
+    code = _compute_sweep_exit_code(cells)
+    is_interrupted = report_early_stop(folder, cells, budget, has_failed=series.fail_fast and code == INVALID)
+    return INTERRUPTED if is_interrupted else code, cells
+
+
+def report_early_stop(folder: Path, cells: list[Cell], budget: Budget, *, has_failed: bool = False) -> bool:
+    """Print why a sweep is unfinished, if it is. Return True if it was interrupted."""
+    reason = (
+        "stopped at the first failure" if has_failed else "the budget is spent" if budget.is_exhausted else ""
+    )
+    text = sweeps.describe_unfinished_sweep(folder, cells, reason or "interrupted")
+    if text is not None:
+        click.echo(f"chaos: {text}", err=True)
+    return text is not None and not reason
 
 
 def _reject_conflicting_options(names: Container[str], option: str, why: str) -> None:

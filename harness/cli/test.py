@@ -10,7 +10,9 @@ import msgspec
 
 from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
 from ...reports.hooks import write_unless_valid
+from ...reports.series_junit import list_seed_cases
 from ..api import registry
+from ..api.results import Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import (
     downgrade_if_unreached,
@@ -18,22 +20,25 @@ from ..campaign.coverage import (
     select_situations_of_workload,
 )
 from ..campaign.definition import Test
-from ..campaign.exit_codes import UNKNOWN
+from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
+from ..campaign.expect import parse_expected_anomalies
 from ..campaign.expected_results import (
     compute_exit_code,
     describe_expectation,
+    is_failure,
     validate_expected_anomalies,
 )
 from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
-from ..campaign.journal import Journal
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
-from ..campaign.tally import Tally, summarize_runs
+from ..campaign.shard import Shard
+from ..campaign.tally import Summary, Tally, summarize_runs
 from ..run.planning.plan import resolve_plan
 from . import options
 from .help_sections import SectionedCommand
 from .output import format_summary_json, print_run_summary
 from .progress import Progress
+from .series_options import NO_OPTIONS, SeriesOptions, with_series_options
 from .single_run import execute_run_with_progress_line
 from .unused_options import warn_about_ineffective_flags
 
@@ -43,10 +48,6 @@ if TYPE_CHECKING:
 
 @click.command("test", cls=SectionedCommand)
 @options.with_test_options(Test())
-@click.option(
-    "--cores", type=click.IntRange(min=1), help="Number of parallel runs for --seeds.  [default: all cores]"
-)
-@options.with_out_option("Parent directory for run directories.")
 @click.option(
     "--guided/--as-drawn",
     default=True,
@@ -70,19 +71,22 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Run each seed twice, in separate processes, and compare the histories and traces.",
 )
-@options.add_journal_option
-@options.add_json_option
+@with_series_options(
+    "test",
+    notes={
+        "--shard": "Each part has consecutive seeds.",
+        "--junit": "The verdict and each seed are test cases.",
+    },
+    has_test=True,
+)
 @options.add_debug_option
 def command(
     given: dict[str, Any],
-    cores: int | None,
-    out: Path,
+    series: SeriesOptions,
     guided: bool,
     trace: bool,
     why: bool,
     verify_determinism: bool,
-    journal: Path | None,
-    as_json: bool,
 ) -> int:
     """Run a workload against a cluster while injecting faults. After the workload ends, heal the faults, read
     all data back and check the history.
@@ -90,43 +94,49 @@ def command(
     Example: chaos test --nemesis partition+kill --workload eos --set acks=1 --seeds 20
     """
     test = options.print_chosen_defaults(build_test_from_user_options(given, Test()))
-    _warn_about_unused_options(test, verify_determinism, journal)
+    is_series = test.seeds > 1 or bool(series.resume or series.shard)
+    _warn_about_unused_options(test, verify_determinism, is_series)
     validate_expected_anomalies(test.expect)
     spec = test.to_run_spec()
     if trace:
         spec = msgspec.structs.replace(spec, settings={**spec.settings, "sim.trace": True})
     if verify_determinism:
-        return _verify_determinism(spec, test.seeds, as_json)
-    if test.seeds > 1 or journal is not None:
+        return _verify_determinism(spec, test.seeds, series.as_json)
+    if is_series:
         # Imported here because a single run needs no worker processes and starts faster without them.
-        from ..campaign.engine import Engine
         from ..campaign.process_pool import ProcessPool
 
-        kept = None if journal is None else Journal(journal)
-        engine = Engine(
-            ProcessPool(cores, of_command=True),
-            root=out,
-            after=write_unless_valid,
-            journal=kept,
-            reaching=guided,
+        pool = ProcessPool(series.jobs, of_command=True)
+        engine = series.create_engine(pool, root=series.out, after=write_unless_valid, reaching=guided)
+        return run_many_seeds(
+            spec,
+            test.seeds,
+            engine,
+            test.situations,
+            test.expect,
+            series.as_json,
+            guided=guided,
+            series=series,
         )
-        return run_many_seeds(spec, test.seeds, engine, test.situations, test.expect, as_json, guided=guided)
-    return run_single_seed(spec, out, test.situations, test.expect, as_json, why=why)
+    return run_single_seed(
+        spec, series.out, test.situations, test.expect, series.as_json, why=why, series=series
+    )
 
 
-def _warn_about_unused_options(test: Test, verify_determinism: bool, journal: Path | None) -> None:
+def _warn_about_unused_options(test: Test, verify_determinism: bool, is_series: bool) -> None:
     if verify_determinism:
         warn_about_ineffective_flags(
-            "--expect --sometimes --cores --out --guided --trace --why --journal",
+            "--expect --sometimes --jobs --budget --fail-fast --shard --resume --junit --out --guided "
+            "--trace --why --journal",
             "with --verify-determinism, which only compares two runs of each seed",
         )
         return
-    if test.seeds > 1 or journal is not None:
+    if is_series:
         warn_about_ineffective_flags(
-            "--why", "with --seeds or --journal: add it to the command that reproduces a failure"
+            "--why", "with --seeds or --resume: add it to the command that reproduces a failure"
         )
     else:
-        warn_about_ineffective_flags("--cores --guided", "in a single run: add --seeds")
+        warn_about_ineffective_flags("--jobs --budget --fail-fast --guided", "in a single run: add --seeds")
     if not registry.is_simulated(test.backend):
         warn_about_ineffective_flags("--trace --why --guided", f"with --on {test.backend}: it needs --on sim")
     elif test.schedule is not None:
@@ -145,6 +155,7 @@ def run_single_seed(
     as_json: bool,
     *,
     why: bool = False,
+    series: SeriesOptions = NO_OPTIONS,
 ) -> int:
     """Run one seed, print its result and return the exit code."""
     plan = resolve_plan(spec)
@@ -160,6 +171,7 @@ def run_single_seed(
         if Tally.from_runs(summary.runs).unreached_requirements(wanted):
             click.echo(f"unknown: {summary.reason}")
         _print_expectation(describe_expectation(summary, expect))
+    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect))
     return compute_exit_code(summary, expect)
 
 
@@ -172,13 +184,20 @@ def run_many_seeds(
     as_json: bool,
     *,
     guided: bool = False,
+    series: SeriesOptions = NO_OPTIONS,
 ) -> int:
     """Run `runs` seeds, print a line for each and a summary, and return the exit code.
 
     HTML reports are written only for runs that are not valid. Use `chaos report` for the others.
     """
     plan = resolve_plan(spec)
-    wanted = required_situations(plan.system, spec.nemesis, runs, sometimes)
+    required_situations(plan.system, spec.nemesis, runs, sometimes)  # Rejects an unknown name.
+    seeds = (series.shard or Shard()).select_seeds(range(spec.seed, spec.seed + runs))
+    if not seeds:
+        nothing = Summary(verdict=Verdict.VALID, reason=f"shard {series.shard} has no seeds", runs=())
+        return series.report_empty_shard(format_summary_json(nothing))
+    spec, runs = msgspec.structs.replace(spec, seed=seeds.start), len(seeds)
+    expected = parse_expected_anomalies(expect)
     progress = Progress(quiet=as_json)
     lines: list[RunLine] = []
 
@@ -197,9 +216,17 @@ def run_many_seeds(
     def handle_finished_run(number: int, run: RunLine) -> None:
         steering.record_finished_run(number, run)
         print_run(run)
+        if is_failure(run, expected):
+            engine.record_failure()
 
     with progress:
         engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
+    omitted = ""
+    if len(lines) < runs:
+        omitted = f"{len(lines)} of {runs} seeds were run: {engine.stop_reason}"
+        click.echo(omitted, err=as_json)
+    series.finish(engine)
+    wanted = required_situations(plan.system, spec.nemesis, len(lines), sometimes)
     summary = downgrade_if_unreached(summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis)
     if as_json:
         click.echo(format_summary_json(summary))
@@ -207,7 +234,12 @@ def run_many_seeds(
         relevant = select_situations_of_workload(plan.system.situations, plan.system, spec.workload)
         click.echo(format_campaign_summary(summary, relevant))
         _print_expectation(describe_expectation(summary, expect))
-    return compute_exit_code(summary, expect)
+    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect, omitted))
+    return INTERRUPTED if engine.interrupted and omitted else compute_exit_code(summary, expect)
+
+
+def _name_test(spec: Spec) -> str:
+    return f"{registry.get_system_display_name(spec.system)} {spec.workload} {spec.nemesis}"
 
 
 def _print_expectation(sentence: str | None) -> None:

@@ -24,9 +24,11 @@ from ...run.stored.repro import format_repro_command
 from ..coverage import describe_unreached_system_states, required_situations
 from ..engine import Engine
 from ..expect import parse_expected_anomalies
+from ..expected_results import is_failure
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
 from ..runs import RunLine, describe_unrecovered_run
+from ..shard import Shard
 from ..tally import Tally
 from .corpus import Entry, replay_spec
 from .suite import Suite, Test
@@ -206,6 +208,8 @@ class SuiteRunner:
 
         def record_run_and_report_progress(test: Test, run: RunLine) -> None:
             runs[test.name].append(run)
+            if is_failure(run, parse_expected_anomalies(test.expect)):
+                self._engine.record_failure()
             self._observe(sum(map(len, runs.values())), total, run)
 
         self._engine.run(_interleave_runs_of_tests(self._tests), record_run_and_report_progress)
@@ -222,6 +226,8 @@ class SuiteRunner:
         ]
         failures = tuple(self._rerun_failing_seed(test, run) for run in surprising[:3])
         outcome, reason = _decide_test_outcome(test, runs, tally, surprising)
+        if self._engine.has_failed_fast and len(runs) < test.seeds and not surprising:
+            outcome = UNKNOWN  # The remaining seeds might have found the expected anomalies.
         if self._engine.interrupted and len(runs) < test.seeds and outcome == PASSED:
             outcome = UNKNOWN
         if not all(failure.deterministic for failure in failures):
@@ -280,17 +286,32 @@ class SuiteRunner:
         )
 
     def _describe_early_stop(self) -> str:
-        return "interrupted" if self._engine.interrupted else "the budget is spent"
+        return self._engine.stop_reason or "the budget is spent"
 
 
 NOT_RUN = "not run"
+
+
+def make_untested(name: str, reason: str) -> SuiteTestResult:
+    return SuiteTestResult(
+        name=name, outcome=UNKNOWN, reason=reason, asked=0, runs=0, found={}, failures=(), seconds=0.0
+    )
+
+
+def explain_not_run(engine: Engine) -> str:
+    """Return why the engine starts no further test."""
+    if engine.interrupted:
+        return "interrupted"
+    return (
+        f"{NOT_RUN}, because {'another test has failed' if engine.has_failed_fast else 'the budget is spent'}"
+    )
 
 
 def select_tests_for_shard(tests: tuple[Test, ...], index: int, count: int) -> tuple[Test, ...]:
     """Return every `count`-th test, starting at the 1-based `index`. Tests are not split, because an
     expectation applies to all seeds of a test.
     """
-    return tests[index - 1 :: count]
+    return tuple(Shard(index, count).select(tests))
 
 
 def _interleave_runs_of_tests(tests: tuple[Test, ...]) -> Iterator[tuple[Test, Spec]]:

@@ -70,6 +70,7 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     budget: str | float | None = None
     """The wall-clock time limit, or None for no limit."""
     cores: int | None = None
+    """The released name of `jobs`."""
     corpus: str = CORPUS
     out: str = "chaos-runs"
     audits: tuple[dict[str, Any], ...] = ()
@@ -78,6 +79,11 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The `[[compose]]` entries, which `harness.compose` parses."""
     programs: tuple[dict[str, Any], ...] = ()
     """The `[[programs]]` entries, each a search of a program's crash states."""
+    jobs: int | None = None
+    fail_fast: bool = False
+    junit: str = ""
+    seed: int | None = None
+    """The seed of the entries that have none."""
 
 
 def find_suite_file(path: Path | None, where: Path) -> Path:
@@ -97,15 +103,22 @@ def find_suite_file(path: Path | None, where: Path) -> Path:
     )
 
 
-def load_suite(path: Path, report: Callable[[Resolution[Test]], object] = lambda resolution: None) -> Suite:
+def load_suite(
+    path: Path,
+    report: Callable[[Resolution[Test]], object] = lambda resolution: None,
+    *,
+    seed: int | None = None,
+) -> Suite:
     """Load and validate a suite. Raise `UserError` for an unreadable file, an unknown key or an invalid
-    test. `report` is called for each test, to show the chosen defaults and the warnings.
+    test. `report` is called for each test, to show the chosen defaults and the warnings. `seed` replaces the
+    seed of every entry.
     """
     given: Any = read_toml(path)
     if path.name == PROJECT:
         given = given.get("tool", {}).get("chaos")
         if not isinstance(given, Mapping):
             raise UserError(f"{path} has no section [{SECTION}]")
+    given = _distribute_seed(given, seed)
     try:
         tests = convert_config_data_to_type(given.get("tests", []), list[dict[str, Any]], "tests")
         front_ends = _find_front_ends(given)
@@ -128,6 +141,23 @@ def load_suite(path: Path, report: Callable[[Resolution[Test]], object] = lambda
     for resolution in found:
         report(resolution)
     return suite
+
+
+def _distribute_seed(given: Mapping[str, Any], override: int | None) -> dict[str, Any]:
+    """Copy the suite's seed into the entries that have none, or `override` into all of them."""
+    default = {"seed": given["seed"]} if "seed" in given else {}
+
+    def with_seed(entry: Any) -> Any:
+        if not isinstance(entry, Mapping):
+            return entry
+        own = {key for key in entry if key.replace("_", "-") in ("seed", "first-seed")}
+        if override is None:
+            return entry if own else {**entry, **default}
+        return {**{key: entry[key] for key in entry if key not in own}, "seed": override}
+
+    return {
+        key: list(map(with_seed, each)) if isinstance(each, list) else each for key, each in given.items()
+    }
 
 
 def split_command(command: str, at: str) -> list[str]:
@@ -196,8 +226,11 @@ def _prefix_messages_with_test_name(
 def _validate_suite(suite: Suite, path: Path) -> None:
     if not (suite.tests or suite.audits or suite.compose or suite.programs):
         raise UserError(f"{path}: no [[tests]] are defined")
-    if suite.cores is not None and suite.cores < 1:
-        raise UserError(f"{path}: cores: expected at least 1, got {suite.cores}")
+    for key, jobs in (("jobs", suite.jobs), ("cores", suite.cores)):
+        if jobs is not None and jobs < 1:
+            raise UserError(f"{path}: {key}: expected at least 1, got {jobs}")
+    if suite.jobs is not None and suite.cores is not None:
+        raise UserError(f"{path}: 'cores' is the former name of 'jobs': remove it")
     names = [test.name for test in suite.tests]
     known = registry.list_anomaly_names()
     for test in suite.tests:

@@ -131,7 +131,9 @@ class SearchJournal:
                 if not line.endswith(b"\n"):
                     file.write(b"\n")
         except OSError as error:
-            raise UserError(f"cannot use --journal {self._path}: {error.strerror}") from None
+            raise UserError(
+                f"cannot write {self._path}: {error.strerror}: choose another directory with --out"
+            ) from None
 
     def append(self, record: msgspec.Struct) -> None:
         if self._path is None:

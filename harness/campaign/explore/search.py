@@ -148,7 +148,7 @@ class Search:
     """A coverage-guided search that runs variations of `spec` on `engine` until the budget is spent."""
 
     def __init__(
-        self, spec: Spec, engine: Engine, observe: Callable[[Exploration], None] = lambda exploration: None
+        self, spec: Spec, engine: Engine, observe: Callable[[Exploration], object] = lambda exploration: None
     ) -> None:
         self._spec = spec
         self._engine = engine
@@ -168,7 +168,8 @@ class Search:
             exploration.runs = tally.runs
             exploration.seconds = round(self._engine.budget.elapsed_seconds, 2)
             self._record_coverage(exploration, spec, run)
-            self._observe(exploration)
+            if self._observe(exploration) is True:
+                self._engine.record_failure()
 
         journal = self._engine.journal
         for spec, run in journal or ():

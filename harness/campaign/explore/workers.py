@@ -66,7 +66,7 @@ class Workers:
         code = worker.wait()
         if not registry.is_simulated(backend):
             _remove_leftovers(worker.pid, backend)
-        error = f"a worker of the search exited with code {code}: see the error above, or lower --cores"
+        error = f"a worker of the search exited with code {code}: see the error above, or lower --jobs"
         return msgspec.json.encode(Death(error=error, dead_worker=worker.pid))
 
     def signal(self, number: signal.Signals) -> None:

@@ -15,14 +15,16 @@ from ...api.errors import UserError
 from ...api.results import Verdict
 from ...files.atomic_write import write_atomically
 from ...run.stored import store
-from ..engine import Engine
+from ..engine import Budget, Engine
 from ..executors import Executor
+from ..expect import parse_expected_anomalies
 from ..runs import RunLine
 from .cells import Cell, summarize_cells
 from .matrix import (
     Matrix,
     RunCoordinates,
     build_sweep_matrix_from_dict,
+    cell_expectation,
     iter_run_specs_of_sweep,
     validate_matrix,
 )
@@ -78,13 +80,30 @@ def read_stored_sweep_definition(folder: Path) -> Matrix:
         raise UserError(f"{path}: not a matrix: {error}") from None
 
 
-def run_sweep(folder: Path, executor: Executor, observe: Callable[[Progress, RunLine], None]) -> list[Cell]:
+def find_latest_sweep(root: Path, matrix: Matrix) -> Path | None:
+    """Return the newest directory under `root` that was created for this matrix."""
+    stored = store.encode_pretty_json(matrix)
+    for path in sorted(root.glob(f"*/{MATRIX}"), key=lambda path: path.stat().st_mtime_ns, reverse=True):
+        if path.read_bytes() == stored:
+            _created[path.parent] = matrix
+            return path.parent
+    return None
+
+
+def run_sweep(
+    folder: Path,
+    executor: Executor,
+    observe: Callable[[Progress, RunLine], None],
+    *,
+    budget: Budget | None = None,
+    fail_fast: bool = False,
+) -> list[Cell]:
     """Execute the sweep's remaining runs, calling `observe` after each. Return one summary per combination
     of configuration and nemesis.
 
     Only the directories of inconclusive runs and of each cell's smallest example of an anomaly are kept.
-    Ctrl-C returns the cells so far (see `describe_unfinished_sweep`). Finished runs are also kept if
-    `UserError` is raised.
+    Ctrl-C returns the cells so far (see `describe_unfinished_sweep`), as do the end of the budget and, with
+    `fail_fast`, an unexpected anomaly. Finished runs are also kept if `UserError` is raised.
     """
     matrix = _created.pop(folder, None) or read_stored_sweep_definition(folder)
     table = Table(folder)
@@ -92,13 +111,16 @@ def run_sweep(folder: Path, executor: Executor, observe: Callable[[Progress, Run
     left = [(place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done]
     progress = Progress(len(done), len(done) + len(left), len(done))
     keeper = RunDirectoryPruner(table)
-    engine = Engine(executor, root=folder / RUNS)
+    engine = Engine(executor, root=folder / RUNS, budget=budget, fail_fast=fail_fast)
+    began_s = engine.budget.elapsed_seconds
 
     def store_run_and_report_progress(place: RunCoordinates, finished: RunLine) -> None:
         table.add(place, finished)
         keeper.keep_or_delete_run_directory(place, finished)
         progress.done += 1
-        progress.seconds = engine.budget.elapsed_seconds
+        progress.seconds = engine.budget.elapsed_seconds - began_s
+        if fail_fast and _is_unexpected(matrix, place, finished):
+            engine.record_failure()
         observe(progress, finished)
 
     try:
@@ -116,13 +138,23 @@ def run_sweep(folder: Path, executor: Executor, observe: Callable[[Progress, Run
         ) from None
 
 
-def describe_unfinished_sweep(folder: Path, cells: list[Cell]) -> str | None:
+def _is_unexpected(matrix: Matrix, place: RunCoordinates, run: RunLine) -> bool:
+    """Return True if the run contradicts its cell's expectation, whatever the other runs find."""
+    row = next(row for row in matrix.rows if row.name == place.row)
+    if (prediction := cell_expectation(matrix, row, place.nemesis)) is None:
+        return False
+    allowed = parse_expected_anomalies(prediction).allowed_anomaly_names
+    allowed = allowed.union(*(matrix.corollaries.get(name, ()) for name in allowed))
+    return any(found.name not in allowed for found in run.anomalies)
+
+
+def describe_unfinished_sweep(folder: Path, cells: list[Cell], reason: str = "interrupted") -> str | None:
     """Return a message that explains how to resume the sweep, or None if it is complete."""
     matrix = read_stored_sweep_definition(folder)
     done = sum(cell.runs for cell in cells)
     asked = matrix.seeds * len(cells)
     return (
-        f"interrupted: {done} of {asked} runs are done: {format_sweep_resume_instructions(folder)}"
+        f"{reason}: {done} of {asked} runs are done: {format_sweep_resume_instructions(folder)}"
         if done < asked
         else None
     )

@@ -16,7 +16,7 @@ from chaos_harness.harness.run.stored.repro import format_repro_command
 def asked(words: list[str], monkeypatch: pytest.MonkeyPatch) -> Spec:
     found: list[Spec] = []
 
-    def run_one(spec: Spec, *rest: Any) -> int:
+    def run_one(spec: Spec, *rest: Any, **options: Any) -> int:
         found.append(spec)
         return 0
 

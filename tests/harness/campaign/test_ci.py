@@ -191,7 +191,7 @@ def test_a_mistake_in_the_file_is_one_line(repository: Path, text: str, complain
     [
         ((), "no chaos.toml here"),
         (("other.toml",), "other.toml: No such file"),
-        (("--shard", "3/2"), "no chaos.toml here"),
+        (("--shard", "1/2"), "no chaos.toml here"),
     ],
 )
 def test_missing_suite_is_reported(repository: Path, words: tuple[str, ...], complaint: str) -> None:

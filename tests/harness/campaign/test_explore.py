@@ -130,7 +130,7 @@ def test_findings_are_reported(tmp_path: Path) -> None:
     assert "found by a search of 4 runs" in (folder / "report.html").read_text()
     [page] = (tmp_path / "runs").glob("search-*.html")
     assert f'href="{folder.name}/report.html"' in page.read_text()
-    assert {entry for entry in (tmp_path / "runs").iterdir() if not entry.is_symlink()} == {folder, page}
+    assert {entry for entry in (tmp_path / "runs").glob("[!.]*") if not entry.is_symlink()} == {folder, page}
     for path in (tmp_path / "kept").iterdir():
         msgspec.json.decode(path.read_bytes(), type=Schedule)
 

@@ -229,7 +229,7 @@ def test_any_chooses_what_it_chose_in_release_0_2() -> None:
         ("test --clients 2 --concurrency=3", "--clients is given more than once"),
         ("test --set acks=1 --set acks=all", "--set acks is given more than once"),
         ("test --guided --as-drawn", "--guided/--as-drawn is given more than once"),
-        ("test --cores 2", "--cores has no effect in a single run"),
+        ("test --cores 2", "--jobs has no effect in a single run"),
         ("test --on local --trace", "--trace has no effect with --on local"),
         ("test --on local --set sim.trace=true", "--set sim.trace has no effect with --on local"),
         ("test --schedule faults.json --nemesis kill", "--nemesis has no effect with --schedule"),

@@ -64,7 +64,7 @@ class _Unreduced(NamedTuple):
 
 class EnumeratingSearch:
     """Searches for anomalies in variations of `spec` until the budget is spent, and stores under `root` the
-    smallest run that shows each. `observe` is called periodically.
+    smallest run that shows each. `observe` is called periodically, and ends the search by returning True.
     """
 
     record_type = BatchRecord
@@ -165,9 +165,9 @@ class EnumeratingSearch:
         if record.unknown is not None:
             self._delete_unless_reported(record.unknown[1])
 
-    def _report_progress(self) -> None:
+    def _report_progress(self) -> object:
         self._exploration.reducing = min(self._reducing, default="")
-        self._observe(self._exploration)
+        return self._observe(self._exploration)
 
     def _show_status(self, progress: JobResult) -> None:
         self._exploration.status = progress.status

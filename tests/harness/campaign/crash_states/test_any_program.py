@@ -144,7 +144,6 @@ def test_finding_replays_in_a_copy_of_its_project(tmp_path, monkeypatch):
     ("arguments", "message"),
     [
         (["--check", "true"], "after `--`"),
-        (["--junit", "results.xml"], "--junit needs a program"),
         (["--", "true"], "needs a --check"),
         (["--check", "true", "--system", "etcd", "--", "true"], "--system does not apply"),
         (["--check", "true", "--set", "a=1", "--", "true"], "only the setting disk.model"),

@@ -1,0 +1,258 @@
+"""The options of every command that makes a series of runs, with one definition and one meaning each."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import click
+
+from ...reports.junit import Case, render_junit
+from ..api.errors import UserError
+from ..campaign.exit_codes import VALID
+from ..campaign.journal import Journal
+from ..campaign.shard import Shard
+from ..run.planning.config_parsing import parse_duration_ms, parse_shard
+from ..run.stored.store import DEFAULT_ROOT
+from . import options
+from .output_files import prepare_output_files
+
+if TYPE_CHECKING:
+    from ..campaign.engine import Engine
+    from ..campaign.executors import Executor
+    from ..campaign.process_pool import After
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+MEANINGS = {
+    "--jobs": "Number of runs at once.",
+    "--budget": "Wall-clock time limit, such as 90s or 10m.",
+    "--fail-fast": "Stop at the first failure.",
+    "--shard": "Run only the Ith of N parts, so that N machines can share the work.",
+    "--resume": "Continue where the same command was interrupted or ran out of budget.",
+    "--junit": "Write JUnit XML.",
+    "--seed": options.SEED_HELP,
+    "--json": options.JSON_HELP,
+    "--out": "Parent directory for the runs and their reports.",
+}
+
+_OF_A_STORED_RUN = "It uses the seed of the stored run."
+OMITTED: dict[str, dict[str, str]] = {
+    "test": {},
+    "compose": {},
+    "app": {},
+    "client": {
+        "--jobs": "Some guarantees are about timeouts, which a second cluster on the machine would disturb.",
+        "--resume": "Each guarantee is independent, so `--only` can name the remaining ones.",
+    },
+    "audit": {},
+    "ci": {},
+    "replay": {
+        **dict.fromkeys(
+            ("--jobs", "--budget", "--fail-fast", "--shard", "--resume"),
+            "`--repeat` measures a hit rate, which needs all its runs under the same conditions.",
+        ),
+        "--junit": "It investigates a known failure. `chaos ci --record` turns one into a test.",
+        "--seed": _OF_A_STORED_RUN,
+    },
+    "shrink": {
+        **dict.fromkeys(("--fail-fast", "--junit"), "Its runs are meant to fail."),
+        "--shard": "Each step depends on the one before it.",
+        "--resume": "It stores the smallest run so far, which you can shrink again.",
+        "--seed": _OF_A_STORED_RUN,
+    },
+    "sweep": {},
+    "study": {
+        **dict.fromkeys(("--fail-fast", "--junit"), "It answers a question, so no run counts as a failure."),
+        "--shard": "The answer compares all configurations.",
+    },
+    "explore": {"--shard": "A search has no fixed list of runs. Give each machine another `--seed`."},
+    "bugs": {},
+}
+"""Each command that makes several runs -> the options that it lacks, with the reasons."""
+
+_NOT_IN_IDENTITY = frozenset({"jobs", "budget", "fail_fast", "resume", "junit", "as_json", "out"})
+"""The parameters that may change when a command is resumed."""
+
+
+@dataclass(frozen=True)
+class SeriesOptions:
+    """The values of the shared options. None stands for the command's own default."""
+
+    jobs: int | None = None
+    budget_s: float | None = None
+    fail_fast: bool = False
+    shard: Shard | None = None
+    resume: bool | Path = False
+    """A path is the journal or the sweep directory that a released spelling names."""
+    junit: Path | None = None
+    seed: int | None = None
+    """None too if the command has the options of a test, which include the seed."""
+    as_json: bool = False
+    out: Path = Path(DEFAULT_ROOT)
+    identity: str = ""
+    """A hash of the command and of the arguments that determine its runs."""
+
+    def prepare_journal(self) -> Path:
+        """Return the path of the command's journal, which is empty unless the command resumes."""
+        if isinstance(self.resume, Path):
+            return self.resume
+        if not self.resume:
+            self.remove_journal()
+        elif not self._journal.exists():
+            self.print_nothing_to_resume()
+        return self._journal
+
+    def print_nothing_to_resume(self) -> None:
+        click.echo(f"chaos: {self.out} has nothing to resume, so all runs are made", err=True)
+
+    def remove_journal(self) -> None:
+        """Remove the journal that chaos has named, so that `--resume` cannot repeat an old verdict."""
+        try:
+            self._journal.unlink()
+        except (FileNotFoundError, NotADirectoryError):
+            pass
+        except OSError as error:
+            raise UserError(f"cannot remove {self._journal}: {error.strerror}") from None
+
+    @property
+    def _journal(self) -> Path:
+        return self.out / f".resume-{self.identity}.jsonl"
+
+    def open_journal(self, path: Path, *, shares_runs: bool = False) -> Journal:
+        """Open a journal of runs. With `shares_runs`, a run that is requested twice is made once."""
+        is_named = isinstance(self.resume, Path)
+        return Journal(path, is_named=is_named, remembers=is_named or shares_runs)
+
+    def create_engine(
+        self,
+        executor: Executor,
+        *,
+        root: Path | None,
+        after: After | None = None,
+        reaching: bool = False,
+        shares_runs: bool = False,
+    ) -> Engine:
+        """Return an engine that applies `--budget`, `--fail-fast` and `--resume`. Call `finish` after it."""
+        # Imported here because a single run needs no worker processes and starts faster without them.
+        from ..campaign.engine import Budget, Engine
+
+        return Engine(
+            executor,
+            root=root,
+            after=after,
+            budget=Budget(self.budget_s),
+            journal=self.open_journal(self.prepare_journal(), shares_runs=shares_runs),
+            reaching=reaching,
+            fail_fast=self.fail_fast,
+        )
+
+    def finish(self, engine: Engine) -> None:
+        """Print how to resume an unfinished series, or else remove its journal."""
+        if not engine.can_resume:
+            self.remove_journal()
+        elif engine.journal is not None and (instructions := engine.journal.resume_instructions):
+            click.echo(f"chaos: {instructions}", err=True)
+
+    def write_junit(self, suite: str, cases: Iterable[Case]) -> None:
+        if self.junit is not None:
+            write_junit(self.junit, render_junit(suite, cases))
+
+    def report_empty_shard(self, empty_json: str) -> int:
+        """Report a shard that has no runs, which is no failure, and return the exit code."""
+        self.write_junit("chaos", [])
+        text = f"passed: nothing was tested, because shard {self.shard} has no tests"
+        click.echo(empty_json if self.as_json else text)
+        return VALID
+
+
+NO_OPTIONS = SeriesOptions()
+
+
+def write_junit(path: Path, xml: bytes) -> None:
+    try:
+        path.write_bytes(xml)
+    except OSError as error:
+        raise UserError(f"cannot write {path}: {error.strerror}") from None
+
+
+def with_series_options(
+    name: str,
+    *,
+    notes: Mapping[str, str] | None = None,
+    defaults: Mapping[str, str] | None = None,
+    out: Path | str = DEFAULT_ROOT,
+    has_test: bool = False,
+) -> Callable[[F], F]:
+    """Return a decorator that adds the shared options, except those in `OMITTED[name]`.
+
+    The command receives them as `series`. `notes` adds a sentence to the help of an option, and `defaults`
+    describes what the command does without it. `has_test` means that `with_test_options` adds `--seed`.
+    """
+    described = {"--jobs": "all cores", "--out": str(out), **(defaults or {})}
+    parameters: dict[str, dict[str, Any]] = {
+        "--jobs": {"type": click.IntRange(min=1), "metavar": "N", "former": ["cores"]},
+        "--budget": {"metavar": "TIME"},
+        "--fail-fast": {"is_flag": True},
+        "--shard": {"metavar": "I/N"},
+        # Only a sweep has no arguments, so only there can the flag take a value without ambiguity.
+        "--resume": {"flag_value": "", "is_flag": False, "metavar": "[DIR]"}
+        if name == "sweep"
+        else {"is_flag": True},
+        "--junit": {"type": click.Path(path_type=Path), "metavar": "FILE"},
+        "--out": {"type": click.Path(path_type=Path), "default": out, "metavar": "DIR"},
+    }
+    decorators: list[Callable[[Any], Any]] = []
+    for flag, meaning in MEANINGS.items():
+        text = " ".join(filter(None, [meaning, (notes or {}).get(flag)]))
+        text += f"  [default: {described[flag]}]" if flag in described else ""
+        if flag in OMITTED[name] or (flag == "--seed" and has_test):
+            continue
+        if flag == "--seed":
+            decorators.append(options.with_seed_option(text if flag in described else None))
+        elif flag == "--json":
+            decorators.append(options.add_json_option)
+        else:
+            decorators.append(click.option(flag, cls=options.SharedOption, help=text, **parameters[flag]))
+    if name in ("test", "explore", "bugs"):
+        decorators.append(options.add_journal_option)
+
+    def add_options(command: F) -> F:
+        @functools.wraps(command)
+        def call_with_series(**given: Any) -> Any:
+            series = _take_options(name, given, has_test=has_test)
+            return command(series=series, **given)
+
+        for decorator in reversed(decorators):
+            call_with_series = decorator(call_with_series)
+        return call_with_series  # type: ignore[return-value]
+
+    return add_options
+
+
+def _take_options(name: str, given: dict[str, Any], *, has_test: bool) -> SeriesOptions:
+    """Remove the shared options from a command's arguments, and validate them."""
+    every = click.get_current_context().params
+    identity = repr([name, *sorted(item for item in every.items() if item[0] not in _NOT_IN_IDENTITY)])
+    budget, shard, resume = (given.pop(key, None) for key in ("budget", "shard", "resume"))
+    if isinstance(resume, str):
+        resume = Path(resume) if resume else True
+    as_json = given.pop("as_json")
+    series = SeriesOptions(
+        jobs=given.pop("jobs", None),
+        budget_s=None if budget is None else parse_duration_ms(budget, "--budget") / 1000,
+        fail_fast=given.pop("fail_fast", False),
+        shard=None if shard is None else Shard(*parse_shard(shard)),
+        resume=given.pop("journal", None) or resume or False,
+        junit=given.pop("junit", None),
+        seed=None if has_test else options.choose_seed(given.pop("seed", None), as_json=as_json),
+        as_json=as_json,
+        out=given.pop("out"),
+        identity=hashlib.sha256(identity.encode(errors="replace")).hexdigest()[:16],
+    )
+    prepare_output_files(series.junit)
+    return series

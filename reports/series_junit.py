@@ -1,0 +1,59 @@
+"""The JUnit test cases of a series of seeds, of a sweep and of a search."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from ..harness.api.formatting import format_count, shorten_path
+from ..harness.api.results import Verdict
+from ..harness.campaign.exit_codes import INVALID, VALID
+from ..harness.campaign.expect import parse_expected_anomalies
+from ..harness.campaign.expected_results import compute_exit_code, describe_expectation, is_failure
+from .junit import STATUSES, Case, Status
+
+if TYPE_CHECKING:
+    from ..harness.campaign.sweep.cells import Cell
+    from ..harness.campaign.tally import Summary
+
+
+def make_verdict_case(group: str, exit_code: int, sentence: str, seconds: float = 0) -> Case:
+    """Return the case that agrees with the exit code, even if no single run has failed."""
+    status: Status = "passed" if exit_code == VALID else "failed" if exit_code == INVALID else "unknown"
+    return Case("verdict", group, status, sentence, seconds=seconds)
+
+
+def list_seed_cases(group: str, summary: Summary, expect: Sequence[str], omitted: str = "") -> Iterator[Case]:
+    """Yield a case for the verdict and for each seed. `omitted` describes the seeds that were not run."""
+    sentence = describe_expectation(summary, expect) or summary.reason or summary.verdict.value
+    yield make_verdict_case(group, compute_exit_code(summary, expect), sentence)
+    expected = parse_expected_anomalies(expect)
+    for run in summary.runs:
+        is_expected = run.verdict is Verdict.INVALID and not is_failure(run, expected)
+        lines = [f"{found.name}: {found.summary}" for found in run.anomalies]
+        yield Case(
+            f"seed {run.seed}",
+            group,
+            "passed" if is_expected else STATUSES[run.verdict],
+            ", ".join(found.name for found in run.anomalies) or run.reason or "",
+            run.verdict.value,
+            "\n".join([*lines, f"chaos replay {shorten_path(run.dir)}"] if run.dir else lines),
+            run.wall_seconds,
+        )
+    if omitted:
+        yield Case("remaining seeds", group, "skipped", omitted)
+
+
+def list_cell_cases(group: str, cells: Sequence[Cell]) -> Iterator[Case]:
+    for cell in cells:
+        name = f"{cell.row} under {cell.nemesis}"
+        if cell.disagreements:
+            runs = [f"{e.anomaly}: chaos replay {shorten_path(e.dir)}" for e in cell.examples if e.dir]
+            yield Case(name, group, "failed", "; ".join(cell.disagreements), details="\n".join(runs))
+        elif cell.is_conclusive:
+            yield Case(name, group)
+        else:
+            reason = cell.missed or cell.unrecovered or next(iter(cell.unknown), "not run")
+            yield Case(
+                name, group, "unknown", f"inconclusive after {format_count(cell.runs, 'run')}: {reason}"
+            )

@@ -1,0 +1,221 @@
+"""The options that every command with several runs shares."""
+
+import json
+import re
+from pathlib import Path
+from xml.etree import ElementTree
+
+import click
+import msgspec
+import pytest
+
+from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.campaign.process_pool import ProcessPool
+from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.campaign.shard import Shard
+from chaos_harness.harness.cli.group import COMMANDS, chaos
+from chaos_harness.harness.cli.options import SharedOption
+from chaos_harness.harness.cli.series_options import MEANINGS, OMITTED
+from tests.command_line import invoke
+
+ROOT = Path(__file__).parents[3]
+ONE_RUN_OR_NONE = {"check", "convert", "report", "runs", "compare", "list", "new", "doctor", "up"}
+RUN_S = 1_000
+
+
+def list_options(name):
+    command = chaos.get_command(click.Context(chaos), name)
+    return [each for each in command.params if isinstance(each, click.Option)]
+
+
+def test_every_command_is_classified():
+    assert sorted([*OMITTED, *ONE_RUN_OR_NONE]) == sorted(COMMANDS)
+
+
+@pytest.mark.parametrize("name", [name for name in OMITTED if name not in ("audit", "compose")])
+def test_a_command_has_each_shared_option_once_or_a_reason(name):
+    for flag, meaning in MEANINGS.items():
+        found = [option for option in list_options(name) if flag in option.opts]
+        if flag in OMITTED[name]:
+            assert not found and OMITTED[name][flag].endswith("."), flag
+        else:
+            assert [type(option) for option in found] == [SharedOption], flag
+            assert found[0].help.startswith(meaning), flag
+    shown = {flag for option in list_options(name) if not option.hidden for flag in option.opts}
+    assert not shown & {"--cores", "--journal"}
+
+
+@pytest.mark.parametrize("name", sorted(ONE_RUN_OR_NONE))
+def test_other_commands_do_not_define_the_options_of_a_series(name):
+    flags = {flag for option in list_options(name) for flag in option.opts}
+    assert not flags & {"--jobs", "--cores", "--budget", "--fail-fast", "--shard", "--resume", "--junit"}
+
+
+def test_the_guides_show_no_former_spelling():
+    pages = [ROOT / "README.md", ROOT / "docs" / "tutorial.md", *(ROOT / "docs" / "guides").glob("*.md")]
+    assert [page.name for page in pages if re.search(r"--cores|--journal", page.read_text())] == []
+
+
+@pytest.mark.parametrize(("size", "total"), [(0, 2), (1, 4), (10, 3), (12, 4), (7, 7)])
+def test_shards_add_up_to_the_whole(size, total):
+    whole = range(5, 5 + size)
+    shards = [Shard(number, total) for number in range(1, total + 1)]
+    for parts in ([each.select(whole) for each in shards], [each.select_seeds(whole) for each in shards]):
+        assert sorted(item for part in parts for item in part) == list(whole)
+        assert max(map(len, parts)) - min(map(len, parts)) <= 1
+
+
+class Runs:
+    """Stands in for the worker processes. Each run claims to have taken `RUN_S`."""
+
+    def __init__(self):
+        self.seeds, self.jobs = [], []
+        self.failing = set()
+        self.interrupted_at = None
+
+    def run(self, pool, asked, *where):
+        self.jobs.append(pool.cores)
+        for tag, spec in asked:
+            if spec.seed == self.interrupted_at:
+                raise KeyboardInterrupt
+            self.seeds.append(spec.seed)
+            line = RunLine(
+                seed=spec.seed,
+                verdict=Verdict.VALID,
+                reason=None,
+                anomalies=(),
+                ops={"ok": 1},
+                situations={},
+                sim_seconds=1,
+                wall_seconds=RUN_S,
+                dir=None,
+            )
+            if spec.seed in self.failing:
+                found = Finding(name="lost-write", count=1, summary="a <write> was lost")
+                line = msgspec.structs.replace(line, verdict=Verdict.INVALID, anomalies=(found,))
+            yield tag, line
+
+
+@pytest.fixture
+def runs(monkeypatch, tmp_path):
+    fake = Runs()
+    monkeypatch.setattr(ProcessPool, "run", lambda *arguments: fake.run(*arguments))
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "chaos.toml").write_text('[[tests]]\nname = "t"\nworkload = "produce"\nseeds = 4\n')
+    return fake
+
+
+def read_junit():
+    cases = ElementTree.parse("results.xml").iter("testcase")
+    return {case.get("name"): next((each.tag for each in case), "passed") for case in cases}
+
+
+SERIES = {
+    "test": ("test", "--workload", "produce", "--seeds", 4),
+    "sweep": ("sweep", "--seeds", 4, "--expect", "-"),
+    "ci": ("ci",),
+}
+each_series = pytest.mark.parametrize(
+    "command", [SERIES["test"], SERIES["ci"], pytest.param(SERIES["sweep"], marks=pytest.mark.long)], ids=str
+)
+
+
+@each_series
+def test_fail_fast_starts_no_seed_after_a_failure(runs, command):
+    runs.failing = {1}
+    done = invoke(*command, "--fail-fast", "--junit", "results.xml")
+    assert (done.exit_code, set(runs.seeds)) == (1, {0, 1}), done.output
+    assert "failure" in read_junit().values()
+    runs.failing = set()
+    assert command[0] == "sweep" or invoke(*command, "--resume").exit_code == 0
+
+
+@each_series
+def test_a_series_resumes_after_its_budget(runs, command):
+    done = invoke(*command, "--budget", RUN_S)
+    assert (done.exit_code, runs.seeds) == (0, [0]), done.output
+    assert "the budget is spent" in done.output and "--resume" in done.stderr
+    assert invoke(*command, "--resume", "--jobs", 3).exit_code == 0
+    assert runs.seeds == [0, 1, 2, 3]
+    done = invoke(*command, "--resume")
+    assert "nothing to resume" in done.stderr and runs.seeds == [0, 1, 2, 3] * 2
+
+
+@each_series
+def test_resuming_keeps_a_failure_from_before_the_interruption(runs, command):
+    runs.failing, runs.interrupted_at = {0}, 2
+    assert invoke(*command).exit_code == 130
+    runs.failing, runs.interrupted_at = set(), None
+    assert invoke(*command, "--resume").exit_code == 1
+    assert runs.seeds.count(1) == 1
+    assert invoke(*command).exit_code == 0
+
+
+@each_series
+@pytest.mark.parametrize("flag", ["--jobs", "--cores"])
+def test_the_number_of_jobs_and_the_seed(runs, command, flag):
+    assert invoke(*command, flag, 5, "--seed", 10).exit_code == 0
+    assert (set(runs.jobs), runs.seeds) == ({5}, [10, 11, 12, 13])
+
+
+@each_series
+def test_an_empty_shard_passes(runs, command):
+    done = invoke(*command, "--shard", "8/8", "--junit", "results.xml")
+    assert (done.exit_code, runs.seeds, read_junit()) == (0, [], {}), done.output
+
+
+def test_a_shard_of_seeds(runs):
+    done = invoke(*SERIES["test"], "--shard", "2/2", "--json")
+    assert [run["seed"] for run in json.loads(done.stdout)["runs"]] == [2, 3]
+
+
+@pytest.mark.long
+def test_a_shard_of_a_sweep_has_whole_rows(runs):
+    done = invoke(*SERIES["sweep"], "--vary", "acks=0,1,all", "--shard", "1/2", "--json")
+    cells = json.loads(done.stdout)["cells"]
+    assert [(cell["row"], cell["runs"]) for cell in cells] == [("acks=0", 4), ("acks=all", 4)]
+
+
+def test_junit_has_the_verdict_and_each_seed(runs):
+    runs.failing = {1}
+    invoke(*SERIES["test"], "--fail-fast", "--junit", "results.xml")
+    assert read_junit() == {
+        "verdict": "failure",
+        "seed 0": "passed",
+        "seed 1": "failure",
+        "remaining seeds": "skipped",
+    }
+
+
+def test_an_expected_anomaly_is_no_failure(runs):
+    runs.failing = {1}
+    done = invoke(*SERIES["test"], "--expect", "lost-write", "--fail-fast", "--junit", "results.xml")
+    assert (done.exit_code, len(runs.seeds), set(read_junit().values())) == (0, 4, {"passed"})
+
+
+def test_a_budget_that_allows_no_run_is_unknown(runs):
+    done = invoke(*SERIES["test"], "--budget", "0.001s", "--junit", "results.xml")
+    assert (done.exit_code, read_junit()["verdict"]) == (3, "error"), done.output
+
+
+def test_a_named_journal_resumes_and_stays(runs):
+    for _ in range(2):
+        assert invoke(*SERIES["test"], "--journal", "runs.jsonl").exit_code == 0
+    assert runs.seeds == [0, 1, 2, 3]
+
+
+def test_the_suite_has_the_same_names(runs):
+    path = Path("chaos.toml")
+    path.write_text(f'jobs = 3\nseed = 7\nfail-fast = true\njunit = "results.xml"\n{path.read_text()}')
+    runs.failing = {8}
+    assert invoke("ci").exit_code == 1
+    assert (set(runs.jobs), set(runs.seeds), read_junit()) == ({3}, {7, 8}, {"t": "failure"})
+
+
+@pytest.mark.parametrize(
+    "words", ["--shard 3/2", "--budget soon", "--jobs 0", "--seed x", "--junit .", "--resume=yes"]
+)
+def test_a_bad_value_is_rejected_before_any_run(runs, words):
+    done = invoke(*SERIES["test"], *words.split())
+    assert (done.exit_code, runs.seeds) == (2, [])
+    assert re.split("[ =]", words)[0] in done.stderr
