@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import count
 from math import ceil, log
 
-import msgspec
+from ...api.hit_rate import HitRate
 
 ERROR_RATE = 0.05
 """The maximum probability of a false positive or a false negative in the sequential test."""
@@ -21,14 +21,11 @@ REJECTED_RATE_DIVISOR = 3
 MISSED = 0.25
 
 
-class FailureRate(msgspec.Struct, frozen=True):
-    """An observed failure rate: `failed` out of `runs` runs showed the anomaly."""
-
-    failed: int = 0
-    runs: int = 0
+class FailureRate(HitRate, frozen=True):
+    """A hit rate, with the estimates that follow from it."""
 
     def count_passed_or_failed_run(self, shown: bool) -> FailureRate:
-        return FailureRate(self.failed + shown, self.runs + 1)
+        return self.add(has_failed=shown)
 
     @property
     def estimated_rate(self) -> float:
@@ -76,4 +73,4 @@ class FailureRate(msgspec.Struct, frozen=True):
         return None if abs(evidence) < sure else evidence > 0
 
     def __str__(self) -> str:
-        return f"{self.failed} of {self.runs} runs"
+        return f"{super().__str__()} runs"

@@ -84,7 +84,7 @@ def test_two_dask_workers_share_one_search(tmp_path, monkeypatch):
     records = [json.loads(line) for line in (tmp_path / "journal").read_text().splitlines()]
     assert len({record["batch"] for record in records}) == 2
     assert len({json.dumps(record["sequences"][0][0]) for record in records}) == 2
-    assert [path.suffix for path in (tmp_path / "runs").glob("[!.]*")] == [".html"]
+    assert [path.suffix for path in (tmp_path / "runs").iterdir()] == [".html"]
 
 
 @pytest.mark.real
