@@ -8,6 +8,9 @@ A delete removes every write that completed before the delete began. A `final-re
 has healed and quiesced, must not return such a write. During the run, such a read may just be stale, so it is
 an anomaly only if an earlier read had already seen the deletion.
 
+With `deletes.fresh.reads`, every read of a key must reflect the updates that had completed before it began.
+A read that misses a delete is then a `resurrected-delete`, and one that misses a write is a `stale-read`.
+
 A write is lost if each `final-read` returns the result of an update that had completed before the write
 began. It is then shadowed by an older update, such as a tombstone from a node whose clock was ahead. An
 element is lost if it was never removed and no `final-read` has it. No read may return what was not written.
@@ -26,6 +29,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
+from ..harness.api.settings import Scope
 from .elements import SetHistory
 from .unwritten_reads import find_reads_of_unwritten_values
 from .violations import (
@@ -43,10 +47,14 @@ from .violations import (
 )
 
 FUNCTIONS = ("write", "delete", "add", "remove", "read", "final-read")
+FRESH_READS = Scope("checker")(
+    "deletes.fresh.reads", False, "Report every read that misses an acknowledged write or delete of its key"
+)
 
 
 class DeletesChecker(Checker):
     description = "deleted keys and removed elements do not come back, and writes after a delete survive"
+    settings = (FRESH_READS,)
     checked_results = ("read", "final-read")
     operations: Mapping[str, str] = {name: name for name in FUNCTIONS}
     anomalies: Mapping[str, str] = {
@@ -57,6 +65,7 @@ class DeletesChecker(Checker):
             "an acknowledged write is hidden by an older update, "
             "or an element that was never removed is missing"
         ),
+        "stale-read": "with deletes.fresh.reads, a read misses a write that had completed before it began",
     }
 
     def check(self, history: History, context: CheckContext) -> Result:
@@ -66,6 +75,7 @@ class DeletesChecker(Checker):
         for key, operations in group_operations_by_key(every).items():
             reads = select_successful_operations(operations, "read", "final-read")
             deletes = select_successful_operations(operations, "delete")
+            before = len(found)
             having = _index_reads_by_value(reads, elements=False)
             for value, writes in _group_operations_by_value(
                 select_operations_not_failed(operations, "write")
@@ -83,6 +93,12 @@ class DeletesChecker(Checker):
                     select_operations_not_failed(operations, "write", "delete"),
                     select_successful_operations(reads, "final-read"),
                 )
+                if context.config.get(FRESH_READS.name) and len(found) == before:
+                    found += _find_stale_read(
+                        describe_key(key, "key"),
+                        select_operations_not_failed(operations, "write", "delete"),
+                        reads,
+                    )
                 # A set that was only read looks like a key.
                 found += find_reads_of_unwritten_values(
                     o for o in operations if o.f == "write" or o.value != []
@@ -218,6 +234,42 @@ def _find_missing_write(
             value=last.invoke.value,
         )
     ]
+
+
+def _find_stale_read(place: str, changes: Sequence[Operation], reads: Sequence[Operation]) -> list[Violation]:
+    """Return a violation for the first read of a value that an acknowledged update had already replaced."""
+
+    def get_result(change: Operation) -> Any:
+        return make_hashable(change.invoke.value) if change.f == "write" else None
+
+    for read in reads:
+        assert read.completion is not None
+        done = [change for change in changes if succeeded_before(change, read)]
+        last = max(done, key=lambda change: change.invoke.index, default=None)
+        value = make_hashable(read.value)
+        sources = [
+            change
+            for change in changes
+            if get_result(change) == value and change.invoke.index < read.completion.index
+        ]
+        # A value without a source is reported as a phantom, but an absent key needs no source.
+        if last is None or not (sources or value is None):
+            continue
+        if all(succeeded_before(source, last) for source in sources):
+            did = "deleted the key" if last.f == "delete" else f"written {quote_value(last.invoke.value)}"
+            return [
+                Violation(
+                    name="resurrected-delete" if last.f == "delete" else "stale-read",
+                    where=place,
+                    sentence=(
+                        f"process {read.process} read {quote_value(read.value)} "
+                        f"after process {last.process} had {did}"
+                    ),
+                    operations=(*sources[-1:], last, read),
+                    value=read.value,
+                )
+            ]
+    return []
 
 
 def _find_first_delete_after_writes(

@@ -126,8 +126,8 @@ class Put(Request, tag="put"):
 
 
 class Delete(Request, tag="delete"):
-    """Delete the key. Only the workloads `kv-delete` and `storage`, `batches` and `watch-deletes` need
-    this request.
+    """Delete the key. Only the workloads `kv-delete`, `kv-delete-once` and `storage`, `batches` and
+    `watch-deletes` need this request.
     """
 
     key: str

@@ -38,8 +38,12 @@ CHECKERS = (
     "lock",
     "watch",
 )
-BY_CONFIGURATION = {("set-full", "stale-read"), ("divergence", "under-replication")}
-"""Shown below."""
+BY_CONFIGURATION = {
+    ("set-full", "stale-read"),
+    ("deletes", "stale-read"),
+    ("divergence", "under-replication"),
+}
+"""Shown below, and in test_fresh_reads.py."""
 
 
 @pytest.mark.parametrize("name", CHECKERS)

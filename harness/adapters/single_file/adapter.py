@@ -61,7 +61,7 @@ PREREQUISITES = {
     "fencing": "locks",
 }
 """Maps each dependent capability to the capability that it requires."""
-EXTRA_WORKLOAD_FUNCTIONS = {"kv-delete": "delete"}
+EXTRA_WORKLOAD_FUNCTIONS = {"kv-delete": "delete", "kv-delete-once": "delete"}
 """The extra function that a workload needs in addition to its capabilities."""
 PROBE = "chaos-probe"
 """The key that the harness writes and reads to check the cluster's health."""
