@@ -4,6 +4,7 @@ Any node can coordinate a request. Each key is stored on N replicas; a read wait
 for W.
 
     ring           consistent hashing with weighted virtual nodes, which maps keys to physical nodes
+    replication    the placement of replicas in racks and data centers, and consistency levels
     membership/    ring epochs: nodes join, leave, are replaced and are rebuilt
     versions/      the versioned values (cells) that replicas store, and how to merge them
     storage        commit log, snapshots and recovery
@@ -12,6 +13,7 @@ for W.
     quorums        sending a request to replicas and waiting for a quorum of responses
     hints          hinted handoff of the writes that a node missed
     anti_entropy   pairwise comparison of Merkle trees
+    operations     admin actions: repair, cleanup and raising the replication factor
     tombstones     garbage collection of tombstones
     liveness       gossiped heartbeats and a phi accrual failure detector
     resp/          the Redis protocol (RESP) server and its commands

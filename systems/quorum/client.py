@@ -14,6 +14,7 @@ from typing import Any
 
 from ...harness.api.capabilities import Concurrent, DefiniteFailure, Indeterminate, Read
 from ...harness.api.cluster import Cluster
+from .replication import Replication
 from .ring import hash_to_ring_position
 
 
@@ -69,12 +70,16 @@ class StoreClient:
     """Base class of the quorum store's clients. It connects on demand and fails over to the next node."""
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        self._addresses = [cluster.address(node.name, client=host) for node in cluster.topology.nodes]
-        self._names = [node.name for node in cluster.topology.nodes]
+        local, remote = _split_nodes_by_datacenter(cluster, config)
+        self._names = [*local, *remote]
+        self._addresses = [cluster.address(name, client=host) for name in self._names]
         self.node: str | None = None
         """The node that received the last request, which the history records."""
         digits = "".join(c for c in host if c.isdigit())
-        self._at = int(digits) if digits else hash_to_ring_position(host)
+        self._at = (int(digits) if digits else hash_to_ring_position(host)) % len(local)
+        self._local = len(local)
+        self._requests = 0
+        self._per_node = int(config.get("client.requests.per.node", 0))
         self._connection: Connection | None = None
         self._timeout_s = int(config["client.timeout.ms"]) / 1000
 
@@ -83,6 +88,10 @@ class StoreClient:
 
         Raises `DefiniteFailure`, `StoreError` or OSError (which includes timeouts).
         """
+        self._requests += 1
+        if self._per_node and self._requests % self._per_node == 0:
+            await self.close()
+            self._at = (self._at + 1) % self._local
         if self._connection is None:
             position = self._at % len(self._addresses)
             self.node = self._names[position]
@@ -115,6 +124,16 @@ class StoreClient:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
+
+
+def _split_nodes_by_datacenter(cluster: Cluster, config: Mapping[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the nodes that a client starts with, and the remote nodes that it may fail over to."""
+    names = [node.name for node in cluster.topology.nodes]
+    if not (datacenter := config.get("client.datacenter")):
+        return names, []
+    replication = Replication.from_config(config)
+    local = [name for name in names if replication.locate(name).datacenter == datacenter]
+    return local, [name for name in names if name not in local and config["client.remote.failover"]]
 
 
 class StoreKeyValue(StoreClient):

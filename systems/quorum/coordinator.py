@@ -33,8 +33,9 @@ from .liveness import Liveness
 from .membership.placement import Placement
 from .membership.service import Membership, Moved
 from .messages import Found, Read, Store, Stored, Update
-from .quorums import Quorums, ReplicaRequest, Sets, has_quorum
+from .quorums import Quorums, ReplicaRequest, Sets, count_needed, has_quorum
 from .replica import are_versioned_values_equal
+from .replication import Quorum
 from .settings import get_quorum_size
 from .storage import Storage
 from .versions import Cell, WrongType, merge
@@ -66,7 +67,6 @@ class Coordinator:
         self._membership = membership
         self._liveness = liveness
         self._storage = storage
-        self.copies = int(config["replication.factor"])
         self.read_level = str(config["read.quorum"])
         self.write_level = str(config["write.quorum"])
         self._sloppy = bool(config["sloppy.quorum"])
@@ -75,6 +75,7 @@ class Coordinator:
         self._resolution_ns = int(float(config["lww.resolution.ms"]) * 1e6)
         self._hinting = bool(config["hinted.handoff.enabled"])
         self._window_ms = int(config["max.hint.window.ms"])
+        self._is_window_persistent = bool(config["hint.window.persistent"])
         self._timeout_s = int(config["coordinator.timeout.ms"]) / 1000
         self._reports = bool(config["replica.reports"])
         self._last_ns = 0
@@ -84,6 +85,13 @@ class Coordinator:
             self._nonce = 0
         self._own_counter = 0
         self._quorums = Quorums(liveness, timeout_s=self._timeout_s)
+
+    @property
+    def copies(self) -> int:
+        return self._membership.placement.n
+
+    def _build_write_quorums(self, placement: Placement, key: str, level: str) -> Sets:
+        return placement.replication.build_quorums(placement.write_quorum_groups(key), level, self._env.name)
 
     async def _retry_on_ring_change(self, attempt: Callable[[Placement], Awaitable[T]]) -> T:
         """Call the function `attempt` with the current replica placement, and call it again if a replica
@@ -111,8 +119,10 @@ class Coordinator:
         )
 
     async def _read_merge_and_repair(self, placement: Placement, key: str, level: str | None) -> Cell | None:
-        need = get_quorum_size(level or self.read_level, self.copies)
-        answers = await self._read_from_quorum(placement, key, need)
+        sets = placement.replication.build_quorums(
+            [placement.get_read_replicas(key)], level or self.read_level, self._env.name
+        )
+        answers = await self._read_from_quorum(placement, key, sets)
         merged: Cell | None = None
         for found in answers.values():
             merged = merge(merged, found.cell)
@@ -123,8 +133,8 @@ class Coordinator:
                 key=key,
                 client=CLIENT.get(),
                 found={node: format_value_with_version(found.cell) for node, found in answers.items()},
-                silent=[node for node in placement.get_read_replicas(key) if node not in answers],
-                wanted=need,
+                silent=[node for nodes, _ in sets for node in nodes if node not in answers],
+                wanted=count_needed(sets),
             ).emit(self._env)
         if isinstance(merged, Siblings):
             if "context-dropped-on-read-merge" in self._env.bugs:
@@ -168,13 +178,13 @@ class Coordinator:
                 report_violation(self._env, key, did)
                 return
 
-    async def _read_from_quorum(self, placement: Placement, key: str, need: int) -> dict[str, Found]:
-        """Return the responses of the first `need` replicas of `key`, by node."""
-        nodes = placement.get_read_replicas(key)
-        self._quorums.raise_unless_quorum_is_alive([nodes], need)
+    async def _read_from_quorum(self, placement: Placement, key: str, sets: Sets) -> dict[str, Found]:
+        """Return the first responses that satisfy the quorums, by node."""
+        nodes = [node for owners, _ in sets for node in owners]
+        self._quorums.raise_unless_quorum_is_alive(sets)
         request = Read(key, placement.epoch)
         return await self._quorums.send_request_and_wait_for_quorum(
-            nodes, ReplicaRequest(self._membership, lambda node: request), [nodes], need
+            nodes, ReplicaRequest(self._membership, lambda node: request), sets
         )
 
     async def _repair_stale_replicas(
@@ -196,13 +206,13 @@ class Coordinator:
         )
         mend = Store(key, merged, purpose="repair", epoch=placement.epoch)
         met_stale = len(holding) < len(answers)
+        majority = get_quorum_size("QUORUM", self.copies)
         if write_back or blocking:
-            wanted = max(
-                get_quorum_size(self.write_level, self.copies),
-                get_quorum_size("QUORUM", self.copies) if write_back else 0,
-            )
-            sets = placement.write_quorum_groups(key)
-            if has_quorum(sets, holding, wanted):
+            sets = [
+                Quorum(owners, max(need, majority if write_back else 0))
+                for owners, need in self._build_write_quorums(placement, key, self.write_level)
+            ]
+            if has_quorum(sets, holding):
                 return
             if met_stale or "abd-unanimous-skip-with-small-r" not in self._env.bugs:
                 (ReadRepair if met_stale else WriteBack)(key=key, blocking=True).emit(self._env)
@@ -210,9 +220,16 @@ class Coordinator:
                     stale,
                     self._make_replica_write_request(lambda node: mend, "repair"),
                     sets,
-                    wanted,
                     holding=holding,
                 )
+        elif self._repair == "contacted" and met_stale:
+            ReadRepair(key=key, blocking=True).emit(self._env)
+            behind = [node for node in answers if node not in holding]
+            holding += await self._quorums.send_request_and_wait_for_quorum(
+                behind,
+                self._make_replica_write_request(lambda node: mend, "repair"),
+                [Quorum(behind, len(behind))],
+            )
         elif self._repair == "async" and met_stale:
             ReadRepair(key=key, blocking=False).emit(self._env)
             for node in stale:
@@ -220,8 +237,9 @@ class Coordinator:
                     self._quorums.run_in_background(
                         self._make_replica_write_request(lambda node: mend, "repair").send(node)
                     )
-        majority = get_quorum_size("QUORUM", self.copies)
-        if isinstance(merged, Abd) and not has_quorum(placement.write_quorum_groups(key), holding, majority):
+        if isinstance(merged, Abd) and not has_quorum(
+            self._build_write_quorums(placement, key, "QUORUM"), holding
+        ):
             self._report_minority_read(key, merged, holding, majority)
 
     def _report_minority_read(self, key: str, merged: Cell, holding: list[str], wanted: int) -> None:
@@ -278,11 +296,10 @@ class Coordinator:
         """
         nodes = placement.get_read_replicas(request.key)
         self._quorums.raise_unless_quorum_is_alive(
-            placement.write_quorum_groups(request.key),
-            get_quorum_size(self.write_level, self.copies),
+            self._build_write_quorums(placement, request.key, self.write_level)
         )
         alive = [n for n in nodes if self._liveness.is_alive(n)]
-        self._quorums.raise_unless_quorum_is_alive([alive], 1)
+        self._quorums.raise_unless_quorum_is_alive([Quorum(alive, 1)])
         here = self._env.name
         first = here if here in nodes else alive[self._writes % len(alive)]
         self._writes += 1
@@ -307,7 +324,8 @@ class Coordinator:
         wall = self._env.wall_clock.time_ns()
         need = max(get_quorum_size(self.read_level, self.copies), get_quorum_size("QUORUM", self.copies))
         asks = "abd-write-skips-query" not in self._env.bugs
-        answers = await self._read_from_quorum(placement, key, need) if asks else {}
+        sets = [Quorum(placement.get_read_replicas(key), need)]
+        answers = await self._read_from_quorum(placement, key, sets) if asks else {}
         highest = 0
         if not asks:
             highest = self._own_counter
@@ -354,20 +372,20 @@ class Coordinator:
     def _require_write_quorum(self, placement: Placement, key: str, level: str) -> None:
         if level.upper() == "ANY":
             return
-        sets: Sets = placement.write_quorum_groups(key)
+        sets = self._build_write_quorums(placement, key, level)
         if self._sloppy:
-            present = {node: True for owners in sets for node in owners if self._liveness.is_alive(node)}
+            present = {node: True for owners, _ in sets for node in owners if self._liveness.is_alive(node)}
             spare = sum(self._liveness.is_alive(node) for node in placement.get_fallback_nodes(key))
             absent = [node for node in placement.get_write_replicas(key) if node not in present][:spare]
-            sets = [[n for n in owners if n in present or n in absent] for owners in sets]
-            if all(len(owners) >= get_quorum_size(level, self.copies) for owners in sets):
+            sets = [Quorum([n for n in owners if n in present or n in absent], need) for owners, need in sets]
+            if all(len(owners) >= need for owners, need in sets):
                 return
-        self._quorums.raise_unless_quorum_is_alive(sets, get_quorum_size(level, self.copies))
+        self._quorums.raise_unless_quorum_is_alive(sets)
 
     async def _attempt_quorum_write(
         self, placement: Placement, key: str, cell: Cell, level: str, holding: str | None
     ) -> None:
-        need = get_quorum_size(level, self.copies)
+        sets = self._build_write_quorums(placement, key, level)
         if wrong := placement.describe_missed_replicas(key):
             report_violation(self._env, key, f"writes {key} {wrong}")
         since = self._env.wall_clock.time_ns()
@@ -399,8 +417,7 @@ class Coordinator:
         answers = await self._quorums.send_request_and_wait_for_quorum(
             reachable,
             self._make_replica_write_request(targets.__getitem__),
-            placement.write_quorum_groups(key),
-            need,
+            sets,
             handle_replica_that_missed_write,
             holding=[] if holding is None else [holding],
             standing=standing,
@@ -415,18 +432,29 @@ class Coordinator:
                 silent=[node for node in nodes if node not in answers],
                 stamp=writer_stamp(cell),
                 dots=siblings_by_write_id(cell),
-                wanted=need,
+                wanted=count_needed(sets),
             ).emit(self._env)
         self._env.step("store.write.acknowledged")
 
     async def _store_hint_for_missed_write(self, target: str, key: str, cell: Cell, since: int) -> None:
         if not self._hinting or target == self._env.name:
             return
-        if self._liveness.get_peer_downtime_ms(target) <= self._window_ms:
+        if self._is_within_hint_window(target):
             HintStored(target=target, sloppy=False, key=key).emit(self._env)
             await self._storage.add_hint(target, key, cell, since)
         elif self._reports:
             HintRefused(target, key).emit(self._env)
+
+    def _is_within_hint_window(self, target: str) -> bool:
+        """Apply the two conditions of Cassandra's `StorageProxy.shouldHint`: the downtime of the target, and
+        the age of the oldest hint for it.
+        """
+        if self._liveness.get_peer_downtime_ms(target) > self._window_ms:
+            return False
+        if not self._is_window_persistent:
+            return True
+        oldest = next((hint for hint in self._storage.hints.values() if hint.target == target), None)
+        return oldest is None or self._env.wall_clock.time_ns() - oldest.since <= self._window_ms * 1_000_000
 
     def _generate_write_timestamp(self) -> tuple[int, str]:
         """Return a wall-clock timestamp that never decreases on this node, and a tie-breaker that is

@@ -324,6 +324,10 @@ class MerkleAgreed(Event, tag="merkle-agreed"):
         return ReplicasSynchronized(self.peer)
 
 
+class Repaired(Event, tag="repaired"):
+    words = "{node} has repaired all replicas of its ranges"
+
+
 class CaughtUp(Event, tag="caught-up"):
     words = "{node} has compared its data with every other node since it started"
     minor = True
@@ -350,6 +354,34 @@ class RingChanged(Event, tag="ring-changed"):
     def describe(self, node: str) -> str:
         change = f" ({self.change} of {self.subject})" if self.change else ""
         return f"{node} adopts ring epoch {self.epoch}, {self.stage}{change}: {' '.join(self.members)}"
+
+
+class ReplicasPlaced(Event, tag="replicas-placed"):
+    """The replication of a ring that has data centers, or whose replication factor was raised."""
+
+    about = "ring"
+    minor = True
+    words = "{node} places {copies} replicas of each key"
+    copies: int
+    datacenters: Mapping[str, int]
+    locations: Mapping[str, Sequence[str]]
+
+
+class DiskRestored(Event, tag="disk-restored"):
+    about = "ring"
+    sources: Sequence[str]
+
+    def describe(self, node: str) -> str:
+        sources = join_names_as_english_list(list(self.sources)) if self.sources else "no other replica"
+        return f"{node} has copied its ranges to its empty disk from {sources}"
+
+    def get_meaning(self, node: str) -> Meaning:
+        return Restored()
+
+
+class EmptyDiskServed(Event, tag="empty-disk-served"):
+    about = "ring"
+    words = "{node} serves reads from its empty disk, because empty.disk is serve"
 
 
 class RingRefused(Event, tag="ring-refused"):

@@ -5,14 +5,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from .settings import get_quorum_size
+from .replication import Replication
+
+
+def quorums_overlap(config: Mapping[str, Any]) -> bool:
+    """Return True if every read includes a replica that acknowledged each earlier write."""
+    return Replication.from_config(config).levels_overlap(
+        str(config["read.quorum"]),
+        str(config["write.quorum"]),
+        client_datacenter="" if config["client.remote.failover"] else str(config["client.datacenter"]),
+    )
 
 
 def describe_guarantee(config: Mapping[str, Any]) -> str:
-    n = int(config["replication.factor"])
-    r = get_quorum_size(str(config["read.quorum"]), n)
-    w = get_quorum_size(str(config["write.quorum"]), n)
     lasting = "" if config["commitlog.sync"] == "batch" else "; a power loss drops unsynced writes"
+    if lasting and config["commitlog.buffer.ms"]:
+        lasting = "; a crash or a power loss drops a node's latest writes"
     if config["conflict"] == "raft":
         return (
             "every register is linearizable, compare-and-set included, "
@@ -28,14 +36,14 @@ def describe_guarantee(config: Mapping[str, Any]) -> str:
             "writes survive, but a read may miss them until they are handed off from a fallback node to "
             f"the key's replicas{lasting}"
         )
-    if r + w <= n:
+    if not quorums_overlap(config):
         return f"replicas converge; reads may be stale, updates may be lost{lasting}"
     if config["conflict"] == "abd":
         return (
             "every register is linearizable, regardless of clock skew; "
             f"read-modify-write is not atomic{lasting}"
         )
-    if config["read.repair"] == "blocking":
+    if config["read.repair"] in ("blocking", "contacted"):
         return (
             "reads are monotonic; linearizable only with perfect clocks; "
             f"read-modify-write is not atomic{lasting}"

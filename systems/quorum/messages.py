@@ -9,6 +9,7 @@ import msgspec
 from ..rpc import Codec
 from .consensus.messages import MESSAGES as CONSENSUS
 from .membership.messages import MESSAGES as MEMBERSHIP
+from .membership.messages import OPERATOR_MESSAGES
 from .membership.state import RingState
 from .versions import Cell
 
@@ -123,9 +124,13 @@ class State(msgspec.Struct, frozen=True, tag="state"):
     serving: bool = True
     """Whether this node is in the ring."""
     changing: bool = False
-    """Whether a ring change is in progress or this node is about to start one."""
+    """Whether a ring change is in progress, this node is about to start one, or it is restoring its disk."""
 
 
 CODEC = Codec(
-    Read, Found, Store, Stored, Update, Beat, Compare, Differing, Probe, State, *CONSENSUS, *MEMBERSHIP
+    *(Read, Found, Store, Stored, Update, Beat, Compare, Differing, Probe, State),
+    *CONSENSUS,
+    *MEMBERSHIP,
+    *OPERATOR_MESSAGES,
 )
+TARGETED_KINDS = CODEC.kinds - {message.__struct_config__.tag for message in OPERATOR_MESSAGES}

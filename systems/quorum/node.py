@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Coroutine
 from typing import Any
 
@@ -13,15 +14,17 @@ from .anti_entropy import AntiEntropy
 from .consensus.messages import Decide, Held, Ranged, WhoVotes
 from .consensus.service import Consensus
 from .coordinator import Coordinator
-from .events import CellsReloaded, DiskFailed, NodeStarted
+from .events import CellsReloaded, DiskFailed, EmptyDiskServed, NodeStarted
 from .hints import Handoff
 from .liveness import Liveness
 from .membership.agreement import Agreement
 from .membership.change import Driver
-from .membership.messages import AskRing, Begin, Fetch, OtherRing, Prepare, Propose
+from .membership.messages import AskRing, Begin, Fetch, Operate, OtherRing, Prepare, Propose, Restore
+from .membership.restoration import Restoration
 from .membership.service import Membership
 from .membership.streaming import Streaming
 from .messages import CODEC, Beat, Compare, Probe, Read, State, Store, Update
+from .operations import Operations
 from .replica import Replica
 from .resp.commands import Commands
 from .resp.server import make_protocol_factory
@@ -85,6 +88,8 @@ class QuorumNode:
         self._entropy = AntiEntropy(env, self._membership, self._storage, self._replica, self._liveness)
         self._handoff = Handoff(env, self._membership, self._storage, self._liveness)
         self._purge = TombstonePurger(env, self._membership, self._storage)
+        self._restoration = Restoration(env, self._membership, self._storage, self._replica, self._liveness)
+        self._operations = Operations(env, self._membership, self._agreement, self._entropy)
         self._commands = Commands(
             env, self._membership, self._coordinator, self._consensus, self._get_health_state
         )
@@ -104,6 +109,8 @@ class QuorumNode:
             copies=self._coordinator.copies,
             blank=self._membership.blank,
         ).emit(self._env)
+        if self._membership.blank and self._env.config["empty.disk"] == "serve":
+            EmptyDiskServed().emit(self._env)
         if self._env.incarnation and self._env.config["replica.reports"]:
             CellsReloaded(
                 {key: format_value_with_version(cell) for key, cell in self._storage.cells.items()}
@@ -117,6 +124,7 @@ class QuorumNode:
             self._purge.run(),
             self._consensus.run(),
             self._storage.sync_commit_log_periodically(),
+            *((self._restoration.run(),) if self._membership.is_restoring else ()),
         )
         try:
             async with asyncio.TaskGroup() as group:
@@ -130,6 +138,8 @@ class QuorumNode:
     def stop(self) -> None:
         """Stop immediately, without sending further requests or responses."""
         self._coordinator.stop()
+        with contextlib.suppress(OSError):
+            self._storage.write_buffer()
         for link in self._links.values():
             link.close()
 
@@ -137,6 +147,11 @@ class QuorumNode:
         match message:
             case Read() | Store() | Update() | Compare() | Fetch():
                 return self._handle_data_request(message)
+            case Restore():
+                refused = self._membership.get_rejection_for_wrong_epoch(message.epoch)
+                return refused or self._restoration.on_restore(message)
+            case Operate():
+                return self._operations.on_operate(message)
             case Beat():
                 self._liveness.handle_gossip(message)
                 return None
@@ -169,6 +184,8 @@ class QuorumNode:
         self, message: Read | Store | Update | Compare | Fetch, key: str
     ) -> OtherRing | None:
         refused = self._membership.get_rejection_for_wrong_epoch(message.epoch)
+        if self._membership.is_restoring and not isinstance(message, Store):
+            return OtherRing(self._membership.state)
         if refused is None and message.epoch != self._membership.epoch:
             self._membership.report_wrong_epoch(message.epoch, key)
         return refused
@@ -224,5 +241,7 @@ class QuorumNode:
             epoch=ring.epoch,
             members=tuple(ring.members),
             serving=self._membership.is_current_or_future_ring_member,
-            changing=ring.stage != "stable" or self._driver.has_pending_change,
+            changing=ring.stage != "stable"
+            or self._driver.has_pending_change
+            or self._membership.is_restoring,
         )

@@ -7,16 +7,20 @@ from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.permitted_anomalies import Cost, Strain
-from .settings import get_quorum_size
+from .guarantee import quorums_overlap
+from .replication import Replication
+
+_MISSING_DATA = (Cause.GONE, Cause.STALE_COPY)
 
 
 def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-    n = int(config["replication.factor"])
+    replication = Replication.from_config(config)
     levels = {name: str(config[name]) for name in ("read.quorum", "write.quorum")}
-    read, write = (get_quorum_size(level, n) for level in levels.values())
+    write = replication.count_responses(levels["write.quorum"])
     if config["conflict"] != "raft":
-        if read + write <= n:
-            lower = min(levels, key=lambda name: get_quorum_size(levels[name], n))
+        yield from _list_empty_replica_anomalies(config, strain)
+        if not quorums_overlap(config):
+            lower = min(levels, key=lambda name: replication.count_responses(levels[name]))
             yield Cost(lower, levels[lower], "QUORUM", (Cause.STALE_COPY,))
         if config["sloppy.quorum"]:
             yield Cost("sloppy.quorum", True, False, (Cause.STALE_COPY,))
@@ -37,6 +41,20 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
             yield Cost("anti.entropy.interval.ms", 0, 1_000, ("under-replication",))
     if strain.without_disk >= write:
         yield Cost("write.quorum", levels["write.quorum"], "ALL", (Cause.GONE,))
+    if config["empty.disk"] == "stream" and strain.without_disk:
+        yield Cost("empty.disk", "stream", "rebuild", _MISSING_DATA)
+    if config["commitlog.sync"] == "periodic" and config["commitlog.buffer.ms"]:
+        yield Cost("commitlog.sync", "periodic", "batch", (Cause.GONE,))
+
+
+def _list_empty_replica_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+    """Yield the anomalies of the settings with which a replica serves reads of data that it lacks."""
+    if not config["auto.bootstrap"]:
+        yield Cost("auto.bootstrap", False, True, _MISSING_DATA)
+    if config["replication.raised.factor"]:
+        yield Cost("replication.raised.factor", config["replication.raised.factor"], 0, _MISSING_DATA)
+    if config["empty.disk"] == "serve" and strain.without_disk:
+        yield Cost("empty.disk", "serve", "rebuild", _MISSING_DATA)
 
 
 def _list_lww_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -45,7 +63,7 @@ def _list_lww_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[C
     """
     if strain.clocks_moved:
         yield Cost("conflict", "lww", "abd", (Cause.CLOCK,))
-    if config["read.repair"] != "blocking":
+    if config["read.repair"] in ("none", "async"):
         # An unacknowledged write may be visible to one read and not to the next. Acknowledged writes are
         # visible to all reads.
         permits = ("nonlinearizable", "nonmonotonic-read")

@@ -11,12 +11,11 @@ from .errors import Timeout, Unavailable
 from .liveness import Liveness
 from .membership.messages import OtherRing
 from .membership.service import Membership, Moved
+from .replication import Quorum
 from .versions import WrongType
 
-Sets = Sequence[Sequence[str]]
-"""Replica sets that must each reach a quorum. There are two during a ring change: the old and the new
-owners.
-"""
+Sets = Sequence[Quorum]
+"""Quorums that must all be reached, such as those of the old and the new owners during a ring change."""
 
 
 class ReplicaRequest:
@@ -55,11 +54,9 @@ class Quorums:
         self._loose: dict[asyncio.Future[Any], None] = {}
         self._stopped = False
 
-    def raise_unless_quorum_is_alive(self, sets: Sets, need: int) -> None:
-        """Raise `Unavailable` if any of the given replica sets has fewer than `need` live nodes, according
-        to the failure detector.
-        """
-        for owners in sets:
+    def raise_unless_quorum_is_alive(self, sets: Sets) -> None:
+        """Raise `Unavailable` if any quorum has too few live nodes, according to the failure detector."""
+        for owners, need in sets:
             alive = sum(self._liveness.is_alive(node) for node in owners)
             if alive < need:
                 raise Unavailable(f"{alive} of {need} replicas needed are alive")
@@ -69,14 +66,12 @@ class Quorums:
         nodes: Sequence[str],
         question: ReplicaRequest,
         sets: Sets,
-        need: int,
         missed: Callable[[str], None] = lambda node: None,
         *,
         holding: Sequence[str] = (),
         standing: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
-        """Send a request to `nodes`, and return the responses once each replica set in `sets` has a quorum
-        of `need` responses.
+        """Send a request to `nodes`, and return the responses once they satisfy each quorum in `sets`.
 
         The remaining requests continue in the background. Nodes in `holding` count as having responded.
         `missed` is called for each node that does not respond. `standing` maps a fallback node to the replica
@@ -107,7 +102,7 @@ class Quorums:
                     answers[node] = given
                     counted.append((standing or {}).get(node, node))
             left -= 1
-            if not done.done() and (has_quorum(sets, counted, need) or not left):
+            if not done.done() and (has_quorum(sets, counted) or not left):
                 done.set_result(None)
 
         async def request_from_node(node: str) -> None:
@@ -138,7 +133,7 @@ class Quorums:
                 self.run_in_background(request_from_node(node))
             else:
                 future.add_done_callback(partial(handle_replica_response, node))
-        if not nodes or has_quorum(sets, counted, need):
+        if not nodes or has_quorum(sets, counted):
             # There is nothing to wait for, so the outcome of the remaining requests is ignored.
             done.cancel()
         else:
@@ -147,7 +142,8 @@ class Quorums:
                 await done
             finally:
                 timer.cancel()
-        if not has_quorum(sets, counted, need):
+        if not has_quorum(sets, counted):
+            need = count_needed(sets)
             raise Timeout(f"{len(counted)} replicas answered, which is no quorum of {need}")
         return dict(answers)
 
@@ -172,6 +168,10 @@ def _raise_error(error: Exception) -> Any:
     raise error
 
 
-def has_quorum(sets: Sets, have: Sequence[str], need: int) -> bool:
-    """Return True if the nodes in `have` include at least `need` members of every replica set in `sets`."""
-    return all(sum(node in have for node in owners) >= need for owners in sets)
+def has_quorum(sets: Sets, have: Sequence[str]) -> bool:
+    """Return True if the nodes in `have` satisfy every quorum in `sets`."""
+    return all(sum(node in have for node in owners) >= need for owners, need in sets)
+
+
+def count_needed(sets: Sets) -> int:
+    return max(need for _, need in sets)

@@ -61,9 +61,9 @@ class Ring:
         """Return all nodes in clockwise order from the key's token, which is their order of preference as
         replicas.
         """
-        return self._list_nodes_clockwise_from_token(hash_to_ring_position(key))
+        return self.list_nodes_clockwise_from_token(hash_to_ring_position(key))
 
-    def _list_nodes_clockwise_from_token(self, place: int) -> tuple[str, ...]:
+    def list_nodes_clockwise_from_token(self, place: int) -> tuple[str, ...]:
         if not self.tokens:
             return ()
         start = bisect_left(self.tokens, place) % len(self.tokens)
@@ -81,4 +81,4 @@ class Ring:
 
     def replicas_at_position(self, place: int, copies: int) -> tuple[str, ...]:
         """Return the first `copies` replica nodes clockwise from the hash ring position `place`."""
-        return self._list_nodes_clockwise_from_token(place)[:copies]
+        return self.list_nodes_clockwise_from_token(place)[:copies]

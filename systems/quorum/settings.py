@@ -11,18 +11,33 @@ from ...harness.api.settings import Scope, Setting, Value
 store = Scope("store")
 
 MAX_WEIGHT = 64
-LEVELS = ("ANY", "ONE", "QUORUM", "ALL")
+LEVELS = ("ANY", "ONE", "QUORUM", "ALL", "LOCAL_ONE", "LOCAL_QUORUM", "EACH_QUORUM")
 
 SETTINGS: tuple[Setting, ...] = (
     store("replication.factor", 3, "N: number of replicas of each key", minimum=1),
     store(
-        "read.quorum", "QUORUM", "How many replicas must respond to a read (R): a number, ONE, QUORUM or ALL"
+        "replication.datacenters",
+        "",
+        "Replicas in each data center, such as dc1=3,dc2=3, spread over its racks. "
+        "Their sum is the replication factor. If empty, placement ignores data centers and racks",
+    ),
+    store(
+        "replication.raised.factor",
+        0,
+        "The replication factor, in each data center, that the admin action raise-replication sets",
+        minimum=0,
+    ),
+    store(
+        "read.quorum",
+        "QUORUM",
+        "How many replicas must respond to a read (R): a number, ONE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM "
+        "or EACH_QUORUM",
     ),
     store(
         "write.quorum",
         "QUORUM",
-        "How many replicas must acknowledge a write (W): a number, ONE, QUORUM, ALL or ANY. "
-        "ANY also accepts a copy that is held for an unreachable replica",
+        "How many replicas must acknowledge a write (W): a level of read.quorum, or ANY, "
+        "which also accepts a copy that is held for an unreachable replica",
     ),
     store(
         "sloppy.quorum",
@@ -61,8 +76,9 @@ SETTINGS: tuple[Setting, ...] = (
         "read.repair",
         "blocking",
         "When a read repairs stale replicas. none: never; async: after responding; blocking: "
-        "before responding, until a write quorum is up to date",
-        choices=("none", "async", "blocking"),
+        "before responding, until a write quorum is up to date; contacted: before responding, but only "
+        "the replicas that took part in the read",
+        choices=("none", "async", "blocking", "contacted"),
     ),
     store("lww.resolution.ms", 0.0, "Resolution of write timestamps; 0 means nanoseconds", minimum=0),
     store(
@@ -80,6 +96,11 @@ SETTINGS: tuple[Setting, ...] = (
         60_000,
         "Stop storing hints for a node that has been down for longer than this",
         minimum=0,
+    ),
+    store(
+        "hint.window.persistent",
+        False,
+        "Also stop storing hints for a node if its oldest hint is older than max.hint.window.ms",
     ),
     store(
         "hinted.handoff.per.second",
@@ -117,6 +138,13 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=1,
     ),
     store(
+        "commitlog.buffer.ms",
+        0,
+        "If commitlog.sync is `periodic`: how long acknowledged writes may exist only in the process, "
+        "so that a kill loses them",
+        minimum=0,
+    ),
+    store(
         "commitlog.snapshot.bytes",
         1 << 18,
         "Size at which the commit log is replaced by a snapshot",
@@ -129,6 +157,32 @@ SETTINGS: tuple[Setting, ...] = (
         "Each node's relative share of the hash ring, as a multiple of ring.vnodes, such as n1=2,n4=0.5; "
         "the default weight is 1",
     ),
+    store(
+        "ring.locations",
+        "",
+        "Each node's data center and rack, such as n1=dc1/a,n2=dc2/a; the default is dc1/rack1",
+    ),
+    store(
+        "ring.cleanup",
+        "automatic",
+        "When a node drops the keys that it no longer owns. manual: only in the admin action cleanup",
+        choices=("automatic", "manual"),
+    ),
+    store("auto.bootstrap", True, "A node that joins fetches its ranges before it serves reads"),
+    store(
+        "streaming.sources",
+        "quorum",
+        "Where a new owner fetches a range. quorum: from a quorum of its owners; "
+        "one: from the owner that gives it up, or else from one other",
+        choices=("quorum", "one"),
+    ),
+    store(
+        "empty.disk",
+        "rebuild",
+        "What a node does that starts with an empty disk. rebuild: it replaces itself as a new member; "
+        "stream: it copies each range from one replica first; serve: it serves reads at once",
+        choices=("rebuild", "stream", "serve"),
+    ),
     store("ring.vnodes", 16, "Number of virtual nodes per node", minimum=1),
     store("coordinator.timeout.ms", 2_000, "How long a coordinator waits for its quorum", minimum=1),
     store(
@@ -136,6 +190,16 @@ SETTINGS: tuple[Setting, ...] = (
         5_000,
         "How long a client waits for a response before it switches to another node",
         minimum=1,
+    ),
+    store(
+        "client.requests.per.node",
+        0,
+        "Number of requests after which a client moves to the next node; 0 means only after a failure",
+        minimum=0,
+    ),
+    store("client.datacenter", "", "The data center whose nodes the clients use; empty means all nodes"),
+    store(
+        "client.remote.failover", False, "Clients go on to other data centers if client.datacenter fails them"
     ),
     store(
         "replica.reports",
@@ -162,6 +226,35 @@ PROFILES: Mapping[str, Mapping[str, Value]] = {
     # Siblings, counters and sets merge automatically, so their write quorums need not overlap read quorums.
     "dvv": {"conflict": "lww", "sloppy.quorum": True, "read.repair": "async"},
     "crdt": {"conflict": "lww", "sloppy.quorum": True, "read.repair": "async"},
+    # Each rule names the class of Apache Cassandra 5.0, or the setting in its `Config`, that it follows.
+    "cassandra": {
+        # The higher timestamp wins (`Cells.reconcile`), and it comes from a wall clock (`ClientState`).
+        "conflict": "lww",
+        # A read repairs only the replicas that it contacted (`BlockingPartitionRepair`).
+        "read.repair": "contacted",
+        # `commitlog_sync` and `commitlog_sync_period` of the shipped cassandra.yaml.
+        "commitlog.sync": "periodic",
+        "commitlog.sync.period.ms": 10_000,
+        # Replay ends at the last sync marker (`CommitLogSegmentReader`), which is written every 100 ms
+        # (`AbstractCommitLogService`).
+        "commitlog.buffer.ms": 100,
+        # `max_hint_window` and `hint_window_persistent_enabled` (`StorageProxy.shouldHint`).
+        "max.hint.window.ms": 10_800_000,
+        "hint.window.persistent": True,
+        # Reads ignore a tombstone after `gc_grace_seconds`, even before a compaction has removed it
+        # (`ReadCommand.withoutPurgeableTombstones`).
+        "tombstone.gc": "time",
+        # No repair runs unless an operator starts or schedules it.
+        "anti.entropy.interval.ms": 0,
+        # Each range has one source (`RangeStreamer`), and its previous owner keeps it until
+        # `nodetool cleanup`.
+        "streaming.sources": "one",
+        "ring.cleanup": "manual",
+        # A known address with an empty disk starts only as a replacement (`Gossiper.isSafeForStartup`).
+        "empty.disk": "stream",
+        # Cassandra's drivers spread their requests over the nodes.
+        "client.requests.per.node": 5,
+    },
 }
 
 
@@ -181,11 +274,9 @@ def get_quorum_size(level: str, n: int) -> int:
     an invalid level.
     """
     match level.upper():
-        case "ANY":
+        case "ANY" | "ONE" | "LOCAL_ONE":
             return 1
-        case "ONE":
-            return 1
-        case "QUORUM":
+        case "QUORUM" | "LOCAL_QUORUM" | "EACH_QUORUM":
             return n // 2 + 1
         case "ALL":
             return n

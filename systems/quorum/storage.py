@@ -109,6 +109,9 @@ class Storage:
         self._syncing: asyncio.Task[None] | None = None
         self._next_sync: asyncio.Future[None] | None = None
         self._batch = env.config["commitlog.sync"] == "batch"
+        self._buffer_s = 0 if self._batch else int(env.config["commitlog.buffer.ms"]) / 1000
+        self._buffer = bytearray()
+        self._buffer_timer: asyncio.TimerHandle | None = None
         self._logs_deltas = "counter-delta-log-replay" in env.bugs
         self._snapshot_bytes = int(env.config["commitlog.snapshot.bytes"])
         self._reports = bool(env.config["replica.reports"])
@@ -242,8 +245,8 @@ class Storage:
 
     def _append_to_commit_log(self, record: Kept | Counted | Hint | Delivered | Note) -> None:
         body = _encode(record)
-        name = f"{LOG}{self._log_number:08}"
-        size = self._disk.append(name, _HEADER.pack(len(body), crc32c.crc32c(body)) + body)
+        framed = _HEADER.pack(len(body), crc32c.crc32c(body)) + body
+        size = self._add_to_buffer(framed) if self._buffer_s else self._disk.append(self._log_name, framed)
         self._appended += 1
         if isinstance(record, Kept | Counted):
             self._sequences[record.key] = self._appended
@@ -253,9 +256,37 @@ class Storage:
         if size >= self._snapshot_bytes and self._snapshotting is None:
             self._snapshotting = asyncio.ensure_future(self._write_snapshot())
 
+    @property
+    def _log_name(self) -> str:
+        return f"{LOG}{self._log_number:08}"
+
+    def _add_to_buffer(self, framed: bytes) -> int:
+        """Keep a record in the process for up to `commitlog.buffer.ms`, and return the size of the log."""
+        self._buffer += framed
+        if self._buffer_timer is None:
+            self._buffer_timer = asyncio.get_running_loop().call_later(self._buffer_s, self._on_buffer_timer)
+        return len(self._buffer) + (
+            self._disk.size(self._log_name) if self._disk.exists(self._log_name) else 0
+        )
+
+    def _on_buffer_timer(self) -> None:
+        # The disk reports its own failure, which halts the node.
+        with contextlib.suppress(OSError):
+            self.write_buffer()
+
+    def write_buffer(self) -> None:
+        """Hand the buffered records to the operating system, where they survive the end of the process."""
+        if self._buffer_timer is not None:
+            self._buffer_timer.cancel()
+            self._buffer_timer = None
+        if self._buffer:
+            self._disk.append(self._log_name, bytes(self._buffer))
+            self._buffer.clear()
+
     async def _write_snapshot(self) -> None:
         """Write a snapshot and delete the logs that it covers. Concurrent writes go to a new log."""
         try:
+            self.write_buffer()
             covered = self._log_number
             self._log_number += 1
             cells = (Kept(k, c) for k, c in self.cells.items())
@@ -314,6 +345,7 @@ class Storage:
             covered, self._next_sync = self._next_sync, None
             appended = self._appended
             try:
+                self.write_buffer()
                 for name in self._disk.list(LOG):
                     # A snapshot may have replaced this log in the meantime, and the snapshot is already
                     # synced.

@@ -8,8 +8,8 @@ from typing import Any
 from ...harness.api.abstract_state import StateModel
 from ...harness.api.catalogue import Entry, get_injectable_bugs
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.errors import UserError, make_unknown_name_error
 from ...harness.api.events import ProtocolViolation, find_event_classes_in_module
+from ...harness.api.expiry import Expiry
 from ...harness.api.node import NodeEvent, NodeProgram
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Setting, Value
@@ -18,12 +18,14 @@ from ...harness.api.topology import NodeInfo, Topology
 from . import events
 from .abstract_state import QuorumStateModel
 from .catalogue import CATALOGUE
+from .expiries import list_expiries
 from .guarantee import describe_guarantee
 from .permitted_anomalies import list_permitted_anomalies
 from .ring import get_range_of_key
-from .settings import LEVELS, MAX_WEIGHT, PROFILES, SETTINGS, get_quorum_size, parse_node_weights
+from .settings import PROFILES, SETTINGS
 from .situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
 from .steps import STEPS
+from .validation import sum_datacenter_replicas, validate_settings
 from .view import QuorumView
 from .violation_detection import make_violation_finder
 
@@ -46,6 +48,11 @@ class QuorumSystem(System):
     )
     serves_with = "all"
     changes = frozenset({"join", "leave", "replace"})
+    admin_actions: Mapping[str, str] = {
+        "repair": "synchronizes all replicas of the node's ranges, like `nodetool repair --full`",
+        "cleanup": "drops the keys that the node no longer owns, like `nodetool cleanup`",
+        "raise-replication": "applies replication.raised.factor without moving data, like `ALTER KEYSPACE`",
+    }
     settings: tuple[Setting, ...] = SETTINGS
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
     catalogue: Sequence[Entry] = CATALOGUE
@@ -58,9 +65,13 @@ class QuorumSystem(System):
 
     @property
     def message_kinds(self) -> frozenset[str]:
-        from .messages import CODEC
+        from .messages import TARGETED_KINDS
 
-        return CODEC.kinds
+        return TARGETED_KINDS
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        total = sum_datacenter_replicas(str(given.get("replication.datacenters", "")))
+        return {"replication.factor": total} if total else {}
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         if config["conflict"] == "raft":
@@ -83,33 +94,7 @@ class QuorumSystem(System):
         return tuple(NodeInfo(f"n{i}", "store", i, PORT) for i in range(1, count + 1))
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
-        n = int(config["replication.factor"])
-        if n > len(topology.founders):
-            raise UserError(
-                f"replication.factor={n} needs {n} nodes, but the cluster has {len(topology.founders)}: "
-                f"pass --nodes {n} or --set replication.factor={len(topology.founders)}"
-            )
-        _validate_node_weights(topology, str(config["ring.weights"]))
-        for name in ("read.quorum", "write.quorum"):
-            level = str(config[name])
-            try:
-                get_quorum_size(level, n)
-            except ValueError:
-                if not level.lstrip("-").isdigit():
-                    raise make_unknown_name_error(f"level {name}", level, LEVELS) from None
-                raise UserError(f"{name}={level}: expected 1 to {n}, or {', '.join(LEVELS)}") from None
-        if str(config["read.quorum"]).upper() == "ANY":
-            raise UserError(
-                "read.quorum=ANY: ANY is only valid for writes: use ONE instead (--set read.quorum=ONE)"
-            )
-        if config["conflict"] == "abd":
-            r = get_quorum_size(str(config["read.quorum"]), n)
-            w = get_quorum_size(str(config["write.quorum"]), n)
-            if r + w <= n:
-                raise UserError(
-                    f"conflict=abd needs overlapping quorums (R + W > N), but R={r}, W={w} and N={n}: "
-                    "raise R or W, or pass --set conflict=lww"
-                )
+        validate_settings(topology, config)
 
     def program(self) -> NodeProgram:
         from .node import run_quorum_node
@@ -134,6 +119,11 @@ class QuorumSystem(System):
         if change in ("promote", "hand-over"):
             return Evidence(False, "the quorum store has no primary node")
         return await apply_membership_change(cluster, state.Change(change, node, replaced or ""))
+
+    async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
+        from .membership.administration import run_action
+
+        return await run_action(cluster, action, node)
 
     async def ready(self, cluster: Cluster) -> None:
         from .health import wait_until_serving
@@ -160,6 +150,9 @@ class QuorumSystem(System):
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return describe_guarantee(config)
 
+    def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:
+        return list_expiries(config)
+
     def find_protocol_violations(
         self, events: Sequence[NodeEvent]
     ) -> Callable[[str], ProtocolViolation | None]:
@@ -167,17 +160,3 @@ class QuorumSystem(System):
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
         return list_permitted_anomalies(config, strain)
-
-
-def _validate_node_weights(topology: Topology, text: str) -> None:
-    names = [node.name for node in topology.nodes]
-    try:
-        given = parse_node_weights(text)
-    except ValueError:
-        raise UserError(
-            f"ring.weights={text}: expected NODE=WEIGHT,… with weights above 0 and up to {MAX_WEIGHT}, "
-            "as in n1=2,n3=0.5"
-        ) from None
-    for name in given:
-        if name not in names:
-            raise make_unknown_name_error("node of ring.weights", name, names)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...harness.api.node import NodeEvent
 from ...harness.api.topology import Topology
+from .replication import Location, Replication
 from .ring import VNODES, Ring, get_range_of_key
 
 
@@ -16,8 +17,9 @@ class QuorumView:
     """
 
     def __init__(self, topology: Topology) -> None:
-        self._copies = 3
+        self._replication = Replication(3)
         self._ring = Ring([n.name for n in topology.founders], vnodes=VNODES)
+        self._is_placed = False
         self._epoch = 0
         self._ranges = 0
         self._leaders: dict[int, tuple[int, str]] = {}
@@ -25,8 +27,14 @@ class QuorumView:
 
     def observe(self, event: NodeEvent) -> None:
         match event.kind:
-            case "node-started":
-                self._copies = int(event.fields["copies"])
+            case "node-started" if not self._is_placed:
+                self._replication = Replication(int(event.fields["copies"]))
+            case "replicas-placed":
+                self._is_placed = True
+                locations = {node: Location(*place) for node, place in event.fields["locations"].items()}
+                self._replication = Replication(
+                    event.fields["copies"], event.fields["datacenters"], locations
+                )
             case "ring-changed":
                 self._update_hash_ring_from_event(event)
             case "range-led":
@@ -52,7 +60,7 @@ class QuorumView:
         return self._leaders.get(get_range_of_key(key, self._ranges), (0, ""))[1]
 
     def select(self, function: str, argument: str) -> tuple[str, ...]:
-        replicas = self._ring.get_replica_nodes_for_key(argument, self._copies)
+        replicas = self._replication.select_replicas(self._ring.list_nodes_clockwise_from_key(argument))
         match function:
             case "replicas" | "isr":
                 return replicas

@@ -20,6 +20,8 @@ from .events import (
     CellKept,
     CellsReloaded,
     CoveredLogReplayed,
+    DiskRestored,
+    EmptyDiskServed,
     HintExpired,
     HintForgotten,
     HintHandedOn,
@@ -40,6 +42,8 @@ _OF_ALL_KEYS = index_event_classes_by_kind(
     (
         CellsReloaded,
         CoveredLogReplayed,
+        DiskRestored,
+        EmptyDiskServed,
         MerkleAgreed,
         MerkleRepair,
         NodeStarted,
@@ -186,7 +190,7 @@ def _empty_disk_read(events: _Said) -> ProtocolViolation | None:
         match decoded:
             case NodeStarted(blank=True):
                 blank[event.node] = event
-            case RangesFetched():
+            case RangesFetched() | DiskRestored() | EmptyDiskServed():
                 blank.pop(event.node, None)
             case ReadAnswered(found=found):
                 for replica in filter(blank.__contains__, found):

@@ -6,6 +6,7 @@ members of each version agree on the next version.
     agreement        single-decree Paxos, which chooses the next ring
     service          this node's ring and disk identity; rejects requests from other epochs
     streaming        fetching newly owned ranges from their previous owners
+    restoration      copying a node's own ranges back after it lost its disk
     change           the driver that advances a membership change step by step
-    administration   the operator's client for requesting a change
+    administration   the operator's client for requesting a change or an admin action
 """

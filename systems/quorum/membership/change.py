@@ -64,8 +64,6 @@ class Driver:
         self._liveness = liveness
         self._consensus = consensus
         self._call = call
-        self._n = int(env.config["replication.factor"])
-        self._need = overlap_count(env.config)
         self._weights = parse_node_weights(str(env.config["ring.weights"]))
         held = storage.notes.get(INTENT)
         self._intent = None if not held else _change(held)
@@ -155,7 +153,9 @@ class Driver:
             return
         disk = self._membership.disk
         try:
-            wanted = begin_membership_change(state, change, disk, copies=self._n, weights=self._weights)
+            wanted = begin_membership_change(
+                state, change, disk, copies=self._membership.placement.n, weights=self._weights
+            )
         except Refused as refused:
             if self._intent == change:
                 self._store_pending_membership_change(None)
@@ -260,4 +260,6 @@ class Driver:
             there = known.get(name)
             return name == gone or (there is not None and there.disk == state.members[name].disk)
 
-        return self._membership.placement.previous_quorum_is_lost(node_has_current_ring_version, self._need)
+        placement = self._membership.placement
+        need = overlap_count(self._env.config, placement.replication)
+        return placement.previous_quorum_is_lost(node_has_current_ring_version, need)

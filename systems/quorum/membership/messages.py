@@ -73,12 +73,13 @@ class RingKnown(msgspec.Struct, frozen=True, tag="ring-known"):
 
 class Fetch(msgspec.Struct, frozen=True, tag="fetch"):
     """A request for the next page of the stored values that `node` takes over in a membership change,
-    starting after the key `after`.
+    starting after the key `after`. With `streaming.sources=one`, `copied_from` lists the earlier sources.
     """
 
     epoch: int
     node: str
     after: str
+    copied_from: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Fetched(msgspec.Struct, frozen=True, tag="fetched"):
@@ -108,4 +109,26 @@ class Progress(msgspec.Struct, frozen=True, tag="progress"):
     refused: str = ""
 
 
+class Operate(msgspec.Struct, frozen=True, tag="operate"):
+    """An operator's request for an admin action. The response is a `Progress`."""
+
+    action: str
+
+
+class Restore(msgspec.Struct, frozen=True, tag="restore"):
+    """The request of `node`, which has lost its disk, for the keys that no node in `copied_from` owns."""
+
+    epoch: int
+    node: str
+    copied_from: tuple[str, ...]
+
+
+class Restorable(msgspec.Struct, frozen=True, tag="restorable"):
+    """The response to `Restore`. `cells` is None if the responder has lost its disk too."""
+
+    cells: tuple[tuple[str, Cell], ...] | None
+
+
+OPERATOR_MESSAGES = (Operate, Restore, Restorable)
+"""The messages of admin actions and of `empty.disk=stream`. Most runs have none, so no fault aims at them."""
 MESSAGES = (OtherRing, Prepare, Propose, Vote, AskRing, RingKnown, Fetch, Fetched, Begin, Progress)

@@ -12,7 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from ....harness.api.node import NodeEnvironment
-from ..events import RangesDropped, RingChanged, RingRefused
+from ..events import RangesDropped, ReplicasPlaced, RingChanged, RingRefused
+from ..replication import Replication
 from ..settings import parse_node_weights
 from ..storage import Storage
 from ..violations import report_violation
@@ -22,6 +23,7 @@ from .state import EMPTY_RING, FIRST_DISK, RingState, create_initial_ring
 
 RING: Final = "ring"
 DISK: Final = "disk"
+RESTORING: Final = "restoring"
 _encode = msgspec.msgpack.Encoder().encode
 _ring = msgspec.msgpack.Decoder(RingState).decode
 
@@ -52,17 +54,19 @@ class Membership:
         self._call = call
         self.begin = begin
         self._tell = tell
-        self._n = int(env.config["replication.factor"])
+        self._replication = Replication.from_config(env.config)
         self._listeners: list[Callable[[], None]] = []
         self.changed = asyncio.Event()
         """Set on each new epoch. The waiter clears it."""
         self.blank = env.incarnation > 0 and DISK not in storage.notes
         """True if the node has run before but lost its disk."""
+        if self.blank and env.config["empty.disk"] == "stream":
+            storage.write_node_metadata(RESTORING, b"1")
         self.disk = self._load_disk_id()
         held = storage.notes.get(RING)
         self.state = EMPTY_RING if held is None else _ring(held)
         self.placement = self._build_replica_placement(self.state)
-        if held is None and self.disk == FIRST_DISK:
+        if held is None and self.disk == FIRST_DISK and env.founder:
             names = (node.name for node in env.topology.founders)
             given = parse_node_weights(str(env.config["ring.weights"]))
             self.adopt_hash_ring_if_newer(create_initial_ring({name: given.get(name, 1.0) for name in names}))
@@ -74,7 +78,7 @@ class Membership:
 
         A founding node's first disk is `FIRST_DISK`. Any other empty disk gets a random ID, because it has no
         record of the node's earlier Paxos promises. The bug `amnesiac-replica-answers` reuses the original ID
-        instead.
+        instead. So do the modes of `empty.disk` in which a node keeps its place in the ring.
         """
         held = self._storage.notes.get(DISK)
         if held is not None:
@@ -82,12 +86,37 @@ class Membership:
         first = self._env.founder and self._env.incarnation == 0
         if "amnesiac-replica-answers" in self._env.bugs and self._env.founder:
             first = True
+        first = first or self._env.config["empty.disk"] != "rebuild"
         disk = FIRST_DISK if first else 1 + self._env.random.getrandbits(31)
         self._storage.write_node_metadata(DISK, str(disk).encode())
         return disk
 
     def _build_replica_placement(self, state: RingState) -> Placement:
-        return Placement(state, n=self._n, vnodes=int(self._env.config["ring.vnodes"]), bugs=self._env.bugs)
+        return Placement(
+            state,
+            n=self._replication.factor,
+            vnodes=int(self._env.config["ring.vnodes"]),
+            bugs=self._env.bugs,
+            replication=self._replication,
+        )
+
+    @property
+    def is_restoring(self) -> bool:
+        """Whether this node has lost its disk and must copy its ranges before it serves reads."""
+        return bool(self._storage.notes.get(RESTORING))
+
+    async def finish_restoring(self) -> None:
+        self._storage.write_node_metadata(RESTORING, b"")
+        await self._storage.flush()
+
+    def drop_unowned_keys(self) -> None:
+        gone = [
+            key
+            for key in self._storage.cells
+            if not self.placement.is_node_replica_of_key(self._env.name, key)
+        ]
+        self._storage.drop_keys(gone)
+        RangesDropped(keys=len(gone), epoch=self.epoch).emit(self._env)
 
     @property
     def epoch(self) -> int:
@@ -108,8 +137,8 @@ class Membership:
         """Switch to the hash ring `state` if it is newer than this node's current ring. Return True if the
         node switched.
 
-        This also drops keys that the node no longer owns once the ring is stable, and leftover cells of
-        ranges that it is about to gain, which may have missed writes.
+        Unless `ring.cleanup` is manual, this also drops keys that the node no longer owns once the ring is
+        stable, and leftover cells of ranges that it is about to gain, which may have missed writes.
         """
         if state.epoch <= self.state.epoch:
             return False
@@ -117,13 +146,13 @@ class Membership:
         self.placement = placement = self._build_replica_placement(state)
         name = self._env.name
         gone: list[str] = []
-        for key in list(self._storage.cells):
+        for key in list(self._storage.cells) if self._env.config["ring.cleanup"] == "automatic" else ():
             if state.stage == "stable":
                 going = not placement.is_node_replica_of_key(name, key)
             elif state.stage == "streaming":
                 going = placement.is_node_becoming_owner_of_key(name, key)
                 if "cleanup-before-handoff" in self._env.bugs:
-                    going = going or name not in placement.ring.get_replica_nodes_for_key(key, self._n)
+                    going = going or name not in placement.get_new_owners(key)
             else:
                 going = False
             if going:
@@ -157,6 +186,9 @@ class Membership:
             coming={name: [m.tokens, m.weight] for name, m in state.members_after_current_change.items()},
             dropped=dropped,
         ).emit(self._env)
+        if state.copies or self._replication.datacenters:
+            placed = self.placement.replication
+            ReplicasPlaced(placed.factor, placed.datacenters, placed.locations).emit(self._env)
 
     async def get_ring_epoch_after_disk_sync(self) -> int:
         """Wait until the current hash ring is synced to disk, then return its version number (epoch)."""

@@ -58,6 +58,8 @@ class RingState(msgspec.Struct, frozen=True, tag="ring"):
     coming: dict[str, Member] = {}
     change: Change | None = None
     lost: tuple[str, ...] = ()
+    copies: int | msgspec.UnsetType = msgspec.UNSET
+    """The replication factor, if an operator has raised it."""
 
     @property
     def members_after_current_change(self) -> dict[str, Member]:
@@ -138,7 +140,9 @@ def begin_membership_change(
                 raise Refused(f"{node} is not in the ring")
             coming[node] = msgspec.structs.replace(members[node], disk=disk)
             lost = (node,)
-    return RingState(state.epoch + 1, members, "streaming", dict(sorted(coming.items())), change, lost)
+    return RingState(
+        state.epoch + 1, members, "streaming", dict(sorted(coming.items())), change, lost, state.copies
+    )
 
 
 def begin_key_range_handover(state: RingState) -> RingState:
@@ -151,7 +155,7 @@ def begin_key_range_handover(state: RingState) -> RingState:
 
 def finish_membership_change(state: RingState) -> RingState:
     assert state.stage == "handing-over"
-    return RingState(state.epoch + 1, state.coming)
+    return RingState(state.epoch + 1, state.coming, copies=state.copies)
 
 
 def abort_membership_change(state: RingState) -> RingState:
@@ -159,7 +163,7 @@ def abort_membership_change(state: RingState) -> RingState:
     because no read has used the new members yet.
     """
     assert state.stage == "streaming"
-    return RingState(state.epoch + 1, state.members)
+    return RingState(state.epoch + 1, state.members, copies=state.copies)
 
 
 def restart_key_range_transfer(state: RingState, disk: int) -> RingState:

@@ -11,6 +11,8 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_right
 
+import msgspec
+
 from ....harness.api.formatting import join_names_as_english_list
 from ....harness.api.node import NodeEnvironment
 from ..events import RangesFetched
@@ -41,9 +43,7 @@ class Streaming:
         self._storage = storage
         self._replica = replica
         self._liveness = liveness
-        self._need = overlap_count(env.config)
-        if "stream-from-wrong-replica" in env.bugs:
-            self._need = 1
+        self._is_strict = env.config["streaming.sources"] == "one"
         self._fetched_epoch = 0
 
     @property
@@ -51,6 +51,13 @@ class Streaming:
         """Whether this node has fetched all the ranges that it gains in the current change."""
         state = self._membership.state
         if state.stage != "streaming" or self._fetched_epoch == state.epoch:
+            return True
+        if (
+            state.change is not None
+            and state.change.kind == "join"
+            and not self._env.config["auto.bootstrap"]
+        ):
+            # Cassandra's `StorageService.joinTokenRing` does the same, also for a node that is a seed.
             return True
         return self._env.name not in self._membership.placement.get_nodes_that_gain_key_ranges()
 
@@ -69,23 +76,27 @@ class Streaming:
         completed: list[str] = []
         cells = 0
         state = placement.state
+        overlap = overlap_count(self._env.config, placement.replication)
+        need = 1 if self._is_strict or "stream-from-wrong-replica" in self._env.bugs else overlap
+
+        def has_enough(need: int) -> bool:
+            return placement.has_enough_sources(
+                self._env.name, completed.__contains__, need, strict=self._is_strict
+            )
+
         while self._membership.epoch == placement.epoch:
             for source in state.members:
                 if source in (*completed, *state.lost, self._env.name) or not self._liveness.is_alive(source):
                     continue
-                if placement.has_enough_sources(self._env.name, completed.__contains__, self._need):
+                if has_enough(need):
                     break
-                fetched = await self._fetch_all_pages_from_node(source, placement)
+                fetched = await self._fetch_all_pages_from_node(source, placement, tuple(completed))
                 if fetched is not None:
                     completed.append(source)
                     cells += fetched
-            if placement.has_enough_sources(self._env.name, completed.__contains__, self._need):
+            if has_enough(need):
                 RangesFetched(epoch=placement.epoch, sources=completed, cells=cells).emit(self._env)
-                if not placement.has_enough_sources(
-                    self._env.name,
-                    completed.__contains__,
-                    overlap_count(self._env.config),
-                ):
+                if not self._is_strict and not has_enough(overlap):
                     did = (
                         "takes over ranges after streaming only from "
                         f"{join_names_as_english_list(completed)}: "
@@ -97,16 +108,19 @@ class Streaming:
                 return
             await asyncio.sleep(RETRY_S)
 
-    async def _fetch_all_pages_from_node(self, source: str, placement: Placement) -> int | None:
+    async def _fetch_all_pages_from_node(
+        self, source: str, placement: Placement, completed: tuple[str, ...]
+    ) -> int | None:
         """Fetch all pages of stored values from the node `source`. Return the number of values, or None if
         the node stopped responding.
         """
         after = ""
+        copied_from = completed if self._is_strict else msgspec.UNSET
         cells = 0
         while True:
             try:
                 page: Fetched = await self._membership.send_request(
-                    source, Fetch(placement.epoch, self._env.name, after)
+                    source, Fetch(placement.epoch, self._env.name, after, copied_from)
                 )
             except (OSError, TimeoutError):
                 return None
@@ -123,19 +137,23 @@ class Streaming:
         reads are included, because its other keys may be stale.
         """
         placement = self._membership.placement
-        here = self._env.name
         keys = sorted(self._storage.cells)
         page: list[str] = []
         at = bisect_right(keys, request.after) if request.after else 0
         while at < len(keys) and len(page) < PAGE:
             key = keys[at]
             at += 1
-            if placement.is_node_becoming_owner_of_key(
-                request.node, key
-            ) and here in placement.get_read_replicas(key):
+            if placement.is_node_becoming_owner_of_key(request.node, key) and self._is_source(key, request):
                 page.append(key)
         held = tuple((key, self._storage.cells[key]) for key in page)
         purged = self._storage.highest_purged_tombstone_version
         for key in page:
             await self._storage.wait_until_key_synced(key)
         return Fetched(held, at >= len(keys), purged)
+
+    def _is_source(self, key: str, request: Fetch) -> bool:
+        placement = self._membership.placement
+        if request.copied_from is msgspec.UNSET:
+            return self._env.name in placement.get_read_replicas(key)
+        sources = placement.get_strict_sources(key)
+        return self._env.name in sources and not any(node in sources for node in request.copied_from)
