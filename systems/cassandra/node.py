@@ -7,11 +7,13 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
+from ...harness.api.topology import Topology
 from ...harness.nodes.configuration import get_setting_values
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import JavaNode
 from ..clients.cql.client import CqlSession, SchemaCreator
 from ..clients.cql.system import ANSWER_MS
+from .nodetool import MAIN_CLASS, NodetoolRunner
 from .system import JARS, SERVER_SETTINGS
 
 JDK_INTERNALS = {
@@ -19,6 +21,7 @@ JDK_INTERNALS = {
     "opens": ("java.io", "java.lang", "java.nio", "java.util", "java.util.concurrent.atomic", "sun.nio.ch"),
 }
 """The internal JDK packages that Cassandra needs access to."""
+JMX_EXPORTS = ("java.rmi/sun.rmi.registry", "java.management.rmi/com.sun.jmx.remote.internal.rmi")
 FAST_START_PROPERTIES = {
     "ring_delay_ms": 1_000,
     "skip_wait_for_gossip_to_settle": 0,
@@ -40,19 +43,21 @@ class CassandraNode(JavaNode):
     def prepare(self) -> Sequence[str]:
         file = self.file
         storage = self.file.ports["storage"]
-        number = [node.name for node in file.topology.nodes].index(file.name)
-        if number == 0 and file.incarnation == 0:
-            nodes = [CqlSession([place], timeout_ms=ANSWER_MS) for place in file.peers.values()]
-            self._tables = SchemaCreator(nodes, self.config["read_repair"])
-        seeds = ",".join(f"{host}:{port}" for host, port in storage.peers.values())
+        founders = [node.name for node in file.topology.founders]
+        if file.name == founders[0] and file.incarnation == 0:
+            nodes = [CqlSession([file.peers[name]], timeout_ms=ANSWER_MS) for name in founders]
+            self._tables = SchemaCreator(nodes, self.config["read_repair"], self.config["gc_grace_seconds"])
+        # A seed never bootstraps, so a node that joins must not list itself.
+        contacts = founders if file.founder else [name for name in file.members if name != file.name]
+        seeds = ",".join("{}:{}".format(*storage.peers[name]) for name in contacts)
         provider = "org.apache.cassandra.locator.SimpleSeedProvider"
         settings = get_setting_values(file, SERVER_SETTINGS) | {
             "cluster_name": "chaos",
             "partitioner": "org.apache.cassandra.dht.Murmur3Partitioner",
             "endpoint_snitch": "SimpleSnitch",
             "num_tokens": 1,
-            "initial_token": str(2**64 * number // len(file.topology.nodes) - 2**63),
-            "auto_bootstrap": False,
+            "initial_token": str(_choose_token(file.topology, file.name)),
+            "auto_bootstrap": self.config["auto_bootstrap"] and not file.founder,
             "seed_provider": [{"class_name": provider, "parameters": [{"seeds": seeds}]}],
             "listen_address": storage.listen[0],
             "storage_port": storage.listen[1],
@@ -69,10 +74,13 @@ class CassandraNode(JavaNode):
             for how, names in JDK_INTERNALS.items()
             for each in names
         ]
+        insides += [f"--add-exports={each}=ALL-UNNAMED" for each in JMX_EXPORTS]
+        self._nodetool = NodetoolRunner(file, self.build_java_command(*insides, MAIN_CLASS, memory_mb=128))
         fields = {
             "config": f"file://{self.data}/cassandra.yaml",
             "storagedir": self.data,
             "foreground": "yes",
+            "jmx.local.port": self._nodetool.port,
         } | FAST_START_PROPERTIES
         properties = [f"-Dcassandra.{name}={value}" for name, value in fields.items()]
         return self.build_java_command(
@@ -80,8 +88,20 @@ class CassandraNode(JavaNode):
         )
 
     async def look(self) -> None:
+        self._nodetool.poll()
         if self._tables is not None and await self._tables.create_next_missing_table():
             self._tables = None
+
+
+def _choose_token(topology: Topology, name: str) -> int:
+    """Space the founders evenly, and put all spares between the first two. Some keys then get several new
+    replicas when spares join, as they do with many random tokens per node.
+    """
+    founders = [node.name for node in topology.founders]
+    spares = [node.name for node in topology.nodes if node.spare]
+    if name in founders:
+        return 2**64 * founders.index(name) // len(founders) - 2**63
+    return 2**64 * (spares.index(name) + 1) // (len(founders) * (len(spares) + 1)) - 2**63
 
 
 if __name__ == "__main__":

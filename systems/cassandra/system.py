@@ -6,18 +6,26 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.anomalies import Cause
+from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.expiry import Expiry
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope
+from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ..clients.cql.system import CLIENT_SETTINGS, CqlSystem
+from .nodetool import run_nodetool
 
 server = Scope("server")
 JARS = Jars("cassandra", "5.0.9", ("org.apache.cassandra:cassandra-all:{}", "org.slf4j:slf4j-simple:2.0.17"))
+HINT_DELAY_MS = 4_000
+"""A coordinator stores a hint only after the write has timed out, which takes two seconds."""
 SERVER_SETTINGS = (
     server("hinted_handoff_enabled", True, "Whether nodes store hints for replicas that are down"),
+    server("max_hint_window_in_ms", 10_800_000, "How long nodes store hints for a replica", minimum=0),
+    server("auto_bootstrap", True, "Whether a node that joins fetches its data before it serves reads"),
     server("paxos_variant", "v1", "Paxos variant for lightweight transactions", choices=("v1", "v2")),
     server(
         "commitlog_sync",
@@ -58,6 +66,45 @@ class CassandraSystem(CqlSystem):
     settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, FAKETIME)
     node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000})
 
+    changes = frozenset({"join", "leave"})
+    admin_actions: Mapping[str, str] = {
+        "repair": "runs `nodetool repair --full`",
+        "cleanup": "runs `nodetool cleanup`, which drops the data that the node no longer owns",
+    }
+
+    async def administer(
+        self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None
+    ) -> Evidence:
+        if change == "leave":
+            return await run_nodetool(cluster, node, "decommission")
+        # A node joins by itself, and accepts clients only afterwards.
+        await self.recovered(cluster)
+        return Evidence(True, f"{node} has joined the ring")
+
+    async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
+        return await run_nodetool(cluster, node, action, *(["--full"] if action == "repair" else []), "chaos")
+
+    def list_expiries(self, config: Mapping[str, Any]) -> Iterator[Expiry]:
+        yield Expiry(
+            setting="gc_grace_seconds",
+            party="replica",
+            forgets="tombstones and hints",
+            consequence="deleted rows come back",
+            after_ms=1000 * config["gc_grace_seconds"],
+            permits=("resurrected-delete", "resurrected-element"),
+            notice_ms=HINT_DELAY_MS,
+            unit_ms=1000,
+        )
+        if config["hinted_handoff_enabled"]:
+            yield Expiry(
+                setting="max_hint_window_in_ms",
+                party="replica",
+                forgets="the writes that a replica misses",
+                consequence="the replica needs a repair",
+                after_ms=config["max_hint_window_in_ms"],
+                notice_ms=HINT_DELAY_MS,
+            )
+
     def describe_cluster(self, bootstrap: str, login: str, keys: Sequence[str]) -> dict[str, Any]:
         """Describe a running cluster for `chaos audit --bootstrap`."""
         from .cluster_description import describe_cluster
@@ -65,6 +112,8 @@ class CassandraSystem(CqlSystem):
         return describe_cluster(bootstrap, login, keys)
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        if not config["auto_bootstrap"]:
+            yield Cost("auto_bootstrap", False, True, (Cause.GONE, Cause.STALE_COPY))
         if config["commitlog_sync"] == "periodic" and strain.without_power:
             yield Cost("commitlog_sync", "periodic", "batch", (Cause.GONE, Cause.STALE_COPY))
         yield from super().get_permitted_anomalies(config, strain)

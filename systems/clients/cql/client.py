@@ -21,6 +21,7 @@ from ....harness.api import client_clock
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.cluster import Cluster
 from ..session import Session, client_host_number, get_node_addresses, get_node_names
+from .system import GC_GRACE_S
 
 VERSION, HEADER = 4, struct.Struct("!BBhBi")
 COPIES = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
@@ -72,7 +73,9 @@ class SchemaCreator:
     succession may disagree permanently.
     """
 
-    def __init__(self, nodes: Sequence[CqlSession], read_repair: str) -> None:
+    def __init__(
+        self, nodes: Sequence[CqlSession], read_repair: str, gc_grace_seconds: int = GC_GRACE_S
+    ) -> None:
         """Prepare the statements that create the workloads' tables. They are later sent to the first node
         in `nodes`.
         """
@@ -81,14 +84,15 @@ class SchemaCreator:
         self._further = count()
         self._begun = False
         """Whether the keyspace has been created."""
+        options = f"WITH {read_repair=} AND {gc_grace_seconds=}"
         self._missing = [
             f"KEYSPACE IF NOT EXISTS chaos WITH replication = {COPIES}",
-            f"TABLE IF NOT EXISTS chaos.registers (key text PRIMARY KEY, value text) WITH {read_repair=}",
+            f"TABLE IF NOT EXISTS chaos.registers (key text PRIMARY KEY, value text) {options}",
             (
                 "TABLE IF NOT EXISTS chaos.sets (key text, element text, "
-                f"PRIMARY KEY (key, element)) WITH {read_repair=}"
+                f"PRIMARY KEY (key, element)) {options}"
             ),
-            f"TABLE IF NOT EXISTS chaos.counters (key text PRIMARY KEY, value counter) WITH {read_repair=}",
+            f"TABLE IF NOT EXISTS chaos.counters (key text PRIMARY KEY, value counter) {options}",
             "TABLE IF NOT EXISTS chaos.nothing (key text PRIMARY KEY)",
         ]
 

@@ -16,6 +16,7 @@ from ....harness.api.topology import Topology
 
 client, table = Scope("client"), Scope("table")
 ANSWER_MS = 2_000
+GC_GRACE_S = 864_000
 LEVELS = {"ONE": 1, "TWO": 2, "QUORUM": 2, "ALL": 3}
 """The number of replicas, out of three, that each consistency level requires."""
 REGISTER_CAPABILITIES = frozenset({"key-value", "compare-and-set"})
@@ -25,6 +26,7 @@ CLIENT_SETTINGS = (
     table(
         "read_repair", "BLOCKING", "Whether reads repair replicas that differ", choices=("BLOCKING", "NONE")
     ),
+    table("gc_grace_seconds", GC_GRACE_S, "How long tombstones and hints are kept", minimum=0),
     client("cassandra.reads", "QUORUM", "Consistency level of reads", choices=tuple(LEVELS)),
     client("cassandra.writes", "QUORUM", "Consistency level of writes", choices=tuple(LEVELS)),
     client(
