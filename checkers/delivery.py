@@ -27,7 +27,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
-from .forgotten_offsets import find_offset_regressions
+from .forgotten_offsets import find_forgotten_groups, find_offset_regressions
 from .log.observations import Observations, Partition, collect_observations
 from .log.operations import OPERATIONS
 from .violations import Violation, quote_value, result_from_violations
@@ -89,7 +89,7 @@ class DeliveryChecker(Checker):
             doubts += [] if doubt is None else [doubt]
             for name in ("consume-lost", "consume-duplicate"):
                 out_of[name, processor.name] = len(processor.given) + len(missing), "records"
-        found += find_offset_regressions(history.operations)
+        found += find_offset_regressions(history.operations) + find_forgotten_groups(history.operations)
         if not any(processor.given for processor in processors) and not found:
             doubts.insert(
                 0,

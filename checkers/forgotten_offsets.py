@@ -80,6 +80,25 @@ def find_offset_regressions(operations: Iterable[Operation]) -> list[Violation]:
     ]
 
 
+def find_forgotten_groups(operations: Iterable[Operation]) -> list[Violation]:
+    """Return a violation for each partition in which the only consumer of a group (`poll` with a `group`)
+    started again at offset 0 after an acknowledged commit. No late commit can explain that offset.
+    """
+    commits: dict[tuple[str, str], _Commit] = {}
+    found = []
+    for operation in operations:
+        done = operation.completion
+        if operation.f != "poll" or done is None or done.type != "ok" or "group" not in done.extra:
+            continue
+        group = str(done.extra["group"])
+        for partition, offset in done.extra.get("assigned", ()):
+            if offset == 0 and (commit := commits.pop((group, str(partition)), None)):
+                found.append(_check_fetch(str(partition), 0, operation, [commit], (), -1))
+        for partition, offset, _ in done.value if done.extra.get("committed") else ():
+            commits[group, str(partition)] = _Commit(int(offset) + 1, "ok", operation)
+    return [violation for violation in found if violation is not None]
+
+
 def _check_fetch(
     partition: str,
     offset: int,

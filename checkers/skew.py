@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..harness.api.anomalies import get_anomaly_descriptions
+from ..harness.api.anomalies import Cause, get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
@@ -47,7 +47,8 @@ class SkewChecker(Checker):
         sends = [o for o in history.operations if o.f == "send" and "record_key" in o.invoke.extra]
         acknowledged = [o for o in sends if o.outcome == "ok"]
         totals = [o for o in history.operations if o.f == "total" and o.outcome == "ok"]
-        found = [violation for total in totals for violation in _find_wrong_counts(total, sends)]
+        expired = _count_expired_unread(history.operations, acknowledged)
+        found = [violation for total in totals for violation in _find_wrong_counts(total, sends, expired)]
         doubt = None
         if not acknowledged:
             doubt = (
@@ -69,7 +70,27 @@ class SkewChecker(Checker):
         )
 
 
-def _find_wrong_counts(total: Operation, sends: Sequence[Operation]) -> list[Violation]:
+def _count_expired_unread(operations: Sequence[Operation], acknowledged: Sequence[Operation]) -> Counter[str]:
+    """Count, for each key, the records that retention removed before a consumer had polled them."""
+    starts = {
+        str(read.invoke.key): int(read.completion.extra["log_start"])
+        for read in select_successful_operations(operations, "final-read")
+        if read.completion is not None and "log_start" in read.completion.extra
+    }
+    polled = polls_by_value(operations) if starts else {}
+    return Counter(
+        str(send.invoke.extra["record_key"])
+        for send in acknowledged
+        if send.completion is not None
+        and (offset := send.completion.extra.get("offset")) is not None
+        and 0 <= offset < starts.get(str(send.invoke.key), 0)
+        and make_hashable(send.invoke.value) not in polled
+    )
+
+
+def _find_wrong_counts(
+    total: Operation, sends: Sequence[Operation], expired: Counter[str]
+) -> list[Violation]:
     assert total.completion is not None
     least: Counter[str] = Counter()
     most: Counter[str] = Counter()
@@ -97,6 +118,7 @@ def _find_wrong_counts(total: Operation, sends: Sequence[Operation]) -> list[Vio
                 sentence=f"process {total.process} read a count of {reported} records, but {bound}",
                 operations=(total,),
                 value=reported,
+                cause=Cause.RETENTION if under and reported + expired[key] >= least[key] else None,
             )
         )
     return found

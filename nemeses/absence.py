@@ -20,10 +20,20 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ..harness.api.errors import UserError, make_unknown_name_error
-from ..harness.api.expiry import ADVANCE_TIME, AWAY, LENGTH, PARTIES, PARTY, SETTING, WITHIN, Expiry
+from ..harness.api.expiry import (
+    ADVANCE_TIME,
+    AWAY,
+    LENGTH,
+    LONGEST_MS,
+    PARTIES,
+    PARTY,
+    SETTING,
+    WITHIN,
+    Expiry,
+)
 from ..harness.api.formatting import format_duration
-from ..harness.api.nemesis import Nemesis, get_failover_ms
-from ..harness.api.schedule import Condition, Fault, Schedule
+from ..harness.api.nemesis import Nemesis
+from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
 from .rhythm import allowed_time_range, get_duration_of_fault_group_ms
@@ -78,18 +88,18 @@ class Absence(Nemesis):
 
 
 class _Limits(NamedTuple):
-    """The limit that an absence is measured against, and all those of the same party."""
+    """The limit that an absence is measured against, and all those that get time to take effect."""
 
     tested: Expiry
-    of_party: Sequence[Expiry]
+    observed: Sequence[Expiry]
 
     @property
     def notice_ms(self) -> int:
-        return int(max(each.notice_ms for each in self.of_party))
+        return int(max(each.notice_ms for each in self.observed))
 
     @property
     def check_ms(self) -> int:
-        return int(max(each.check_ms for each in self.of_party))
+        return int(max(each.check_ms for each in self.observed))
 
 
 def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expiry]:
@@ -124,7 +134,8 @@ def _take_turns(expiries: Sequence[Expiry], seed: int, config: Mapping[str, Any]
         # Several absences would add up for a consumer that has not caught up in between.
         own = by_party[first]
         return [_Limits(min(own, key=lambda each: (each.after_ms is None, each.after_ms)), own)]
-    return [_Limits(own[turn % len(own)], own) for own in (*by_party[first:], *by_party[:first])]
+    chosen = (own[turn % len(own)] for own in (*by_party[first:], *by_party[:first]))
+    return [_Limits(expiry, [expiry]) for expiry in chosen]
 
 
 def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
@@ -135,7 +146,7 @@ def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
     resume_at_ms = advance_at_ms + (1 + delays) * wait_ms
     back_at_ms = resume_at_ms + (0 if expiry.party == "producer" else wait_ms)
     faults = [_draw_departure(aim, expiry, back_at_ms)]
-    total_ms = _compute_advance_ms(expiry, back_at_ms, aim.config)
+    total_ms = _compute_advance_ms(aim, expiry, back_at_ms)
     if not total_ms:
         return faults
     if expiry.party != "producer" and (producers := aim.topology.parties.get("producer")):
@@ -152,21 +163,30 @@ def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
     return faults
 
 
-def _compute_advance_ms(expiry: Expiry, lasts_ms: int, config: Mapping[str, Any]) -> int:
+def _compute_advance_ms(aim: Aim, expiry: Expiry, lasts_ms: int) -> int:
     """Return by how much the clocks advance during an absence that takes `lasts_ms` of the run."""
-    if length_ms := config.get(LENGTH.name):
-        option = f"{LENGTH.name}={length_ms}"
-    elif expiry.after_ms is None:
+    if length_ms := aim.config.get(LENGTH.name):
+        return _subtract_run_time(length_ms, lasts_ms, f"{LENGTH.name}={length_ms}")
+    if expiry.after_ms is None:
         return 0
-    elif config.get(WITHIN.name):
-        length_ms = int(expiry.after_ms * (1 - MARGIN))
-        option = f"{WITHIN.name}: {expiry.setting} allows only {format_duration(expiry.after_ms)}"
-    else:
-        # The system's timer may start as late as the advance, so the time before that does not count.
-        return min(int(expiry.after_ms * (1 + MARGIN)) + 1, int(LENGTH.maximum or 0))
+    # Time also passes for a consumer that happens to lag, so another party should not exceed their limits.
+    shared = [each for each in aim.topology.expiries if each.party == "consumer" != expiry.party]
+    if aim.config.get(WITHIN.name):
+        first_ms, setting = min((e.after_ms, e.setting) for e in (expiry, *shared) if e.after_ms is not None)
+        option = f"{WITHIN.name}: {setting} allows only {format_duration(first_ms)}"
+        return _subtract_run_time(first_ms * (1 - MARGIN), lasts_ms, option)
+    # The system's timer may start as late as the advance, so the time before that does not count.
+    advance_ms = min(expiry.after_ms * (1 + MARGIN) + 1, LONGEST_MS)
+    for each in shared if not expiry.consequence else ():
+        if each.after_ms is not None:
+            advance_ms = min(advance_ms, max(0, each.after_ms * (1 - MARGIN) - lasts_ms))
+    return int(advance_ms)
+
+
+def _subtract_run_time(length_ms: float, lasts_ms: int, option: str) -> int:
     if length_ms < lasts_ms:
         raise UserError(
-            f"{option}, but the shortest absence of a {expiry.party} takes {format_duration(lasts_ms)}: "
+            f"{option}, but this absence takes at least {format_duration(lasts_ms)}: "
             f"use a value above {format_duration(lasts_ms / (1 - MARGIN))}"
         )
     return int(length_ms - lasts_ms)
@@ -174,10 +194,7 @@ def _compute_advance_ms(expiry: Expiry, lasts_ms: int, config: Mapping[str, Any]
 
 def _draw_departure(aim: Aim, expiry: Expiry, duration_ms: int) -> Fault:
     if expiry.party == "replica":
-        # An earlier absence must not leave this one without a quorum.
-        healthy = Condition("healthy", timeout_ms=20 * get_failover_ms(aim.config), otherwise="continue")
-        selector = aim.any_data_node_selector
-        return Fault(at_ms=0, kind="kill", selector=selector, duration_ms=duration_ms, start_when=healthy)
+        return Fault(at_ms=0, kind="kill", selector=aim.any_data_node_selector, duration_ms=duration_ms)
     hosts = aim.topology.parties[expiry.party]
     if expiry.awaits_response:
         params = {"direction": "in"}

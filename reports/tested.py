@@ -7,10 +7,12 @@ from typing import Any
 
 import msgspec
 
+from ..harness.api.expiry import ADVANCE_TIME
 from ..harness.api.failures import SIGNATURE
-from ..harness.api.formatting import MAX_NAMES
+from ..harness.api.formatting import MAX_NAMES, format_duration, join_names_as_english_list
 from ..harness.api.generators import is_unthrottled
 from ..harness.api.topology import CLIENT_HOST_PREFIX
+from ..harness.api.wall_time import Absence
 from ..harness.faults.pacing import Wait
 from ..harness.run.checking.tested import FaultTally, ReplicaTally, Tested
 from ..harness.run.checking.verdict import UNRECOVERED
@@ -37,6 +39,7 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
             "untested",
             "; ".join(_describe_ineffective(k, tally) for k, tally in faults if not tally.effective),
         ),
+        ("away", _describe_absences(tested.absences or ())),
         *_describe_waits(tested.waits or ()),
         ("replicas", _describe_final_reads(tested)),
     ]
@@ -85,6 +88,8 @@ def why_not_recovered(result: Mapping[str, Any]) -> str:
 
 
 def _describe_effective(kind: str, tally: FaultTally) -> str:
+    if kind == ADVANCE_TIME:
+        return f"{kind} ×{tally.effective}"
     clients = [name for name in tally.targets if name.startswith(CLIENT_HOST_PREFIX)]
     summarized = clients if len(clients) > MAX_NAMES else []
     targets = [
@@ -99,6 +104,17 @@ def _describe_ineffective(kind: str, tally: FaultTally) -> str:
     if tally.fired:
         return f"{kind} had no known effect ({tally.fired} started)"
     return f"{kind} never fired ({tally.scheduled or 'none'} scheduled)"
+
+
+def _describe_absences(absences: Sequence[Absence]) -> str:
+    parts = []
+    for each in absences:
+        # The producers pause during every absence, which is not worth a mention.
+        if each.party == "producer" and any(o.start_ns < each.start_ns < o.end_ns for o in absences):
+            continue
+        who = join_names_as_english_list(each.who) if each.party == "replica" else f"{each.party}s"
+        parts.append(f"{who} for {format_duration(each.ms)}")
+    return ", then ".join(parts)
 
 
 def _describe_waits(waits: Sequence[Wait]) -> list[tuple[str, str]]:

@@ -83,7 +83,7 @@ def find_inconclusive_reason(seen: Observations, transfers: Transfers, outputs: 
         text = ", ".join(f"{name} at offset {start}" for name, start in outputs.removed.items())
         return (
             f"{len(outputs.removed)} output partitions no longer start at offset 0 ({text}), "
-            "so the removed records cannot be checked. Increase log.retention.ms and log.retention.bytes"
+            "and nobody had read the removed records. Increase log.retention.ms and log.retention.bytes"
         )
     if outputs.incomplete:
         names = ", ".join(outputs.incomplete)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ...harness.api.anomalies import Cause
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, format_value, to_hashable
+from ..log.version_order import include_expired
 from .outputs import Outputs
 from .transfers import Input, Transfers, get_topic_of_partition
 
@@ -60,7 +61,7 @@ def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
         if partition is None or partition.final is None or committed is None:
             continue
         index = int(name.rpartition("/")[2])
-        for offset, value in partition.final.values.items():
+        for offset, value in include_expired(partition, partition.final.values).items():
             source = Input(index, offset, format_value(value))
             if offset >= committed or outputs.may_have_output(source, transfers):
                 continue
@@ -89,10 +90,11 @@ def find_expired_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
     Their outputs may have expired too, so the evidence is what the pipelines reported. A transaction that
     never reported its inputs may have processed any record that had been sent by its end.
     """
+    # An input that was read is left to `find_skipped_inputs` if that has the evidence to decide.
     taken = {
         (name, offset)
         for transaction in transfers.transactions.values()
-        if transaction.fate != "aborted"
+        if transaction.fate != "aborted" or outputs.was_read_completely
         for name, offset, _ in transaction.inputs
     }
     silent_until = max(

@@ -9,8 +9,8 @@ from typing import Any
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Operation
-from ...harness.histories.timeline import fault_entries
 from ..findings import Explanation
+from ..log.expired import explain_expired_record
 from ..log.timeline import (
     completion_step,
     final_read_step,
@@ -106,7 +106,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
     finding = case.finding
     assert finding.offset is not None
     if "log_start" in finding.detail:
-        return _explain_expired_input(case)
+        return explain_expired_record(case.place, finding, case.ops)
     committed = finding.detail["committed"]
     taken = case.find_readers(finding.partition, finding.offset, finding.value)
     tries = [
@@ -216,19 +216,3 @@ def _diagram_data(case: FindingContext) -> dict[str, Any]:
         "transactions": rows,
     }
     return {"inputs": picture}
-
-
-def _explain_expired_input(case: FindingContext) -> Explanation:
-    finding = case.finding
-    start = finding.detail["log_start"]
-    summary = (
-        f"{format_partition_and_offset(finding)}: {format_value(finding.value)} was never processed: "
-        f"retention had removed it (the log starts at {start})"
-    )
-    read = final_read_step(case.place, finding.partition, start, f"starts at offset {start}")
-    beats = [
-        *input_steps(case),
-        *read,
-        *fault_entries(case.place.faults, case.ops[0].time, case.ops[-1].time),
-    ]
-    return Explanation(summary=summary, beats=beats, start=case.ops[0].time, end=case.ops[-1].time)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 
 from ..log.observations import Observations, Partition, Value
-from ..log.version_order import values_by_offset
+from ..log.version_order import include_expired, values_by_offset
 from .transfers import Input, Output, Transfers, get_topic_of_partition, parse_output_record
 
 Place = tuple[str, int]
@@ -24,10 +25,10 @@ class Outputs:
     partitions: list[str] = field(default_factory=list)
     incomplete: list[str] = field(default_factory=list)
     """Output partitions that were not read to the end, have an open transaction that may hide records, or
-    no longer start at offset 0.
+    have lost records to retention that nobody had read.
     """
     removed: dict[str, int] = field(default_factory=dict)
-    """The log start offset of each output partition that no longer starts at offset 0."""
+    """The log start offset of each output partition whose removed records had not all been read."""
     read_committed: bool = True
     since: int = 0
     """The history index at which the final reads began. A transaction that committed later may be visible
@@ -60,11 +61,12 @@ def collect_output_records(seen: Observations, transfers: Transfers) -> Outputs:
         if get_topic_of_partition(name) not in topics:
             continue
         outputs.partitions.append(name)
-        if partition.final is None or partition.final.has_hidden_records or partition.final.log_start:
+        values = include_expired(partition, values_by_offset(partition))
+        if partition.final is not None and _may_have_expired_unread(seen, transfers, partition, values):
+            outputs.removed[name] = partition.final.log_start
+        if partition.final is None or partition.final.has_hidden_records or name in outputs.removed:
             outputs.incomplete.append(name)
-            if partition.final is not None and partition.final.log_start:
-                outputs.removed[name] = partition.final.log_start
-        for offset, value in values_by_offset(partition).items():
+        for offset, value in values.items():
             _add_output_record_to_index(outputs, (name, offset), value)
     finals = (seen.partitions[name].final for name in outputs.partitions)
     outputs.since = min(
@@ -72,6 +74,42 @@ def collect_output_records(seen: Observations, transfers: Transfers) -> Outputs:
         default=0,
     )
     return outputs
+
+
+def _may_have_expired_unread(
+    seen: Observations, transfers: Transfers, partition: Partition, values: dict[int, Value]
+) -> bool:
+    """Return True if retention may have removed a committed output before the consumer of the outputs had
+    read it. `values` are the records that were read.
+
+    The consumer reads in order, so an output that it has passed without receiving it was not committed.
+    """
+    start = 0 if partition.final is None else partition.final.log_start
+    if not start:
+        return False
+    passed = max((offset for offset in values if offset < start), default=-1)
+    writes = partition.writes
+    for value, outcome, offset in zip(writes.value, writes.outcome, writes.offset, strict=True):
+        is_unread = offset is not None and offset < start and values.get(offset) != value
+        if is_unread and (outcome == "ok" or (outcome == "info" and offset is not None and offset > passed)):
+            return True
+    # Other outputs have no known offset. Their transactions must lie outside the stretch that nobody read.
+    placed = [
+        (offset, at) for offset, at in zip(writes.offset, writes.operation, strict=True) if offset is not None
+    ]
+    since = max(
+        (seen.history_index_of_invocation(at) for offset, at in placed if offset <= passed), default=-1
+    )
+    until = min(
+        (seen.history_index_of_completion(at) for offset, at in placed if offset >= start), default=math.inf
+    )
+    return passed < start - 1 and any(
+        each.fate == "unknown"
+        and not each.outputs
+        and seen.history_index_of_completion(each.operation) > since
+        and seen.history_index_of_invocation(each.operation) < until
+        for each in transfers.transactions.values()
+    )
 
 
 def _add_output_record_to_index(outputs: Outputs, place: Place, value: Value) -> None:

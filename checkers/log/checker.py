@@ -19,6 +19,7 @@ from .contradictions import find_conflicting_offsets, find_vanished_reads
 from .dirty_reads import find_aborted_reads, find_phantom_reads
 from .duplicates import find_duplicate_records
 from .end_offsets import find_end_offset_regression, find_stuck_last_stable_offset
+from .expired import find_expired_unread
 from .explain import explain_findings
 from .jepsen import clear_unacknowledged_offsets, find_fully_read_partitions, reject_sends_without_partition
 from .lost import (
@@ -33,7 +34,7 @@ from .operations import FIELDS, OPERATIONS
 from .poll_order import find_disordered_batches, find_position_jumps
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
-from .version_order import values_by_offset
+from .version_order import include_expired, values_by_offset
 
 ANOMALIES: Mapping[str, str] = {
     **get_anomaly_descriptions(
@@ -52,6 +53,7 @@ ANOMALIES: Mapping[str, str] = {
     "lost-write": (
         "an acknowledged record is missing from the final read, or from a consumer that read past its offset"
     ),
+    "consume-lost": "retention removed a record while its consumers were away",
     "duplicate": "a record that was sent once appears at two or more offsets of its partition",
     "aborted-read": "a record was read although its send had definitely failed (G1a)",
 }
@@ -144,7 +146,7 @@ def find_anomalies(
             early = find_early_deletions(seen, partition, retention_ms)
             removed += [finding for finding in early if finding.value not in reported]
         findings += removed
-        findings += find_duplicate_records(seen, partition, orders[name])
+        findings += find_duplicate_records(seen, partition, include_expired(partition, orders[name]))
         findings += find_conflicting_offsets(seen, partition)
         findings += find_vanished_reads(seen, partition)
         findings += find_disordered_batches(seen, partition)
@@ -153,7 +155,7 @@ def find_anomalies(
         findings += find_reordered_sends(seen, partition, orders[name], lost.get(name, ()))
         findings += find_end_offset_regression(seen, partition)
         findings += find_stuck_last_stable_offset(seen, partition, transaction_timeout_ms)
-    return findings + find_position_jumps(seen, orders)
+    return findings + find_position_jumps(seen, orders) + find_expired_unread(seen)
 
 
 def find_inconclusive_reason(seen: Observations, findings: list[AnomalyInstance]) -> str | None:

@@ -8,6 +8,7 @@ from ...harness.api.checker import CheckContext
 from ...harness.api.history.ops import Op
 from ...harness.api.results import Anomaly
 from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
+from .expired import explain_expired_record
 from .explain_loss import (
     explain_end_offset_regression,
     explain_inconsistent_offsets,
@@ -30,6 +31,7 @@ from .timeline import ExplanationContext, build_explanation_context
 
 EXPLANATIONS: Mapping[str, Callable[[ExplanationContext, AnomalyInstance, list[Op]], Explanation]] = {
     "lost-write": explain_lost_write,
+    "consume-lost": explain_expired_record,
     "unseen": explain_never_read_record,
     "duplicate": explain_duplicate_record,
     "inconsistent-offsets": explain_inconsistent_offsets,
@@ -55,7 +57,7 @@ def explain_findings(
     place = build_explanation_context(seen, context)
 
     def count_acknowledged_records(finding: AnomalyInstance) -> tuple[int, str] | None:
-        if finding.name not in ("lost-write", "unseen"):
+        if finding.name not in ("lost-write", "consume-lost", "unseen"):
             return None
         return count_acknowledged_writes(seen, seen.partitions[finding.partition]), "acknowledged records"
 

@@ -16,6 +16,19 @@ def values_by_offset(partition: Partition) -> dict[int, Value]:
     """
     if partition.final is not None:
         return partition.final.values
+    return _find_agreed_values(partition)
+
+
+def include_expired(partition: Partition, values: dict[int, Value]) -> dict[int, Value]:
+    """Return `values`, preceded by the records that consumers had read before retention removed them."""
+    if partition.final is None or not partition.final.log_start:
+        return values
+    start = partition.final.log_start
+    expired = {offset: value for offset, value in _find_agreed_values(partition).items() if offset < start}
+    return expired | values
+
+
+def _find_agreed_values(partition: Partition) -> dict[int, Value]:
     values: dict[int, Value] = {}
     contradicted: set[int] = set()
     reads = partition.reads

@@ -25,7 +25,7 @@ from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Result, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
-from ..log.observations import FinalRead, collect_observations, to_hashable
+from ..log.observations import FinalRead, Value, collect_observations, to_hashable
 from .anomalies.cycles import Cycle, find_cycles
 from .anomalies.direct_anomalies import DirectAnomalies, DirectAnomaly, Inference
 from .explain import AnomalyExplainer
@@ -49,10 +49,10 @@ _ALLOWED_AT_READ_UNCOMMITTED: Final = ("aborted-read", "precommitted-read", "G1c
 def check_kafka_transactions(history: History, context: CheckContext) -> Result:
     txns, offsets = extract_kafka_transactions(history)
     isolation = get_isolation_level(history, context)
-    finals, since = _collect_final_reads(history)
+    finals, since, retained = _collect_final_reads(history)
     inference = infer_kafka_dependencies(txns, offsets, isolation)
     settled = (
-        _report_torn_transactions(txns, inference.directs, finals, since, history)
+        _report_torn_transactions(txns, inference.directs, finals, since, retained, history)
         if isolation == READ_COMMITTED
         else 0
     )
@@ -87,16 +87,29 @@ def get_isolation_level(history: History, context: CheckContext) -> str:
     return next(levels, str(context.config.get("isolation.level", READ_COMMITTED)))
 
 
-def _collect_final_reads(history: History) -> tuple[dict[str, FinalRead | None], dict[str, int]]:
+def _collect_final_reads(
+    history: History,
+) -> tuple[dict[str, FinalRead | None], dict[str, int], dict[str, set[Value]]]:
     """Return each partition's final read (None if it did not reach the end) and the history index at which
-    that read started.
+    that read started. For a partition whose beginning was removed, also return the values sent after it.
     """
     seen = collect_observations(History(op for op in history.ops if op.f == "final-read"))
+    if any(partition.log_start for partition in seen.partitions.values()):
+        seen = collect_observations(history)
     finals = {name: partition.final for name, partition in seen.partitions.items()}
     since = {
         name: seen.history_index_of_invocation(f.operations[0]) for name, f in finals.items() if f is not None
     }
-    return finals, since
+    retained = {
+        name: {
+            value
+            for value, offset in zip(partition.writes.value, partition.writes.offset, strict=True)
+            if offset is not None and offset >= partition.final.log_start
+        }
+        for name, partition in seen.partitions.items()
+        if partition.final is not None and partition.final.log_start
+    }
+    return finals, since, retained
 
 
 def infer_kafka_dependencies(txns: Transactions, offsets: ObservedOffsets, isolation: str) -> Inference:
@@ -192,6 +205,7 @@ def _report_torn_transactions(
     directs: DirectAnomalies,
     finals: Mapping[str, FinalRead | None],
     since: Mapping[str, int],
+    retained: Mapping[str, set[Value]],
     history: History,
 ) -> int:
     """Report `torn-txn` for each transaction whose sends are only partly present in the final read. Return
@@ -199,15 +213,15 @@ def _report_torn_transactions(
 
     One visible send proves that the transaction committed, whatever outcome its producer saw. A transaction
     is checked only if it completed before the final read, and all its partitions were read to the end with no
-    hidden or truncated records. Visible sends of an aborted transaction are reported as `aborted-read`
-    instead.
+    hidden records. In a partition whose beginning was removed, its sends must be among the `retained` ones.
+    Visible sends of an aborted transaction are reported as `aborted-read` instead.
     """
     if not finals:
         return 0
     values = {
         name: set(final.values.values())
         for name, final in finals.items()
-        if final is not None and not final.has_hidden_records and not final.log_start
+        if final is not None and not final.has_hidden_records
     }
     found: list[DirectAnomaly] = []
     settled = 0
@@ -220,8 +234,12 @@ def _report_torn_transactions(
         late = done < 0 or any(done > since[name] for name in names)
         if late or not are_sends_of_operation_atomic(history.ops[int(txns.invoked[txn])]):
             continue
-        settled += 1
         plain = [txns.decode_value(int(txns.value[op])) for op in sends]
+        if any(
+            n in retained and to_hashable(v) not in retained[n] for v, n in zip(plain, names, strict=True)
+        ):
+            continue
+        settled += 1
         shown = [to_hashable(v) in values[name] for v, name in zip(plain, names, strict=True)]
         if any(shown) and not all(shown):
             here = shown.index(True)

@@ -21,6 +21,8 @@ ADVANCE_TIME: Final = "advance-time"
 """The fault kind that moves all wall clocks forward, and the backend capability that it needs."""
 AWAY: Final = "away"
 """The fault kind that keeps clients from working."""
+LONGEST_MS: Final = 3_650 * DAY_MS
+"""The most time that one fault may add."""
 
 
 class Expiry(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,7 +33,9 @@ class Expiry(msgspec.Struct, frozen=True, kw_only=True):
     forgets: str
     """What the system forgets, as a plural noun such as `tombstones`."""
     consequence: str = ""
-    """What follows if the party returns too late, such as `deleted keys come back`."""
+    """What follows if the party returns too late, such as `deleted keys come back`. Empty if that does no
+    harm.
+    """
     after_ms: float | None = None
     """The longest absence that is always safe, or None for a limit on size."""
     after_bytes: int | None = None
@@ -87,6 +91,6 @@ LENGTH: Final = _harness(
     "How long the nemesis `absence` keeps the party away, by the wall clocks. "
     "0 derives the length from the limit",
     minimum=0,
-    maximum=3_650 * DAY_MS,
+    maximum=LONGEST_MS,
 )
 SETTINGS: Final[tuple[Setting, ...]] = (PARTY, SETTING, WITHIN, LENGTH)

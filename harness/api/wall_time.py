@@ -51,6 +51,11 @@ class Absence(msgspec.Struct, frozen=True):
     end_ns: int
     ms: float
 
+    @property
+    def is_extended(self) -> bool:
+        """True if time advanced during the absence."""
+        return self.ms > (self.end_ns - self.start_ns) / NS_PER_MS
+
 
 def find_absences(history: History) -> list[Absence]:
     """Return the absences in a history, in the order of their starts."""

@@ -15,7 +15,7 @@ from ...harness.api.settings import Value
 MINUTE_MS = 60_000
 CLEANINGS = 6
 """How many rounds of the log cleaner it takes for new records to fill a segment and be compacted."""
-REPROCESSED = ("consume-duplicate", "eos-duplicate")
+REPROCESSED = ("consume-duplicate", "eos-duplicate", "duplicate")
 """The anomalies of a group that starts again at the beginning."""
 
 FREQUENT_CHECKS: Mapping[str, Value] = {"offsets.retention.check.interval.ms": 1_000}
@@ -46,7 +46,12 @@ def _list_retention_limits(config: Mapping[str, Any]) -> Iterator[Expiry]:
         )
 
     if config["log.retention.ms"] >= 0:
-        yield describe("log.retention.ms", after_ms=config["log.retention.ms"])
+        by_age = describe("log.retention.ms", after_ms=config["log.retention.ms"])
+        yield by_age
+        # A follower whose log ends before the leader's begins copies the leader's again, so nothing is lost.
+        yield msgspec.structs.replace(
+            by_age, party="replica", consequence="", permits=(), notice_ms=get_failover_ms(config) + 1_000
+        )
     if config["log.retention.bytes"] >= 0:
         # Only writes fill a log, so the consumer must stay away for longer.
         yield describe("log.retention.bytes", after_bytes=config["log.retention.bytes"], notice_ms=10_000)
@@ -83,6 +88,7 @@ def _list_tombstone_limits(config: Mapping[str, Any]) -> Iterator[Expiry]:
 def _describe_offset_limit(config: Mapping[str, Any]) -> Expiry:
     skips = config["auto.offset.reset"] == "latest"
     is_classic = config.get("group.protocol", "classic") == "classic"
+    session_ms = config["session.timeout.ms" if is_classic else "group.consumer.session.timeout.ms"]
     return Expiry(
         setting="offsets.retention.minutes",
         party="consumer",
@@ -97,8 +103,9 @@ def _describe_offset_limit(config: Mapping[str, Any]) -> Expiry:
             *((Cause.PASSED_OVER,) if skips else REPROCESSED),
         ),
         needs=frozenset({"groups"}),
-        # The timer starts when the last session has ended, and a member that crashed does not end its own.
-        notice_ms=config["session.timeout.ms" if is_classic else "group.consumer.session.timeout.ms"] + 1_000,
+        # The timer starts when the last session has ended. A member that was killed does not end its own,
+        # and one that was killed while it joined gets a new session once the rebalance is over.
+        notice_ms=2 * session_ms + 1_000,
         check_ms=config["offsets.retention.check.interval.ms"],
         unit_ms=MINUTE_MS,
     )

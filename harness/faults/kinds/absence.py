@@ -8,7 +8,7 @@ from typing import Any
 
 from ...api.active_fault import ActiveFault, Place, combine_fault_effect_evidence
 from ...api.cluster import Evidence
-from ...api.expiry import ADVANCE_TIME, AWAY, LENGTH
+from ...api.expiry import ADVANCE_TIME, AWAY, LONGEST_MS
 from ...api.fault_kind import FaultKind, Parameter
 from ...api.formatting import format_duration
 from ...api.topology import Link
@@ -25,7 +25,7 @@ class AdvanceTime(FaultKind):
             0.0,
             "How much time passes. Timeouts and periodic tasks do not notice it.",
             minimum=0,
-            maximum=LENGTH.maximum,
+            maximum=LONGEST_MS,
             required=True,
             label="{} ms",
         ),

@@ -9,12 +9,15 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 import msgspec
 
 from ...api.errors import make_unknown_name_error
+from ...api.expiry import Expiry
 from ...api.fault_kind import fault_kinds
+from ...api.formatting import format_duration
 from ...api.generators import is_unthrottled
 from ...api.history.history import History
 from ...api.history.ops import Operation
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
+from ...api.wall_time import Absence
 from ...faults.pacing import Wait
 from ..execution.replica_reads import AS_LEADER
 from .fault_windows import effective_spans, get_fault_index_in_schedule
@@ -74,6 +77,8 @@ class Tested(msgspec.Struct, kw_only=True):
     """The result of each scenario, if the run had a checklist."""
     waits: list[Wait] | msgspec.UnsetType = msgspec.UNSET
     """The conditions that did not hold at once, if there were any."""
+    absences: list[Absence] | msgspec.UnsetType = msgspec.UNSET
+    """Who was away while time advanced, and for how long."""
     slowdown: Slowdown | msgspec.UnsetType = msgspec.UNSET
     """Set if operations stayed much slower after the last fault than they were before the first."""
 
@@ -122,6 +127,20 @@ def describe_unknown_subjects(history: History, subjects: Mapping[str, Sequence[
             if subjects.get(function) and subject not in subjects[function]:
                 error = make_unknown_name_error("partition or group", subject, subjects[function])
                 yield f"untested   {selector} matched no node: {error}"
+
+
+def describe_exceeded_limits(absences: Sequence[Absence], expiries: Iterable[Expiry]) -> Iterator[str]:
+    """Yield a note for each harmful limit that an absence exceeded. A run without anomalies does not prove
+    such an absence safe, because the harm also depends on what was written meanwhile.
+    """
+    for expiry in expiries:
+        longest_ms = max((each.ms for each in absences if each.party == expiry.party), default=0)
+        if expiry.consequence and expiry.after_ms is not None and longest_ms > expiry.after_ms:
+            yield (
+                f"a {expiry.party} was away for longer than {expiry.setting} allows "
+                f"({format_duration(expiry.after_ms)}), after which {expiry.consequence}; "
+                "this run did not show that, but other seeds or workloads may"
+            )
 
 
 def sum_fault_counts_of_runs(runs: Iterable[Tested]) -> dict[str, FaultTally]:

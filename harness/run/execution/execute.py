@@ -35,6 +35,7 @@ from ...api.results import Verdict
 from ...api.scenarios import assign_anomalies_to_scenarios
 from ...api.spec import Spec
 from ...api.system import System
+from ...api.wall_time import find_absences
 from ...client_log import ClientLog, capture_client_log
 from ...explain.guard import explaining
 from ...explain.needed_steps import add_needed_steps
@@ -50,6 +51,7 @@ from ..checking.tested import (
     Tested,
     count_faults_by_kind,
     count_final_reads_per_replica,
+    describe_exceeded_limits,
     describe_unknown_subjects,
     measure_achieved_operation_rate,
 )
@@ -162,6 +164,10 @@ def execute_and_check_planned_run(
     )
     result.tested = _summarize_faults_reads_and_load(plan, history, recording)
     result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects))
+    if not result.anomalies:
+        result.remarks += tuple(
+            describe_exceeded_limits(result.tested.absences or (), plan.topology.expiries)
+        )
     if recording.scenarios:
         effective = {window.fault for window in effective_spans(history)}
         result.tested.checklist = plan.workload.summarize_scenarios(
@@ -227,6 +233,7 @@ def _summarize_faults_reads_and_load(plan: Plan, history: History, recording: Re
         rate=load,
         history_full=recording.history_full,
         waits=recording.waits or msgspec.UNSET,
+        absences=[each for each in find_absences(history) if each.is_extended] or msgspec.UNSET,
         slowdown=slowdown or msgspec.UNSET,
     )
 
