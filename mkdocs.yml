@@ -55,6 +55,7 @@ nav:
       - Processes, Docker and SSH: guides/backends.md
   - Inject faults:
       - Nemeses and schedules: guides/faults.md
+      - Absences that last days: guides/absences.md
       - Power and disks: guides/disks.md
       - Crash states: guides/crash-states.md
       - Search for rare failures: guides/search.md
