@@ -59,9 +59,9 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
 
 
 def list_own_risks(result: AuditResult) -> list[RiskResult]:
-    """Return the risks that no limit already describes."""
+    """Return the risks that bear on the verdict, and that no limit already describes."""
     of_limits = {limit.risk for limit in result.limits}
-    return [risk for risk in result.risks if risk.name not in of_limits]
+    return [risk for risk in result.risks if risk.name not in of_limits and not risk.advisory]
 
 
 def find_leading_limit(result: AuditResult) -> LimitResult | None:
@@ -163,6 +163,9 @@ def list_limits(result: AuditResult) -> Iterator[str]:
     for name in dict.fromkeys(limit.name for limit in short if not leading or limit.name != leading.name):
         yield describe_shortfall(next(limit for limit in short if limit.name == name))
     yield from map(describe_side_effect, result.side_effects)
+    advisory = {risk.name: risk for risk in result.risks if risk.advisory and risk.state != "accepted"}
+    yield from (f"risk {name}: {risk.problem}" for name, risk in advisory.items())
+    yield from result.notes
     if result.verdict is Verdict.VALID and result.inputs and result.inputs.conditions:
         yield f"provided that {'; '.join(result.inputs.conditions)}"
     if result.interrupted and result.verdict is Verdict.INVALID:
@@ -170,6 +173,7 @@ def list_limits(result: AuditResult) -> Iterator[str]:
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:
         yield f"accepted risks: {', '.join(accepted)}"
     others = [row.failure for row in result.rows if row.loses_data and row.failure not in result.tolerated]
+    others = [name for name in others if name not in advisory]
     if others and not result.unresolved:
         yield f"losses that need not be prevented: {', '.join(others)} (see --tolerate)"
     if result.omitted:

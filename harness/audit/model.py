@@ -108,6 +108,11 @@ class RiskName(StrEnum):
     SHORT_RETENTION = "short-retention"
     SHRUNK_ISR = "shrunk-isr"
     SHARED_RACK = "shared-rack"
+    CLOCK_SKEW = "clock-skew"
+    SEED_NODE = "seed-node"
+    SHORT_GRACE = "short-grace"
+    REPLICATION_CHANGE = "replication-change"
+    SCYLLA_DIFFERENCES = "scylla-differences"
 
 
 class Risk(msgspec.Struct, frozen=True):
@@ -120,6 +125,8 @@ class Risk(msgspec.Struct, frozen=True):
     change: Change = {}
     """The settings that remove the risk, if there are any."""
     accepted: bool = False
+    advisory: bool = False
+    """True if every configuration has the risk. It is always named, but does not change the verdict."""
 
 
 class Need(msgspec.Struct, frozen=True):

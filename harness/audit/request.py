@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.registry import is_simulated
 from .cassandra import config as cassandra
+from .cassandra.subject import CassandraSubject
 from .experiments.subject import Subject
 from .kafka.config import live_cluster
 from .kafka.config.snapshot import Snapshot, SnapshotSource
@@ -85,9 +86,11 @@ def _load_cassandra(
     if isinstance(snapshot := request.snapshot, cassandra.Snapshot):
         sources[snapshot.bootstrap] = snapshot.to_source()
         options = replace(options, paths=(*options.paths, snapshot.bootstrap))
-    files = cassandra.read_files(options, sources, product, evidence)
-    cassandra.build_configuration(files)
-    raise UserError(f"the files are valid, but chaos has no scenarios for {cassandra.LABELS[product]} yet")
+    if not is_simulated(backend):
+        raise UserError(
+            f"--on {backend}: an audit of {cassandra.LABELS[product]} is always simulated: remove --on"
+        )
+    return CassandraSubject(cassandra.read_files(options, sources, product, evidence))
 
 
 def _load_quorum(request: AuditRequest, backend: str) -> Subject:

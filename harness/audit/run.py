@@ -86,6 +86,8 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     side_effects: tuple[SideEffect, ...] = ()
     untested: tuple[str, ...] = ()
     """The common operations that no scenario tests."""
+    notes: tuple[str, ...] = ()
+    """What a reader of any verdict must know, as clauses."""
     cassandra: cassandra_config.Configuration | None = None
     """The counterpart of `configuration`, which is Kafka's, in an audit of Cassandra or ScyllaDB."""
 
@@ -192,6 +194,7 @@ class Audit:
             limits=merge_limits(limit for each in assessments for limit in each.limits),
             side_effects=effects,
             untested=self.subject.list_untested(),
+            notes=self.subject.list_notes(),
             system=self.system,
             backend=self.backend,
             seed=request.seed,

@@ -19,7 +19,12 @@ from .table import Row, run_scenarios
 
 RiskState = Literal["found", "inconclusive", "not-tested", "not-found", "accepted"]
 """Ordered from the most to the least serious."""
-_CAN_BE_HARMLESS = (RiskName.OFFSETS_REPLICATION, RiskName.LAST_REPLICA)
+_CAN_BE_HARMLESS = (
+    RiskName.OFFSETS_REPLICATION,
+    RiskName.LAST_REPLICA,
+    RiskName.SEED_NODE,
+    RiskName.REPLICATION_CHANGE,
+)
 """Other settings can make up for these risks. For the rest, a run without a loss was only lucky."""
 _OF_ONE_TOPIC = (RiskName.UNCLEAN_ELECTION, RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
 
@@ -30,6 +35,7 @@ class RiskResult(msgspec.Struct, frozen=True, kw_only=True):
     origin: Origin
     problem: str
     advice: str
+    advisory: bool = False
 
 
 class TopicResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -112,13 +118,23 @@ def assess(
     if subject.configuration is None:
         return Assessment(combine_verdicts([verdict, judge_limits(limits)]), rows, [], (), limits)
     risks = [
-        RiskResult(name=risk.name, state=state, origin=risk.origin, problem=risk.problem, advice=risk.advice)
+        RiskResult(
+            name=risk.name,
+            state=state,
+            origin=risk.origin,
+            problem=risk.problem,
+            advice=risk.advice,
+            advisory=risk.advisory,
+        )
         for risk in subject.configuration.risks
         if (state := _get_risk_state(risk, runner, failures, limits, seeds))
     ]
     of_limits = {limit.risk for limit in limits}
     if verdict is Verdict.VALID and any(
-        risk.state in ("found", "inconclusive", "not-tested") and risk.name not in of_limits for risk in risks
+        risk.state in ("found", "inconclusive", "not-tested")
+        and risk.name not in of_limits
+        and not risk.advisory
+        for risk in risks
     ):
         verdict = Verdict.UNKNOWN
     lossy = [row.failure for row in rows if row.loses_data and row.failure in tolerated]

@@ -54,6 +54,10 @@ class Subject(Protocol):
         """Return why `failure` duplicates, reorders or resurrects data, and how to prevent that."""
         return None
 
+    def list_notes(self) -> tuple[str, ...]:
+        """Return clauses that a reader of any verdict must know."""
+        return ()
+
     def list_untested(self) -> tuple[str, ...]:
         """Return the common operations that no scenario tests, such as "removing brokers"."""
         return ()

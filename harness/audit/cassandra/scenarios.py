@@ -1,0 +1,108 @@
+"""Chooses the scenarios for a configuration of Cassandra."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from msgspec.structs import replace
+
+from ..experiments.failures import ScenarioGroup
+from ..model import RiskName
+from ..quantities import YEAR_MS
+from ..quorum import operations
+from ..quorum.cluster import Cluster
+from ..quorum.limits import can_miss_deletes, can_miss_writes, delay_repair
+from ..quorum.scenarios import build_clock_skew, list_node_failures, list_wider_failures
+from .config import Configuration
+from .risks import SKEW_MS
+
+LATE_REPAIR = "late-repair"
+
+
+def list_failures(
+    configuration: Configuration, cluster: Cluster, risks: Collection[str]
+) -> Iterator[ScenarioGroup]:
+    """Yield the rows of the audit's table. `risks` names the risks to test."""
+    for failure in list_node_failures(cluster):
+        is_served = failure.name == "lost-disk" and configuration.server.disk_failure_policy == "best_effort"
+        yield _serve_without_data(failure) if is_served else failure
+    yield operations.build_replacement(cluster)
+    yield operations.build_join(cluster)
+    yield _build_replication_raise(configuration, cluster, risks)
+    if configuration.repair_interval_ms is not None and can_miss_deletes(cluster):
+        yield _build_late_repair(configuration, cluster)
+    yield from list_wider_failures(cluster)
+    if any(risk.name == RiskName.SEED_NODE for risk in configuration.risks):
+        yield _build_seed_join(cluster, risks)
+    if len(racks := configuration.data_centers[0].racks) > 1:
+        uses_racks = configuration.keyspace.strategy == "NetworkTopologyStrategy"
+        yield operations.build_rack_loss(cluster, list(racks.values()), uses_racks=uses_racks)
+    if cluster.replicas[1:]:
+        yield operations.build_data_center_loss(cluster)
+    yield _test_only_if(build_clock_skew(cluster, SKEW_MS, risk=RiskName.CLOCK_SKEW), risks)
+
+
+def _test_only_if(failure: ScenarioGroup, risks: Collection[str]) -> ScenarioGroup:
+    """Skip a failure that exists only for a risk, unless that risk is to be tested."""
+    risk = failure.scenarios[0].risk
+    return (
+        failure if risk in risks else replace(failure, scenarios=(), skipped=f"the risk {risk} is accepted")
+    )
+
+
+def _serve_without_data(failure: ScenarioGroup) -> ScenarioGroup:
+    """Add the variant of `disk_failure_policy: best_effort`, with which a node serves reads without the
+    SSTables of a failed disk (`DefaultFSErrorHandler`).
+    """
+    (wipe,) = failure.scenarios
+    served = replace(
+        wipe,
+        description="a data disk fails, and the node goes on serving reads without it",
+        settings={**wipe.settings, "empty.disk": "serve"},
+    )
+    return replace(failure, scenarios=(wipe, served))
+
+
+def _build_seed_join(cluster: Cluster, risks: Collection[str]) -> ScenarioGroup:
+    join = operations.build_join(cluster)
+    scenario = replace(
+        join.scenarios[0],
+        description="nodes join that list themselves as seeds",
+        settings={**join.scenarios[0].settings, "auto.bootstrap": False},
+        risk=RiskName.SEED_NODE,
+    )
+    return _test_only_if(
+        ScenarioGroup("seeds-join", "Seeds join", False, (scenario,), cluster=join.cluster), risks
+    )
+
+
+def _build_replication_raise(
+    configuration: Configuration, cluster: Cluster, risks: Collection[str]
+) -> ScenarioGroup:
+    """Replay the change that the schema shows, or else raise the current factor."""
+    failure = operations.build_replication_raise(cluster)
+    if configuration.keyspace.tablets:
+        return replace(failure, scenarios=(), skipped="with tablets, ScyllaDB moves the data by itself")
+    before, after = configuration.data_centers[0].earlier_replicas, cluster.replicas[0]
+    if RiskName.REPLICATION_CHANGE not in risks or not before or before > after:
+        return failure
+    local = cluster.keep_local()
+    earlier = replace(local, replicas=(before, *local.replicas[1:]))
+    if max(earlier.count_needed("read.quorum"), earlier.count_needed("write.quorum")) > earlier.size:
+        return failure
+    scenario = operations.raise_replication(
+        before, after, lagging=can_miss_writes(earlier), risk=RiskName.REPLICATION_CHANGE
+    )
+    spec = earlier.build_spec(nodes=[max(count, after) for count in local.replicas])
+    return replace(failure, scenarios=(scenario,), cluster=spec)
+
+
+def _build_late_repair(configuration: Configuration, cluster: Cluster) -> ScenarioGroup:
+    interval_ms = configuration.repair_interval_ms
+    local = cluster.keep_local()
+    if not isinstance(interval_ms, int):
+        interval_ms = YEAR_MS + cluster.config["gc.grace.ms"]
+    scenario = delay_repair(local, min(interval_ms, 100 * YEAR_MS))
+    return ScenarioGroup(
+        LATE_REPAIR, "Deletes wait for the next repair", True, (scenario,), cluster=local.build_spec()
+    )

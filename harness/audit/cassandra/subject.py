@@ -1,0 +1,203 @@
+"""A configuration of Cassandra or ScyllaDB under audit. The quorum store runs in its place."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec.structs import replace
+
+from ...api.errors import UserError
+from ..experiments.failures import Explanation, Harm, ScenarioGroup
+from ..experiments.limits import LimitTest
+from ..experiments.subject import Subject
+from ..model import Change, Patch, RiskName
+from ..quantities import DAY_MS, HOUR_MS, format_duration
+from ..quorum.cluster import Cluster
+from ..quorum.limits import can_miss_deletes
+from ..quorum.operations import USUAL_REPLICAS
+from .config import LABELS, Configuration, Files, build_configuration, build_patches, choose_bound
+from .config.rules import READS, REPAIRS, REPLICATION, STRATEGY, WRITES
+from .limits import GRACE, list_limits
+from .risks import SAFE_GRACE_S, find_risks, list_conditions, name_grace_setting
+from .scenarios import LATE_REPAIR, list_failures
+from .translation import build_cluster
+
+SAFE_REPAIR_DAYS = 7
+_CRASHES = ("node-crash", "power-loss-one-node")
+_MATTERS_ONLY_FOR = {
+    "auto_bootstrap": ("nodes-join", "rolling-replacement", "lost-disk"),
+    "disk_failure_policy": ("lost-disk",),
+    "commitlog_sync": _CRASHES,
+    "durable_writes": _CRASHES,
+    REPAIRS: (LATE_REPAIR,),
+    STRATEGY: ("rack-loss",),
+}
+"""The settings that explain a loss only under certain failures."""
+
+
+class CassandraSubject(Subject):
+    """One group of tables with equal settings: the weakest one, or that of `table`."""
+
+    configuration: Configuration
+
+    def __init__(self, files: Files, table: str | None = None, *, tests_risks: bool = True) -> None:
+        if files.options.assumed:
+            raise UserError("--assume applies to Kafka: remove it, and see --repair-interval")
+        self._files = files
+        self._table = table
+        self._tests_risks = tests_risks
+        self._known: dict[tuple[tuple[str, str], ...], tuple[Configuration, Cluster]] = {}
+        self.configuration, self._cluster = self._apply({})
+        self.topics = next(iter(self.configuration.topic_groups), ())
+
+    def list_other_groups(self) -> Sequence[Subject]:
+        return [CassandraSubject(self._files, group[0]) for group in self.configuration.topic_groups[1:]]
+
+    def list_group_settings(self) -> dict[str, str]:
+        return self._get_values((REPLICATION, name_grace_setting(self.configuration)))
+
+    def without_risks(self, *, keep_fixable: bool = False) -> Subject:
+        return CassandraSubject(self._files, self._table, tests_risks=False)
+
+    def list_assumptions(self) -> tuple[str, ...]:
+        configuration = self.configuration
+        simulated, shown = (
+            self._cluster.replicas,
+            [each.replicas for each in configuration.data_centers if each.replicas],
+        )
+        scaled = (
+            f"The runs have {' + '.join(map(str, simulated))} of the {sum(shown)} replicas, to save time."
+        )
+        return (
+            f"The bundled quorum store runs in place of {LABELS[configuration.product]}, with the profile "
+            "cassandra. Its timeouts are shorter, and its nodes stamp the writes.",
+            *([scaled] if sum(simulated) < sum(shown) else []),
+            *configuration.assumptions,
+        )
+
+    def list_untested(self) -> tuple[str, ...]:
+        configuration = self.configuration
+        sites = configuration.data_centers
+        has_others = len(sites) > 1 or "+" in sites[0].name
+        return (
+            *(["losing a rack"] if len(sites[0].racks) < 2 else []),
+            *(["losing a data center"] if has_others and not self._cluster.replicas[1:] else []),
+            "adding a data center",
+            "changing the snitch",
+            "nodetool removenode",
+            "restoring a backup",
+            "lightweight transactions",
+            "counters",
+            "TTLs",
+        )
+
+    def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
+        configuration, cluster = self._apply(change)
+        risks = [risk.name for risk in configuration.risks if self._tests_risks and not risk.accepted]
+        failures = list_failures(configuration, cluster, risks)
+        if RiskName.SHORT_GRACE in self._files.options.accepted:
+            return tuple(map(_ignore_deletes, failures))
+        return tuple(failures)
+
+    def list_extreme_failures(self, *, safest: bool) -> tuple[ScenarioGroup, ...] | None:
+        try:
+            return self.list_failures(choose_bound(self.configuration, safest=safest))
+        except UserError:
+            return None
+
+    def list_limits(self, change: Change) -> Sequence[LimitTest]:
+        return list(list_limits(*self._apply(change), self.topics))
+
+    def list_edits(self) -> dict[str, str]:
+        configuration, cluster = self.configuration, self._cluster
+        server, table, interval = configuration.server, configuration.table, configuration.repair_interval_ms
+        has_racks = len(configuration.data_centers[0].racks) > 1
+        is_simple = configuration.keyspace.strategy == "SimpleStrategy"
+        is_purged = cluster.config["tombstone.gc"] == "time"
+        is_late = interval == "never" or (isinstance(interval, int) and interval > SAFE_REPAIR_DAYS * DAY_MS)
+        candidates = (
+            ("auto_bootstrap", "true", not server.auto_bootstrap),
+            ("disk_failure_policy", "stop", server.disk_failure_policy == "best_effort"),
+            ("durable_writes", "true", not configuration.keyspace.durable_writes),
+            (REPAIRS, f"{SAFE_REPAIR_DAYS}d", is_purged and is_late),
+            ("tombstone_gc", "timeout", table.tombstone_gc == "immediate"),
+            (GRACE, str(SAFE_GRACE_S), is_purged and table.gc_grace_seconds < SAFE_GRACE_S),
+            *self._list_level_edits(),
+            (STRATEGY, "NetworkTopologyStrategy", is_simple and has_racks),
+            (REPLICATION, str(USUAL_REPLICAS), cluster.replicas[0] < USUAL_REPLICAS),
+            ("commitlog_sync", "batch", server.commitlog_sync == "periodic"),
+        )
+        return {key: value for key, value, applies in candidates if applies}
+
+    def list_weak_settings(self, failures: Collection[str]) -> dict[str, str] | None:
+        names = [name for name in self.list_edits() if self._can_matter(name, failures)]
+        return self._get_values(names)
+
+    def explain_harm(self, harm: Harm, failure: str) -> Explanation | None:
+        if harm != "resurrected" or failure != LATE_REPAIR:
+            return None
+        edits = {
+            key: value for key, value in self.list_edits().items() if key in (REPAIRS, GRACE, "tombstone_gc")
+        }
+        return Explanation(
+            f"tombstones last only {format_duration(self._cluster.config['gc.grace.ms'])}",
+            "repair every replica more often than that",
+            edits,
+        )
+
+    def build_patches(self, change: Change) -> tuple[Patch, ...]:
+        return build_patches(self._files, change, self._table)
+
+    def list_requirements(self, change: Change) -> tuple[str, ...]:
+        return ()
+
+    def _list_level_edits(self) -> list[tuple[str, str, bool]]:
+        """Return the quorum levels for those that are weaker, and `EACH_QUORUM` if only it is left."""
+        configuration = self.configuration
+        is_simple = configuration.keyspace.strategy == "SimpleStrategy"
+        quorum = "QUORUM" if is_simple else "LOCAL_QUORUM"
+        levels = {WRITES: configuration.write_consistency, READS: configuration.read_consistency}
+        weak = [
+            name for name, level in levels.items() if level in ("ANY", "ONE", "LOCAL_ONE", "TWO", "THREE")
+        ]
+        if not self._cluster.replicas[1:]:
+            return [(name, quorum, True) for name in weak]
+        if weak:
+            # A local quorum need not overlap a global one, so both levels must be of the same kind.
+            is_global = any(level in ("QUORUM", "SERIAL") for level in levels.values())
+            return [(name, "QUORUM" if is_global else quorum, True) for name in weak]
+        return [(WRITES, "EACH_QUORUM", levels[WRITES] in ("LOCAL_QUORUM", "QUORUM"))]
+
+    def _can_matter(self, name: str, failures: Collection[str]) -> bool:
+        cluster = self._cluster
+        if name == GRACE and LATE_REPAIR not in failures:
+            return can_miss_deletes(cluster) and cluster.config["gc.grace.ms"] < HOUR_MS
+        if name == "commitlog_sync" and cluster.size > 1 and cluster.count_needed("read.quorum") > 1:
+            return "power-loss-everywhere" in failures or "two-nodes-down" in failures
+        if name == WRITES and self.configuration.write_consistency == "LOCAL_QUORUM":
+            return bool({"datacenter-loss", "network-split"} & {*failures})
+        return name not in _MATTERS_ONLY_FOR or any(each in failures for each in _MATTERS_ONLY_FOR[name])
+
+    def _get_values(self, names: Collection[str]) -> dict[str, str]:
+        return {name: found.value for name in names if (found := self.configuration.find_setting(name))}
+
+    def _apply(self, change: Change) -> tuple[Configuration, Cluster]:
+        key = tuple(sorted(change.items()))
+        if key not in self._known:
+            configuration = build_configuration(self._files, change, self._table)
+            cluster = build_cluster(configuration)
+            accepted = self._files.options.accepted
+            risks = (
+                replace(risk, accepted=risk.name in accepted) for risk in find_risks(configuration, cluster)
+            )
+            conditions = (*configuration.conditions, *list_conditions(configuration, cluster))
+            self._known[key] = replace(configuration, risks=tuple(risks), conditions=conditions), cluster
+        return self._known[key]
+
+
+def _ignore_deletes(failure: ScenarioGroup) -> ScenarioGroup:
+    scenarios = (
+        replace(each, harms={name: harm for name, harm in each.harms.items() if harm != "resurrected"})
+        for each in failure.scenarios
+    )
+    return replace(failure, scenarios=tuple(each for each in scenarios if each.harms))

@@ -1,0 +1,82 @@
+"""Expresses a configuration of Cassandra as a cluster of the quorum store with the profile `cassandra`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api.errors import UserError
+from ...api.spec import Spec
+from ...run.planning.plan import resolve_plan
+from ..experiments.failures import MAX_REPLICAS
+from ..quantities import HOUR_MS
+from ..quorum.cluster import QUORUM, Cluster
+from ..quorum.scenarios import TIMEOUTS, WORKLOAD
+from .config import Configuration
+from .config.rules import READS, WRITES
+
+_LEVELS = {"TWO": "2", "THREE": "3", "SERIAL": "QUORUM", "LOCAL_SERIAL": "LOCAL_QUORUM"}
+"""A serial read waits for a quorum, and finds no Paxos state for an ordinary write."""
+
+
+def build_cluster(configuration: Configuration) -> Cluster:
+    """Return the simulated cluster. Raises `UserError` if a level needs more replicas than there are."""
+    replicas = _choose_replicas(configuration)
+    levels = {READS: configuration.read_consistency, WRITES: configuration.write_consistency}
+    for name, level in levels.items():
+        if (needed := _LEVELS.get(level, "")).isdecimal() and int(needed) > sum(replicas):
+            raise UserError(
+                f"{configuration.find_origin(name)}: the level {level} needs {needed} replicas, but the "
+                f"keyspace has {sum(replicas)}, so every request fails: correct the level or the replication"
+            )
+    server, table = configuration.server, configuration.table
+    keeps_tombstones = table.only_purge_repaired_tombstones or table.tombstone_gc in ("repair", "disabled")
+    settings = {
+        **TIMEOUTS,
+        "read.quorum": _LEVELS.get(levels[READS], levels[READS]),
+        "write.quorum": _LEVELS.get(levels[WRITES], levels[WRITES]),
+        "read.repair": "contacted" if table.read_repair == "BLOCKING" else "none",
+        "hinted.handoff.enabled": server.hinted_handoff_enabled,
+        "max.hint.window.ms": server.max_hint_window_ms,
+        "gc.grace.ms": 0 if table.tombstone_gc == "immediate" else 1000 * table.gc_grace_seconds,
+        "tombstone.gc": "repair" if keeps_tombstones else "time",
+        "auto.bootstrap": server.auto_bootstrap,
+        # Without bootstrap, `StorageService.prepareForReplacement` leaves only the unsafe replacement.
+        "empty.disk": "stream" if server.auto_bootstrap else "serve",
+        **_translate_commit_log(configuration),
+    }
+    base = Spec(system=QUORUM, backend="sim", profile="cassandra", workload=WORKLOAD, settings=settings)
+    cluster = Cluster(replicas=replicas, base=base)
+    return replace(cluster, config=resolve_plan(cluster.build_spec()).spec.config)
+
+
+def _choose_replicas(configuration: Configuration) -> tuple[int, ...]:
+    """Return the replicas of as many data centers as a run has room for."""
+    local, *remote = (
+        min(each.replicas, MAX_REPLICAS) for each in configuration.data_centers if each.replicas
+    )
+    levels = (configuration.read_consistency, configuration.write_consistency)
+    if all(level.startswith("LOCAL_") for level in levels):
+        # No request waits for a remote replica, so the weakest data center stands for all.
+        remote = sorted(remote)[:1]
+    chosen = [local, *remote[:1]]
+    for count in remote[1:]:
+        if sum(chosen) + count <= MAX_REPLICAS:
+            chosen.append(count)
+    return tuple(chosen)
+
+
+def _translate_commit_log(configuration: Configuration) -> dict[str, Any]:
+    server = configuration.server
+    if not configuration.keyspace.durable_writes:
+        # Writes are only in the memtable until it is flushed (`Keyspace.applyInternal`).
+        return {"commitlog.sync.period.ms": HOUR_MS, "commitlog.buffer.ms": HOUR_MS}
+    if server.commitlog_sync != "periodic":
+        # `GroupCommitLogService` also waits for the sync before it acknowledges a write.
+        return {"commitlog.sync": "batch"}
+    period_ms = max(1, server.commitlog_sync_period_ms)
+    # ScyllaDB loses the whole period when its process is killed: github.com/scylladb/scylladb/issues/16872.
+    if server.commitlog_is_buffered or configuration.product == "scylla":
+        return {"commitlog.sync.period.ms": period_ms, "commitlog.buffer.ms": period_ms}
+    return {"commitlog.sync.period.ms": period_ms}

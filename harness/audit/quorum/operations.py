@@ -1,0 +1,125 @@
+"""The scenarios in which an operator changes the cluster, or in which a whole site is lost."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from ...api.schedule import Condition, Fault
+from ..experiments.failures import MAX_REPLICAS, Scenario, ScenarioGroup
+from .cluster import Cluster
+from .scenarios import FIRST, ONE_NODE, START_MS, build_scenario, fail_nodes
+
+CHANGE_MS = 3_000
+"""When a change begins. Enough keys must exist by then that some get several new replicas."""
+JOIN_MS = 1_200
+"""About how long one node takes to join."""
+USUAL_REPLICAS = 3
+
+
+def build_join(cluster: Cluster) -> ScenarioGroup:
+    """Double the local data center. Its new nodes leave again before the final reads."""
+    local = cluster.keep_local()
+    spares = max(2, local.replicas[0])
+    join = Fault(at_ms=CHANGE_MS, kind="join", selector="spares", duration_ms=spares * JOIN_MS + 3_000)
+    scenario = build_scenario(
+        f"{spares} nodes join, one at a time, and later leave again",
+        join,
+        # Nodes that have just joined must get their share of the reads.
+        settings={"client.requests.per.node": 2},
+        settle_ms=100,
+    )
+    scenario = msgspec.structs.replace(scenario, rate=60)
+    return ScenarioGroup(
+        "nodes-join", "Nodes join and leave", True, (scenario,), cluster=local.build_spec(spares=spares)
+    )
+
+
+def build_replacement(cluster: Cluster) -> ScenarioGroup:
+    local = cluster.keep_local()
+    healthy = Condition("healthy", timeout_ms=15_000)
+    wipes = [
+        Fault(
+            at_ms=CHANGE_MS + 1_000 * place, kind="wipe", selector=node, duration_ms=300, start_when=healthy
+        )
+        for place, node in enumerate(local.list_nodes())
+    ]
+    scenario = build_scenario(
+        "each node in turn is replaced by one with an empty disk, without a repair in between",
+        *wipes,
+        settings={"overtime.ms": 60_000},
+        victims=len(wipes),
+    )
+    scenarios, skipped = ((scenario,), "") if local.size > 1 else ((), ONE_NODE)
+    return ScenarioGroup(
+        "rolling-replacement", "All nodes are replaced", True, scenarios, skipped, local.build_spec()
+    )
+
+
+def build_replication_raise(cluster: Cluster) -> ScenarioGroup:
+    """Raise the replication factor to the next odd number, as teams do."""
+    local = cluster.keep_local()
+    before = local.replicas[0]
+    after = max(USUAL_REPLICAS, before + 1 + before % 2)
+    scenario = raise_replication(before, after)
+    nodes = [max(count, after) for count in local.replicas]
+    spec = local.build_spec(nodes=nodes)
+    return ScenarioGroup(
+        "replication-raised", "The replication factor is raised", True, (scenario,), cluster=spec
+    )
+
+
+def raise_replication(before: int, after: int, *, lagging: bool = False, **more: Any) -> Scenario:
+    """Return a scenario that raises the factor. With `lagging`, one replica has missed writes before."""
+    raised = Fault(
+        at_ms=CHANGE_MS + 1_000 * lagging,
+        kind="admin",
+        selector=FIRST,
+        duration_ms=2_000,
+        params={"action": "raise-replication"},
+    )
+    settings: dict[str, Any] = {"replication.raised.factor": after}
+    description = (
+        f"the replication factor is raised from {before} to {after}, and clients read before the repair"
+    )
+    if not lagging:
+        return build_scenario(description, raised, settings=settings, **more)
+    away = Fault(at_ms=START_MS // 2, kind="stop", selector=FIRST, duration_ms=CHANGE_MS - START_MS)
+    return build_scenario(
+        f"a node has missed writes when {description}",
+        away,
+        raised,
+        settings=settings | {"hinted.handoff.enabled": False},
+        **more,
+    )
+
+
+def build_rack_loss(cluster: Cluster, racks: Sequence[int], *, uses_racks: bool) -> ScenarioGroup:
+    """Erase the largest local rack. `racks` holds the number of nodes in each."""
+    local = cluster.keep_local()
+    copies = local.replicas[0]
+    # More racks or larger ones would not put more replicas of a key into one rack.
+    kept = [min(size, copies) for size in sorted(racks, reverse=True)[: max(2, copies)]]
+    while sum(kept) > MAX_REPLICAS and max(kept[1:]) > 1:
+        kept[kept.index(max(kept[1:]), 1)] -= 1
+    spec = local.build_spec(racks=kept, uses_racks=uses_racks)
+    nodes = [f"n{number}" for number in range(1, kept[0] + 1)]
+    scenario = fail_nodes(local, "wipe", nodes, "a rack is destroyed", size=spec.nodes)
+    # Only some of the keys have several replicas in the rack.
+    scenario = msgspec.structs.replace(scenario, rate=80)
+    return ScenarioGroup("rack-loss", "A rack is lost", False, (scenario,), cluster=spec)
+
+
+def build_data_center_loss(cluster: Cluster) -> ScenarioGroup:
+    scenario = fail_nodes(
+        cluster,
+        "wipe",
+        cluster.list_nodes(),
+        "the clients move to another data center, because theirs is destroyed",
+        settings={"client.remote.failover": True},
+    )
+    return ScenarioGroup(
+        "datacenter-loss", "A data center is lost", False, (scenario,), cluster=cluster.build_spec()
+    )
