@@ -14,6 +14,7 @@ from .cassandra import config as cassandra
 from .cassandra.subject import CassandraSubject
 from .experiments.subject import Subject
 from .kafka.config import live_cluster
+from .kafka.config.formats.log_blocks import MARKER
 from .kafka.config.snapshot import Snapshot, SnapshotSource
 from .kafka.subject import APACHE, BUNDLED, KafkaSubject
 from .model import Origin, ReadOptions
@@ -54,7 +55,10 @@ def choose_system(request: AuditRequest) -> tuple[str, Origin | None]:
         return request.system, None
     if isinstance(request.snapshot, cassandra.Snapshot):
         return request.snapshot.product, Origin(request.snapshot.bootstrap)
-    return (None if request.snapshot else cassandra.detect_product(request.files)) or (BUNDLED, None)
+    return (None if request.snapshot else cassandra.detect_product(request.files, MARKER.search)) or (
+        BUNDLED,
+        None,
+    )
 
 
 def add_snapshot(request: AuditRequest, bootstrap: str, login: str) -> AuditRequest:

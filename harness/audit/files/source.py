@@ -86,6 +86,11 @@ class Source:
         return replace(self, text=self.text[: edit.start] + edit.text + self.text[edit.end :])
 
 
+def without_colors(source: Source) -> Source:
+    """Return the output of a command without the codes that color it in a terminal."""
+    return replace(source, text=re.sub(r"\x1b\[[0-9;]*m", "", source.text))
+
+
 def read_config_file_text(path: str) -> Source:
     """Read a file as UTF-8, as UTF-16 if it has a byte order mark, or else as Latin-1, as Java does."""
     if Path(path).is_fifo():

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import cast, get_args
 
 from ....api.errors import UserError, make_unknown_name_error
 from ...files.assignments import parse_properties
-from ...files.source import Source, read_config_file_text
+from ...files.source import Source, read_config_file_text, without_colors
 from ...model import Change, Origin, ReadOptions, RiskName
 from .document import Document, Entry, Format
 from .formats.cluster_snapshot import read_snapshot
@@ -52,15 +52,19 @@ class Files:
         return next(groups, [])
 
 
-def detect_product(options: ReadOptions) -> tuple[Product, Origin] | None:
+def detect_product(
+    options: ReadOptions, is_log: Callable[[str], object] = lambda text: False
+) -> tuple[Product, Origin] | None:
     """Return the product that the inputs describe and a place that shows it, or None if they could be
-    Kafka's.
+    Kafka's. `is_log` recognizes a log of Kafka, in which any statement can appear.
     """
     loaded = []
     for path in options.paths:
         # Kafka's logs can exceed the limit on the size, and its readers report any other error.
         with contextlib.suppress(UserError):
             loaded.append(read_config_file_text(path))
+    if any(is_log(source.text) for source in loaded):
+        return None
     known = [
         (source, form)
         for source in loaded
@@ -144,9 +148,9 @@ def _read(source: Source, options: ReadOptions, product: Product) -> list[Docume
         case "yaml":
             return [read_server(source, product, options.variables)]
         case "nodetool":
-            return [read_status(source)]
+            return [read_status(without_colors(source))]
         case "cql":
-            document = read_cql(source, options.variables)
+            document = read_cql(without_colors(source), options.variables)
             is_relevant = bool(document.statements) or len(options.paths) > 1
         case "hocon":
             document = read_driver(source, options)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -78,7 +79,14 @@ class Resolution:
         )
         nodes = self.nodes
         names = list(dict.fromkeys(node.data_center for node in nodes))
-        local = next(iter(find_entries(self.clients, LOCAL_DATA_CENTER)), None)
+        local = next(
+            (
+                each
+                for each in find_entries(self.clients, LOCAL_DATA_CENTER)
+                if re.fullmatch(r"[\w.-]+", each.value)
+            ),
+            None,
+        )
         written = (self.keyspace and self.keyspace.factors) or {EVERYWHERE: self._choose(REPLICATION)}
         is_simple = self.values[STRATEGY].value == "SimpleStrategy"
         if is_simple:

@@ -111,6 +111,7 @@ def test_no_secret_is_kept():
         ({"scylla.yaml": "hinted_handoff_enabled: x,y"}, "hinted_handoff_enabled", "false"),
         ({"scylla.yaml": "hinted_handoff_enabled: dc,y"}, "hinted_handoff_enabled", "true"),
         ({"scylla.yaml": "max_hint_window: 1h"}, "max_hint_window", "3h"),
+        ({"schema.cql": f"\x1b[35m{KEYSPACE.replace('3', '2')}\x1b[0m"}, "replication_factor", "2"),
         ({"v2.cql": "use k; alter table t with GC_GRACE_SECONDS=0;"}, "gc_grace_seconds", "0"),
         ({"v2.cql": "-- ALTER TABLE k.t WITH gc_grace_seconds = 0;"}, "gc_grace_seconds", "864000"),
         (
@@ -198,6 +199,11 @@ def test_effective_value(files, name, value):
             {"schema.cql": f"{KEYSPACE}{TABLE};\nAND gc_grace_seconds = 0;"},
             "schema.cql:3",
             "gc_grace_seconds",
+        ),
+        (
+            {"schema.cql": "CREATE KEYSPACE k WITH replication = ${map};"},
+            "schema.cql:1",
+            "replication_factor",
         ),
         ({"dev.cql": KEYSPACE.replace("3", "1")}, "dev.cql:1", "replication_factor"),
         (
@@ -294,6 +300,8 @@ def test_bad_input_names_its_file_and_line(name, text, message):
     ("files", "system"),
     [
         *(({name: text}, "cassandra") for name, text in SAMPLES.items()),
+        ({"app.txt": f"{TABLE};\nINFO ProducerConfig values:\n\tacks = 1\n"}, "broker"),
+        ({"map.yaml": "apiVersion: v1\ndata:\n  a: |\n    Datacenter: x\n"}, "broker"),
         ({"node.yaml": "num_tokens: 4\napi_port: 10000"}, "scylla"),
         ({"producer.properties": "client.id=cassandra-sink\nacks=1"}, "broker"),
         ({"application.properties": "spring.cassandra.port=1\nspring.kafka.producer.acks=1"}, "broker"),

@@ -75,7 +75,12 @@ def apply_options(statement: Statement, options: list[Option], variables: Mappin
 
     for option in options:
         items = {item.name: item for item in option.items}
-        if option.name == "replication" and role == "keyspace":
+        if option.name == "replication" and has_placeholder(option.text):
+            problem = "the replication is a placeholder"
+            statement.ambiguities.append(
+                Ambiguity(locate(option), problem, suggest_options([REPLICATION]), {REPLICATION: ()})
+            )
+        elif option.name == "replication" and role == "keyspace":
             strategy = items.pop("class", None)
             if strategy is None:
                 raise UserError(f"{locate(option)}: the replication has no 'class': add one")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from ....files.source import Source
+from ....files.source import Source, without_colors
 from ....model import Origin
 from ..document import Format
 from ..snapshot import KIND
@@ -32,18 +32,20 @@ _CLIENT = re.compile(
     r"|^[ \t]*cassandra:\s*$|^[\w.-]*cassandra[\w.-]*consistency",
     re.MULTILINE | re.IGNORECASE,
 )
-_WRAPPER = re.compile(r"^(?:services|apiVersion|spring)[.:]", re.MULTILINE)
+_WRAPPER = re.compile(r"^(?:(?:services|apiVersion|spring):|spring\.[\w.-]+:)", re.MULTILINE)
 
 
 def detect_format(source: Source) -> Format | None:
     """Return the format of a file that concerns Cassandra, or None."""
     name = Path(source.path).name.lower()
-    text = source.text.replace("\r", "\n")
-    if not _WRAPPER.search(text) and _has_server_keys(text, name):
-        return "yaml"
-    for form, pattern in _PATTERNS.items():
-        if re.search(pattern, text, re.MULTILINE) and (form != "cql" or not _WRAPPER.search(text)):
-            return form
+    text = _unify_lines(source)
+    # Manifests and Spring's files can embed any of the others.
+    if not _WRAPPER.search(text):
+        if _has_server_keys(text, name):
+            return "yaml"
+        for form, pattern in _PATTERNS.items():
+            if re.search(pattern, text, re.MULTILINE):
+                return form
     if name.endswith(".cql"):
         return "cql"
     if name.startswith("cassandra-rackdc"):
@@ -52,6 +54,10 @@ def detect_format(source: Source) -> Format | None:
     if is_spring or re.search(r"^[ \t]*spring[.:]", text, re.MULTILINE):
         return "spring"
     return "hocon" if name.endswith(".conf") else None
+
+
+def _unify_lines(source: Source) -> str:
+    return without_colors(source).text.replace("\r", "\n")
 
 
 def _has_server_keys(text: str, name: str) -> bool:
@@ -65,10 +71,11 @@ def _has_server_keys(text: str, name: str) -> bool:
 
 def mentions_cassandra(source: Source) -> bool:
     """Return True if a file configures a client of Cassandra, or deploys its nodes."""
+    text = _unify_lines(source)
     is_deployment = is_yaml(source) and re.search(
-        r"(?im)^[ \t]*(?:image|kind|repository):.*(?:ssandra|scylla)", source.text
+        r"(?im)^[ \t]*(?:image|kind|repository):.*(?:ssandra|scylla)", text
     )
-    return bool(is_deployment or _CLIENT.search(source.text))
+    return bool(is_deployment or _CLIENT.search(text))
 
 
 def is_yaml(source: Source) -> bool:
