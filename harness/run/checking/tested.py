@@ -9,9 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 import msgspec
 
 from ...api.errors import make_unknown_name_error
-from ...api.expiry import Expiry
 from ...api.fault_kind import fault_kinds
-from ...api.formatting import format_duration
 from ...api.generators import is_unthrottled
 from ...api.history.history import History
 from ...api.history.ops import Operation
@@ -127,20 +125,6 @@ def describe_unknown_subjects(history: History, subjects: Mapping[str, Sequence[
             if subjects.get(function) and subject not in subjects[function]:
                 error = make_unknown_name_error("partition or group", subject, subjects[function])
                 yield f"untested   {selector} matched no node: {error}"
-
-
-def describe_exceeded_limits(absences: Sequence[Absence], expiries: Iterable[Expiry]) -> Iterator[str]:
-    """Yield a note for each harmful limit that an absence exceeded. A run without anomalies does not prove
-    such an absence safe, because the harm also depends on what was written meanwhile.
-    """
-    for expiry in expiries:
-        longest_ms = max((each.ms for each in absences if each.party == expiry.party), default=0)
-        if expiry.consequence and expiry.after_ms is not None and longest_ms > expiry.after_ms:
-            yield (
-                f"a {expiry.party} was away for longer than {expiry.setting} allows "
-                f"({format_duration(expiry.after_ms)}), after which {expiry.consequence}; "
-                "this run did not show that, but other seeds or workloads may"
-            )
 
 
 def sum_fault_counts_of_runs(runs: Iterable[Tested]) -> dict[str, FaultTally]:

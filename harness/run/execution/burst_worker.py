@@ -101,7 +101,7 @@ class BurstWorker(Worker):
             )
             if alone and not burst.retire:
                 await asyncio.sleep(0)
-            if burst.retire or self.stopping or self._back is not None or self._was_killed():
+            if burst.retire or self.stopping or self._is_away() or self._was_killed():
                 return AGAIN
             answer = generator.next(self._make_generator_context(start_ns))
             if answer is None or isinstance(answer, Wait) or answer.timeout_ms is not None:

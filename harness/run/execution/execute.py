@@ -46,12 +46,12 @@ from ...files.server_logs import find_server_failures
 from ...nodes.external import STARTED
 from ..checking.event_pairs import find_event_pairs
 from ..checking.fault_windows import effective_spans
+from ..checking.limits import describe_limits
 from ..checking.slowdown import find_slowdown
 from ..checking.tested import (
     Tested,
     count_faults_by_kind,
     count_final_reads_per_replica,
-    describe_exceeded_limits,
     describe_unknown_subjects,
     measure_achieved_operation_rate,
 )
@@ -164,10 +164,7 @@ def execute_and_check_planned_run(
     )
     result.tested = _summarize_faults_reads_and_load(plan, history, recording)
     result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects))
-    if not result.anomalies:
-        result.remarks += tuple(
-            describe_exceeded_limits(result.tested.absences or (), plan.topology.expiries)
-        )
+    result.remarks += tuple(describe_limits(plan, result.tested.absences or (), result.anomalies))
     if recording.scenarios:
         effective = {window.fault for window in effective_spans(history)}
         result.tested.checklist = plan.workload.summarize_scenarios(

@@ -150,7 +150,7 @@ class Worker:
                     failures += 1
                     continue
                 failures = 0
-                if self._back is not None:
+                if self._is_away():
                     continue
             if self._was_killed():
                 await self._replace_client()
@@ -190,6 +190,9 @@ class Worker:
         context = msgspec.structs.replace(self._make_generator_context(start_ns), process=process)
         generator.completed(context, op, completion)
         return AGAIN
+
+    def _is_away(self) -> bool:
+        return self._back is not None
 
     def _was_killed(self) -> bool:
         return self._life is not None and self._life.done()
