@@ -8,7 +8,7 @@ PROFILE ?= large
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: kafka-clients libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long check-campaigns check-systems check-sdks \
+.PHONY: kafka-clients libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
 	check-compose check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
@@ -78,19 +78,21 @@ test-long: $(VENV)/installed
 check-long: $(VENV)/installed
 	$(MAKE) --no-print-directory --jobs=3 --keep-going --output-sync test-heavy test-real test-long
 
-# Series of simulated runs, and large comparisons of the checkers with brute force.
-check-campaigns: $(VENV)/installed
-	PYTHONHASHSEED=0 $(PYTEST) -n auto --dist worksteal --timeout 1800 -m "campaign and not real"
-
-# More workloads, faults and versions on real servers. It needs the programs that .ci/run installs.
-check-systems: $(VENV)/installed
-	$(PYTEST) -m "campaign and real"
+# The tests that are too slow for CI. SHARD=2/6 runs the second of six parts, and RESUME=1 omits the tests that have
+# passed since the last start without it. It needs what `.ci/run campaign` installs, and fails if a test is skipped.
+PASSED := .pytest_cache/campaign-passed.txt
+CAMPAIGN = $(PYTEST) --no-skips --timeout 1800 --passed $(PASSED) $(if $(SHARD),--shard $(SHARD))
+campaign: $(VENV)/installed
+	$(if $(RESUME),,rm -f $(PASSED))
+	status=0; \
+	PYTHONHASHSEED=0 $(CAMPAIGN) -n auto --dist worksteal -m "campaign and not real" || status=$$?; \
+	test $$status -le 1 && $(CAMPAIGN) -m "campaign and real" && exit $$status
 
 # `chaos compose` on every variant of a small project. It needs Docker Compose, and root for the power loss.
 check-compose: $(VENV)/installed
 	$(PYTEST) --timeout 900 -m real tests/harness/compose
 
-# The programs and data of all releases. Those of `chaos compose` need a Docker image with Redis in BASE_IMAGE.
+# The programs and data of all releases. Those of `chaos compose` need Docker Compose and Redis.
 check-released: $(VENV)/installed
 	$(PYTEST) -m real tests/installation/test_release*.py
 

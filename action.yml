@@ -67,7 +67,7 @@ runs:
 
     - name: Upload the reports
       if: always() && steps.suite.outputs.reports != ''
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v6
       with:
         name: ${{ inputs.artifact }}
         path: ${{ steps.suite.outputs.reports }}

@@ -19,6 +19,7 @@ from hypothesis.internal.conjecture import providers
 from chaos_harness.harness.api import registry
 from tests.tiers import apply_samples
 
+pytest_plugins = ["tests.whole_tiers"]
 PLUGINS = str(Path(__file__).parent / "plugins")
 
 # `small`, `medium` and `large` draw the same examples in every run. No profile depends on the speed of

@@ -44,6 +44,7 @@ def test_it_compiles_without_warnings(source: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.native
+@pytest.mark.may_skip
 @needs_sanitizers
 @each_source
 def test_the_loaded_library_is_instrumented(source: Path) -> None:
@@ -57,6 +58,7 @@ def test_the_loaded_library_is_instrumented(source: Path) -> None:
 
 
 @pytest.mark.native
+@pytest.mark.may_skip
 @needs_sanitizers
 @pytest.mark.parametrize(
     ("expression", "report"),

@@ -18,6 +18,7 @@ ADVICE = "start a new section in CHANGELOG.md, and run `python tests/compatibili
         pytest.param(range(len(series.RUNS)), id="all", marks=pytest.mark.long),
     ],
 )
+@pytest.mark.may_skip
 def test_runs_are_unchanged(numbers):
     recorded = json.loads(series.RECORD.read_text())
     assert recorded["series"] == series.get_series(), ADVICE

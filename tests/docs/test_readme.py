@@ -52,6 +52,7 @@ def test_setup_runs_the_first_test_and_the_checks_of_ci():
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", SESSIONS)
+@pytest.mark.may_skip
 def test_command_prints_the_shown_lines(command, tmp_path):
     done = run(command, tmp_path)
     assert done.returncode == SESSIONS[command].startswith("invalid"), done.stdout + done.stderr

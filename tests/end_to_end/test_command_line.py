@@ -394,7 +394,8 @@ def test_ctrl_c_twice_stops_at_once_and_still_checks(out: Path) -> None:
     running = process(*words, "--concurrency", "1", "--out", out, "--json")
     wait_for_lines(out, 300)
     running.send_signal(signal.SIGINT)
-    time.sleep(0.3)
+    # The final read spins, so it shows that the first signal has been handled.
+    assert any("spinning" in line for line in running.stderr)
     running.send_signal(signal.SIGINT)
     stdout, stderr = running.communicate(timeout=60)
     assert running.returncode == 130, stderr

@@ -79,9 +79,9 @@ def test_no_input_is_pasted_into_a_command():
 
 @pytest.mark.real
 @pytest.mark.skipif(not shutil.which("actionlint"), reason="needs actionlint")
-def test_workflow_passes_actionlint():
+def test_workflows_pass_actionlint():
     done = subprocess.run(
-        ["actionlint", ".github/workflows/ci.yml"], cwd=ROOT, capture_output=True, text=True
+        ["actionlint", *ROOT.glob(".github/workflows/*.yml")], cwd=ROOT, capture_output=True, text=True
     )
     assert done.returncode == 0, done.stdout + done.stderr
 

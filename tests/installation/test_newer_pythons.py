@@ -31,7 +31,7 @@ def answers(python: Path) -> bool:
     "which",
     [
         pytest.param(slice(-1, None), id="newest"),
-        pytest.param(slice(-1), id="others", marks=pytest.mark.campaign),
+        pytest.param(slice(-1), id="others", marks=[pytest.mark.campaign, pytest.mark.may_skip]),
     ],
 )
 def test_a_first_run_is_valid_and_the_next_one_is_the_same(

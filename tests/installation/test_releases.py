@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.harness.compose.conftest import engine as engine
+from tests.installation.redis_image import build_redis_image
+
 pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
 RELEASED = Path(__file__).parents[1] / "released"
 SUMMARIES = {"0.2": "11 of 11 held", "0.3": "10 of 10 held", "0.4": "5 of 5 held", "0.5": "0 of 5 failed"}
@@ -49,11 +52,9 @@ def test_suite_of_programs_of_0_7():
 @pytest.mark.heavy
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(("release", "checks"), [("0.6", 3), ("0.7", 4)])
-def test_compose_project(release, checks):
-    """The project needs Redis, which the image of CI lacks. `make check-released` runs this test."""
-    if not os.environ.get("BASE_IMAGE"):
-        pytest.skip("set BASE_IMAGE to a Docker image that has redis-server and redis-cli")
-    assert [line.split()[0] for line in run_checks(release, "check_compose")[:-1]] == ["ok"] * checks
+def test_compose_project(release, checks, engine, tmp_path):
+    lines = run_checks(release, "check_compose", BASE_IMAGE=build_redis_image(engine, tmp_path))
+    assert [line.split()[0] for line in lines[:-1]] == ["ok"] * checks
 
 
 def test_the_sqlite_driver_of_0_4(tmp_path):

@@ -7,6 +7,7 @@ A third-party plug-in as anybody would write one: registered through the entry p
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import time
 from collections.abc import Mapping, Sequence
@@ -203,6 +204,8 @@ class BagClient:
 
     async def invoke(self, op: Invocation) -> Completion:
         if op.f == "read":
+            if self._mischief == "spin":
+                os.write(2, b"spinning\n")
             while self._mischief == "spin":
                 time.monotonic()
             return ok([int(n) for n in (await self._bag.ask("all")).split()])

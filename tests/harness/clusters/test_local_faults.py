@@ -162,14 +162,13 @@ def test_a_slow_disk_is_slow_only_where_it_has_to_be_durable(tmp_path: Path) -> 
     async def story(bags: Bags) -> None:
         sure(await bags.cluster.slow_disk("n1", latency_ms=300, jitter_ms=0))
         began = time.monotonic()
-        await bags.ask("n1", "note 1")
-        noted = time.monotonic()
-        await bags.ask("n1", "add 2")
-        assert noted - began < 0.3 <= time.monotonic() - noted
+        await bags.ask("n1", "add 1", within_s=60)
+        assert time.monotonic() - began >= 0.3
+        # A request that waited for this disk would never be answered.
+        sure(await bags.cluster.slow_disk("n1", latency_ms=3_600_000, jitter_ms=0))
+        assert await bags.ask("n1", "note 2", within_s=60) == "ok"
         sure(await bags.cluster.slow_disk("n1", latency_ms=0, jitter_ms=0))
-        began = time.monotonic()
-        await bags.ask("n1", "add 3")
-        assert time.monotonic() - began < 0.3
+        assert await bags.ask("n1", "add 3", within_s=60) == "ok"
 
     with_bags(tmp_path, story)
 

@@ -65,10 +65,9 @@ def test_paused_node_blocks_nothing_and_gets_the_last_command(tmp_path: Path) ->
         node = await started(tmp_path)
         try:
             assert (await node.pause(True)).verified
-            began = time.monotonic()
+            # These exceed the pipe's buffer, so a request that blocked would never return.
             for offset in range(3_000):
                 await node.request(control.Clock(offset, 1.0, 0))
-            assert time.monotonic() - began < 5
             assert (await node.pause(False)).verified
             await heard(node, control.Clock(2_999, 1.0, 0))
         finally:

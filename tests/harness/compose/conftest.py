@@ -7,6 +7,7 @@ from chaos_harness.harness.adapters.single_file.compose_command import find_comp
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.clusters.docker.base import BASE_NAME, build_base_image
 from chaos_harness.harness.clusters.docker.engine import connect
+from chaos_harness.harness.compose.cluster.cluster import ComposeCluster
 
 
 @pytest.fixture(scope="module")
@@ -21,3 +22,15 @@ def engine():
         build_base_image(client)
     yield client
     client.close()
+
+
+@pytest.fixture
+def patient_health_checks(monkeypatch):
+    """Keep a short `--recovery-timeout` from deciding whether a service becomes healthy.
+
+    A test or a check gets three attempts however long they take, so the timeout then only ends the retries.
+    """
+    wait = ComposeCluster.wait_until_healthy
+    monkeypatch.setattr(
+        ComposeCluster, "wait_until_healthy", lambda self, seconds: wait(self, max(seconds, 120))
+    )

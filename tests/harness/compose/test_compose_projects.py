@@ -104,6 +104,7 @@ def test_a_correct_project_survives_each_kind_of_fault(ledger):
     assert "api → store" in Path(summary["report"]).read_text()
 
 
+@pytest.mark.usefixtures("patient_health_checks")
 def test_a_lost_response_exposes_a_duplicate_and_the_run_replays(ledger, monkeypatch):
     monkeypatch.setenv("VARIANT", "no-key")
     monkeypatch.setenv("LEDGER_PASSWORD", "correct-horse-battery")
@@ -132,6 +133,7 @@ def test_a_lost_response_exposes_a_duplicate_and_the_run_replays(ledger, monkeyp
     assert "LEDGER_PASSWORD" in invoke("replay", group["run"]).stderr
 
 
+@pytest.mark.usefixtures("patient_health_checks")
 def test_a_connection_that_is_never_replaced_names_its_cure(ledger, monkeypatch):
     monkeypatch.setenv("VARIANT", "no-reconnect")
     signature = "failed-recovery:api@reset.api.store"

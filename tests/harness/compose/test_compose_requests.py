@@ -70,6 +70,7 @@ def run(engine, tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.usefixtures("patient_health_checks")
 def test_the_finding_names_the_request_whose_lost_response_causes_a_duplicate(run):
     only = ["--only", "lose-responses", "--recovery-timeout", "1s"]
     summary = run(*only, "--check", NO_DUPLICATE, "--setup", "true")

@@ -212,13 +212,20 @@ def test_peer_traffic_is_slow_in_one_direction(tmp_path: Path, engine: Any) -> N
             assert code == 0, told
             return float(told)
 
-        assert question("n1", "n2") < 0.2
+        async def measure(source: str, target: str, *, below_s: float) -> float:
+            """Return the shortest round trip. A busy machine can only make one longer."""
+            times = [await asyncio.to_thread(question, source, target)]
+            while min(times) >= below_s and len(times) < 20:
+                times.append(await asyncio.to_thread(question, source, target))
+            return min(times)
+
+        assert await measure("n1", "n2", below_s=0.2) < 0.2
         assert (await cluster.degrade("n1", "n2", latency_ms=300, jitter_ms=0)).verified is True
-        assert 0.3 <= await asyncio.to_thread(question, "n1", "n2") < 0.6
-        assert 0.3 <= await asyncio.to_thread(question, "n2", "n1") < 0.6
-        assert await asyncio.to_thread(question, "n1", "n3") < 0.2
+        assert 0.3 <= await measure("n1", "n2", below_s=0.6) < 0.6
+        assert 0.3 <= await measure("n2", "n1", below_s=0.6) < 0.6
+        assert await measure("n1", "n3", below_s=0.2) < 0.2
         assert (await cluster.degrade("n1", "n2", latency_ms=0, jitter_ms=0)).verified is True
-        assert await asyncio.to_thread(question, "n1", "n2") < 0.2
+        assert await measure("n1", "n2", below_s=0.2) < 0.2
 
     with_cluster(scenario, tmp_path)
 

@@ -1,0 +1,26 @@
+# This workflow passes actionlint, but has not yet run on GitHub.
+name: Campaign
+
+on:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  campaign:
+    runs-on: ubuntu-latest
+    timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/run-on-debian
+        with:
+          arguments: campaign SHARD=${{ matrix.shard }}/${{ strategy.job-total }}

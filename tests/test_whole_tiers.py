@@ -1,0 +1,66 @@
+"""A tier fails if a test is skipped, and its shards and resumptions leave no test out."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.long
+TESTS = """
+import os, pytest
+
+@pytest.mark.skipif(True, reason="needs a server")
+def test_marked(): ...
+
+def test_at_run_time(): pytest.skip("needs an engine")
+
+@pytest.mark.may_skip
+def test_optional(): pytest.skip("needs another version")
+
+@pytest.mark.xfail
+def test_known(): assert False
+
+def test_passing(): ...
+
+def test_repaired(): assert os.path.exists("repaired")
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    (tmp_path / "test_all.py").write_text(TESTS)
+    variables = {"PYTHONPATH": str(Path(__file__).parents[1]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+
+    def run(*options):
+        command = [sys.executable, "-m", "pytest", "-p", "tests.whole_tiers", "-v", *options]
+        done = subprocess.run(
+            command, cwd=tmp_path, env=os.environ | variables, capture_output=True, text=True
+        )
+        return done.returncode, dict(re.findall(r"^test_all.py::test_(\w+) (\w+)", done.stdout, re.MULTILINE))
+
+    return run
+
+
+def test_only_a_test_that_may_skip_is_skipped(run):
+    assert run("--no-skips", "-k", "not repaired") == (
+        1,
+        {
+            "marked": "ERROR",
+            "at_run_time": "FAILED",
+            "optional": "SKIPPED",
+            "known": "XFAIL",
+            "passing": "PASSED",
+        },
+    )
+
+
+def test_shards_resume_with_the_tests_that_have_not_passed(run, tmp_path):
+    options = ["-k", "passing or repaired", "--passed", "passed.txt"]
+    assert run(*options, "--shard", "1/2") == (0, {"passing": "PASSED"})
+    assert run(*options) == (1, {"repaired": "FAILED"})
+    (tmp_path / "repaired").touch()
+    assert run(*options, "--shard", "2/2") == (0, {"repaired": "PASSED"})
+    assert run(*options) == (0, {})
