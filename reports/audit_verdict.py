@@ -39,7 +39,7 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
     if result.verdict is Verdict.INVALID:
         return _describe_risks(result, found) if found and not result.causes else _describe_causes(result)
     if result.interrupted:
-        return Diagnosis(cause="the audit was interrupted", remedy="run it again")
+        return Diagnosis(cause="the audit was interrupted", remedy="run it again, with enough time")
     if result.unresolved:
         first = result.unresolved[0]
         more = len(result.unresolved) - 1

@@ -12,6 +12,7 @@ import msgspec
 from ..api.errors import UserError
 from ..api.registry import is_simulated
 from ..api.results import Verdict
+from ..campaign.engine import Budget
 from ..campaign.executors import Executor
 from ..files.atomic_write import write_atomically
 from ..run.stored import store
@@ -129,15 +130,22 @@ class Audit:
             if name in chosen
         )
 
-    def run(self, root: Path, executor: Executor, observe: Callable[[AuditProgress], None]) -> AuditResult:
+    def run(
+        self,
+        root: Path,
+        executor: Executor,
+        observe: Callable[[AuditProgress], None],
+        budget: Budget | None = None,
+    ) -> AuditResult:
         """Run the audit in a new directory under `root`. Only the runs that the result links to are kept.
 
-        After Ctrl-C, it stores and returns the result of the finished runs, with `interrupted` set.
+        After Ctrl-C or at the end of the budget, it stores and returns the result of the finished runs, with
+        `interrupted` set.
         """
         request = self._request
         folder = _create_audit_directory(root)
         seeds = request.seeds or (SIMULATED_SEEDS if is_simulated(self.backend) else REAL_SEEDS)
-        runner = Runner(executor, folder / RUNS, request.seed, observe)
+        runner = Runner(executor, folder / RUNS, request.seed, observe, budget)
         if request.snapshot is not None:
             write_snapshot(request.snapshot, folder / SNAPSHOT)
         subjects = [self.subject, *self._others]
@@ -159,6 +167,7 @@ class Audit:
             runner.is_stopped = True
             assessments, topics = self._assess_all(runner, seeds)
             effects = self._explain(assessments[0], runner, seeds)
+        runner.lift_budget()  # The few runs that trace a cause belong to the verdict.
         rows = assessments[0].rows
         fixed = {name for fix in fixes for name in fix.prevents}
         has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved

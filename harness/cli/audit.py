@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from ...reports import audit_html, audit_text
+from ...reports.audit_junit import list_audit_cases
 from ..api.errors import UserError
 from ..api.registry import is_simulated
 from ..api.results import Verdict
@@ -21,12 +22,14 @@ from ..audit.kafka.config.live_cluster import write_snapshot
 from ..audit.model import ReadOptions, RiskName
 from ..audit.request import BACKENDS, SYSTEMS, AuditRequest, add_snapshot
 from ..audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
+from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
 from ..run.stored import store
 from . import options
 from .help_sections import SectionedCommand
 from .progress import Progress
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import print_warning
 
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
@@ -43,7 +46,7 @@ MAX_WARNINGS = 4
             "--service --profile --var --set --ignore"
         ),
         "Cassandra": "--read-consistency --write-consistency --repair-interval",
-        "Experiments": "--tolerate --assume --accept --only --no-fixes --system --on --seeds --seed --cores",
+        "Experiments": "--tolerate --assume --accept --only --no-fixes --system --on --seeds --seed",
     },
 )
 @click.argument("files", nargs=-1)
@@ -181,20 +184,17 @@ MAX_WARNINGS = 4
     metavar="N",
     help=f"Runs for each variant of a scenario.  [default: {SIMULATED_SEEDS}; {REAL_SEEDS} on local]",
 )
-@click.option("--seed", type=int, default=0, show_default=True, metavar="N", help="First random seed.")
-@click.option(
-    "--cores", type=click.IntRange(min=1), help="Number of parallel runs.  [default: all cores; 1 on local]"
+@with_series_options(
+    "audit",
+    notes={
+        "--budget": "An audit that it ends early is not valid.",
+        "--junit": "The verdict and each scenario are test cases.",
+    },
+    defaults={"--jobs": "all cores; 1 on local"},
+    out=DEFAULT_ROOT,
 )
-@click.option(
-    "--out",
-    type=click.Path(path_type=Path),
-    default=DEFAULT_ROOT,
-    show_default=True,
-    help="Parent directory for the audit's directory.",
-)
-@options.add_json_option
 @options.add_debug_option
-def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool, **given: Any) -> int:
+def command(files: tuple[str, ...], series: SeriesOptions, **given: Any) -> int:
     """Test whether the Kafka or Cassandra configuration in FILES can lose acknowledged data, and print the
     smallest change that prevents each loss.
 
@@ -209,7 +209,8 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
     The exit code is 1 if data is lost in a scenario that must be tolerated or if a limit is too short, and 3
     if something relevant could not be read or tested.
     """
-    request = _request_from_options(files, given)
+    as_json, budget = series.as_json, Budget(series.budget_s)
+    request = _request_from_options(files, {**given, "seed": series.seed or 0})
     if given["bootstrap"] is not None:
         with Progress(quiet=as_json, activity="describing the cluster"):
             request = add_snapshot(request, given["bootstrap"], given["login"])
@@ -239,7 +240,10 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
         else:
             click.echo(audit_text.format_audit_inputs(configuration, assumptions, audit.limits))
         return VALID
-    result, page = run_audit(audit, out, cores, quiet=as_json)
+    result, page = run_audit(audit, series.out, series.jobs, quiet=as_json, budget=budget)
+    if result.interrupted and budget.is_exhausted:
+        click.echo("chaos: the budget is spent", err=True)
+    series.write_junit("chaos audit", list_audit_cases(result))
     if as_json:
         click.echo(store.encode_pretty_json(result).decode(), nl=False)
     else:
@@ -252,16 +256,20 @@ def command(files: tuple[str, ...], cores: int | None, out: Path, as_json: bool,
             room = audit_text.MAX_SUMMARY_LINES - min(len(warnings), MAX_WARNINGS)
             text = audit_text.format_audit_summary(result, page, colour=colour, lines=room)
         click.echo(text)
-    return INTERRUPTED if result.interrupted else EXIT_CODES[result.verdict]
+    return INTERRUPTED if result.interrupted and not budget.is_exhausted else EXIT_CODES[result.verdict]
 
 
-def run_audit(audit: Audit, out: Path, cores: int | None, *, quiet: bool) -> tuple[AuditResult, Path]:
+def run_audit(
+    audit: Audit, out: Path, cores: int | None, *, quiet: bool, budget: Budget | None = None
+) -> tuple[AuditResult, Path]:
     """Run a configuration audit, showing progress unless `quiet` is set. Return the audit's result and the
     path of its HTML report.
     """
     with Progress(quiet=quiet) as progress:
         with ProcessPool(cores or (None if is_simulated(audit.backend) else 1), of_command=True) as pool:
-            result = audit.run(out, pool, lambda state: progress.draw_progress_line(_format_progress(state)))
+            result = audit.run(
+                out, pool, lambda state: progress.draw_progress_line(_format_progress(state)), budget
+            )
         progress.draw_progress_line("writing the reports")
         try:
             return result, audit_html.write_audit_page_and_run_reports(result)

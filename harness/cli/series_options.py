@@ -49,7 +49,11 @@ OMITTED: dict[str, dict[str, str]] = {
         "--jobs": "Some guarantees are about timeouts, which a second cluster on the machine would disturb.",
         "--resume": "Each guarantee is independent, so `--only` can name the remaining ones.",
     },
-    "audit": {},
+    "audit": {
+        "--fail-fast": "The verdict needs all scenarios. `--no-fixes` ends the audit after them.",
+        "--shard": "A fix is verified against all scenarios. `--only` selects some.",
+        "--resume": "It deletes the runs that its report does not link to, also when it is interrupted.",
+    },
     "ci": {},
     "replay": {
         **dict.fromkeys(

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...api.spec import Spec
-from ...campaign.engine import Engine
+from ...campaign.engine import Budget, Engine
 from ...campaign.executors import Executor
 from ...campaign.runs import RunLine
 from ...run.stored import store
@@ -42,9 +42,14 @@ class Runner:
     """Runs scenarios with consecutive seeds from `seed`, and stores the runs under `root`."""
 
     def __init__(
-        self, executor: Executor, root: Path, seed: int, observe: Callable[[AuditProgress], None]
+        self,
+        executor: Executor,
+        root: Path,
+        seed: int,
+        observe: Callable[[AuditProgress], None],
+        budget: Budget | None = None,
     ) -> None:
-        self._engine = Engine(executor, root=root)
+        self._engine = Engine(executor, root=root, budget=budget)
         self._seed = seed
         self._observe = observe
         self._known: dict[bytes, Observation] = {}
@@ -59,7 +64,7 @@ class Runner:
 
     def run_trials(self, trials: Sequence[Trial], seeds: int) -> list[list[Observation]]:
         """Run each trial (one scenario of one failure) with `seeds` different seeds, and return the
-        findings of each trial's runs. Raises `KeyboardInterrupt` after Ctrl-C.
+        findings of each trial's runs. Raises `KeyboardInterrupt` after Ctrl-C, or if the budget ends first.
         """
         found: list[list[Observation]] = [[] for _ in trials]
         wanted = [(index, number) for index in range(len(trials)) for number in range(seeds)]
@@ -79,6 +84,9 @@ class Runner:
                 if all(run.doubt and not run.loses_data for run in runs)
             ]
         return found
+
+    def lift_budget(self) -> None:
+        self._engine.budget = Budget()
 
     def delete_unneeded_run_directories(self, keep: Collection[str]) -> None:
         """Delete the directories of all runs except `keep`."""
@@ -108,6 +116,6 @@ class Runner:
         if new:
             show_progress()
             self._engine.run([(key, spec) for key, (_, spec) in new.items()], store_finished_run_findings)
-        if self._engine.interrupted:
+        if self._engine.can_resume:
             raise KeyboardInterrupt
         return [self._known[key] for key in keys]

@@ -32,7 +32,7 @@ def test_every_command_is_classified():
     assert sorted([*OMITTED, *ONE_RUN_OR_NONE]) == sorted(COMMANDS)
 
 
-@pytest.mark.parametrize("name", [name for name in OMITTED if name not in ("audit", "compose")])
+@pytest.mark.parametrize("name", [name for name in OMITTED if name != "compose"])
 def test_a_command_has_each_shared_option_once_or_a_reason(name):
     for flag, meaning in MEANINGS.items():
         found = [option for option in list_options(name) if flag in option.opts]
@@ -219,3 +219,9 @@ def test_a_bad_value_is_rejected_before_any_run(runs, words):
     done = invoke(*SERIES["test"], *words.split())
     assert (done.exit_code, runs.seeds) == (2, [])
     assert re.split("[ =]", words)[0] in done.stderr
+
+
+def test_an_audit_without_time_is_unknown(runs):
+    done = invoke("audit", "--system", "quorum", "--budget", "0.001s", "--junit", "results.xml")
+    assert (done.exit_code, runs.seeds, read_junit()["verdict"]) == (3, [], "error"), done.output
+    assert "passed" not in {read_junit()[name] for name in read_junit() if "kill" in name or "crash" in name}

@@ -1,0 +1,28 @@
+"""The JUnit test cases of `chaos audit`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..harness.api.results import Verdict
+from ..harness.audit.run import AuditResult
+from .audit_text import describe_verdict
+from .junit import STATUSES, Case
+
+
+def list_audit_cases(result: AuditResult) -> Iterator[Case]:
+    """Yield a case for the verdict and each scenario. One that does not decide the verdict never fails."""
+    group = result.system
+    yield Case("verdict", group, STATUSES[result.verdict], describe_verdict(result), result.verdict.value)
+    for row in result.rows:
+        if row.conclusively_shows_no_data_loss:
+            yield Case(
+                row.failure, group, "passed" if row.loss.state == "not-found" else "skipped", row.title
+            )
+            continue
+        verdict = Verdict.INVALID if row.loses_data else Verdict.UNKNOWN
+        text = f"{row.title}: {'data is lost' if row.loses_data else 'inconclusive'}"
+        if row.failure in result.tolerated and result.verdict in (verdict, Verdict.INVALID):
+            yield Case(row.failure, group, STATUSES[verdict], text, details=row.loss.run)
+        else:
+            yield Case(row.failure, group, "skipped", f"{text}, which does not decide the verdict")
