@@ -26,6 +26,7 @@ import numpy as np
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext
 from ..harness.api.errors import UserError
+from ..harness.api.formatting import format_count
 from ..harness.api.history.columns import FAIL, OK
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
@@ -167,7 +168,7 @@ class BankChecker(TableChecker):
         doubt = None
         if not reads or not transfers:
             what = "read of all accounts" if not reads else "transfer"
-            doubt = f"no {what} succeeded in {history.outcome_counts.total()} operations"
+            doubt = f"no {what} succeeded in {format_count(history.outcome_counts.total(), 'operation')}"
         elif too_early:
             doubt = f"all {reads} reads had ended before the first transfer began"
         elif once and context.config.get("bank.balance") is None:

@@ -27,6 +27,7 @@ import numpy as np
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.errors import UserError
+from ..harness.api.formatting import format_count
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
@@ -99,7 +100,7 @@ class CausalChecker(Checker):
         elif not writes or not reads:
             doubt = (
                 "causal order needs both writes and reads to be tested, "
-                f"but {writes} writes and {reads} reads succeeded in {len(every)} operations"
+                f"but {writes} writes and {reads} reads succeeded in {format_count(len(every), 'operation')}"
             )
         elif sessions < 2:
             doubt = "the history has only one session, so causal order between sessions was not tested"

@@ -14,7 +14,7 @@ from typing import Any
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import MAX_VALUE_LENGTH
+from ..harness.api.formatting import MAX_VALUE_LENGTH, format_count
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
@@ -49,7 +49,7 @@ class DivergenceChecker(Checker):
         doubt = (
             None
             if last
-            else f"no replica was queried in {len(history.operations)} operations, "
+            else f"no replica was queried in {format_count(len(history.operations), 'operation')}, "
             "so the replicas could not be compared"
         )
         return result_from_violations(

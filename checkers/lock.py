@@ -26,7 +26,7 @@ import msgspec
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import format_seconds, join_names_as_english_list
+from ..harness.api.formatting import format_count, format_seconds, join_names_as_english_list
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation, Process
 from ..harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
@@ -138,7 +138,8 @@ class LockChecker(Checker):
         elif len(acquired) < 2:
             doubt = (
                 "mutual exclusion was not tested: "
-                f"the lock was acquired {len(acquired)} times in {len(every)} operations"
+                f"the lock was acquired {format_count(len(acquired), 'time')} in "
+                f"{format_count(len(every), 'operation')}"
             )
         return result_from_violations(
             "lock",

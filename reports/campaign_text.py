@@ -49,7 +49,7 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
     tally = Tally.from_runs(summary.runs)
     verdicts = ", ".join(f"{n} {verdict}" for verdict, n in sorted(tally.verdicts.items()))
     omitted = describe_omitted_scenarios(run.tested for run in summary.runs if run.tested)
-    lines = [f"{tally.runs} runs: {verdicts}{omitted}"]
+    lines = [f"{format_count(tally.runs, 'run')}: {verdicts}{omitted}"]
     if tally.found:
         found = ", ".join(f"{name} {n}" for name, n in sorted(tally.found.items()))
         lines.append(f"anomalies (runs): {found}")

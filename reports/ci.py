@@ -13,6 +13,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from ..harness.api.formatting import format_count
 from ..harness.files.atomic_write import write_atomically
 from .html import HERE, get_jinja_environment
 from .junit import Case, render_junit
@@ -52,7 +53,7 @@ def render_markdown_summary(answers: Answers, seconds: float) -> str:
     lines = [
         f"## chaos: {_format_outcome_counts(answers)}",
         "",
-        f"{sum(a['runs'] for a in answers)} runs in {seconds:.0f} s",
+        f"{format_count(sum(a['runs'] for a in answers), 'run')} in {seconds:.0f} s",
         "",
         "| | test | runs | result |",
         "|---|---|---|---|",

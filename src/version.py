@@ -20,11 +20,14 @@ def _read_series() -> str:
 
 
 def _committed() -> int:
+    archived = "$Format:%ct$"  # `git archive` replaces this, because of .gitattributes.
+    if archived.isdigit():
+        return int(archived)
     asked = ["git", "log", "-1", "--format=%ct"]
     try:
         return int(subprocess.run(asked, cwd=Path(__file__).parent, capture_output=True, check=True).stdout)
     except (OSError, ValueError, subprocess.CalledProcessError):
-        return int(time.time())  # not a git checkout
+        return int(time.time())  # neither a checkout nor an archive
 
 
 SERIES = _read_series()

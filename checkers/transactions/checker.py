@@ -4,6 +4,7 @@ dependency graph.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -83,6 +84,7 @@ _WITHOUT_REAL_TIME = {
     "strict-serializable": "strong-session-serializable",
     "strong-snapshot-isolation": "strong-session-snapshot-isolation",
 }
+MAX_ERROR_LENGTH = 300
 MAX_TRANSACTIONS_TO_REINSPECT = 100_000
 """The maximum size of a history whose raw events are read again to diagnose suspicious read results."""
 MAX_ORDER_STEPS_SHOWN = 12
@@ -146,7 +148,7 @@ class ElleChecker(Checker):
                 model,
             )
         if not context.foreign:
-            result = check_transactions(txns, context, find_fault_intervals(history))
+            result = _quote_error(check_transactions(txns, context, find_fault_intervals(history)), history)
             return add_lost_appends(result, txns, history) if model == "list-append" else result
         txns, note = normalize_transactions(
             txns,
@@ -286,6 +288,19 @@ class _Analysis:
     settled: LevelResults = field(default_factory=LevelResults)
     order: Sequence[str] = ()
     left_out: Sequence[str] = ()
+
+
+def _quote_error(result: Result, history: History) -> Result:
+    """Add the usual error to the reason of an `unknown`, if most transactions failed."""
+    if result.verdict is not Verdict.UNKNOWN:
+        return result
+    ends = [op for op in history.ops if op.type != "invoke" and not op.is_fault]
+    errors = Counter(" ".join(str(op.error).split())[:MAX_ERROR_LENGTH] for op in ends if op.error)
+    if 2 * errors.total() <= len(ends):
+        return result
+    return msgspec.structs.replace(
+        result, reason=f"{result.reason}; the most common error was: {errors.most_common(1)[0][0]}"
+    )
 
 
 def check_transactions(txns: Transactions, context: CheckContext, faults: Sequence[Outage]) -> Result:

@@ -11,6 +11,7 @@ from ...reports.junit import Case
 from ..api import registry
 from ..api.catalogue import Entry
 from ..api.errors import UserError
+from ..api.formatting import format_count
 from ..api.spec import Spec
 from ..campaign.engine import Engine
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
@@ -283,7 +284,7 @@ def _print_verification_summary(proofs: list[BugVerification], ask: Verification
     for seeds in dict.fromkeys((*(n for n in MILESTONES if n < len(ask.seeds)), len(ask.seeds))):
         if ask.random:
             within = sum(first <= seeds for first in firsts)
-            click.echo(f"caught by random faults within {seeds} seeds: {within}")
+            click.echo(f"caught by random faults within {format_count(seeds, 'seed')}: {within}")
     click.echo(f"{caught} of {len(proofs)} caught{twins}")
 
 

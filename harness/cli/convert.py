@@ -51,8 +51,8 @@ def command(what: Path, format: str, out: Path | None, mapping: HistoryMapping) 
     """Convert a history in any format that `chaos check` reads to chaos JSON Lines, Jepsen EDN or Porcupine
     JSON.
 
-    Converting a converted file back gives the original history, except that the Porcupine format cannot
-    represent faults. Porcupine output omits the faults, with a warning.
+    Converting a converted file back gives the original history, with two exceptions. Porcupine output omits
+    the faults, with a warning. In Jepsen's format, the completion of a write always repeats its value.
     """
     file = reading.find_history_file(what) if what.is_dir() else what
     source = HistorySource.from_file(file, mapping)
@@ -73,7 +73,8 @@ def command(what: Path, format: str, out: Path | None, mapping: HistoryMapping) 
             "in Jepsen, check them with jepsen.independent/checker",
             err=True,
         )
-    lines = FORMATS[format](History(renumber_abandoned(found.ops)))
+    ops = renumber_abandoned(found.ops)
+    lines = FORMATS[format](History(edn_writer.repeat_arguments(ops) if format == "jepsen" else ops))
     if out is None:
         sys.stdout.buffer.writelines(lines)
         return 0

@@ -105,6 +105,11 @@ def search_states_beside(
 
 def _merge(exploration: Exploration, states: StateSearch) -> Exploration:
     exploration.crash_states = states
+    # A signature identifies its cause, and the crash state is the more exact evidence of it.
+    signatures = {each.finding.signature for each in states.found if each.finding.signature}
+    for at in reversed(range(len(exploration.found))):
+        if exploration.found[at][0].signature in signatures:
+            del exploration.found[at], exploration.reproductions[at : at + 1]
     exploration.found += [(each.finding, each.folder) for each in states.found]
     exploration.seconds = max(exploration.seconds, states.seconds)
     exploration.inconclusive = exploration.inconclusive or states.inconclusive

@@ -191,7 +191,7 @@ def _print_coverage(exploration: Exploration, spec: Spec) -> None:
 def _print_effort(exploration: Exploration) -> None:
     branches = f" with {exploration.branches} branches" if exploration.strategy == "branch" else ""
     click.echo(
-        f"{exploration.runs} runs{branches} in {exploration.seconds:g} s; "
+        f"{format_count(exploration.runs, 'run')}{branches} in {exploration.seconds:g} s; "
         f"{len(exploration.kept)} reached new states"
         + (f"; {exploration.checked} were checked" if exploration.strategy == "branch" else "")
         + (f"; {exploration.unknown} were inconclusive" if exploration.unknown else "")

@@ -11,6 +11,7 @@ from ...reports.hooks import try_write_report
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.formatting import format_count
 from ..api.results import Result, TimelineEntry
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
@@ -281,7 +282,7 @@ def _print_shrink_result(
         else "  nothing smaller failed"
     )
     click.echo(
-        f"  {shrunk.runs} runs in {shrunk.seconds:g} s"
+        f"  {format_count(shrunk.runs, 'run')} in {shrunk.seconds:g} s"
         + (", budget spent: increase --budget or --runs to continue" if shrunk.exhausted else "")
         + (", interrupted" if shrunk.interrupted else "")
     )

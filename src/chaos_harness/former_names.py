@@ -1,7 +1,7 @@
 """Keeps the top-level imports of release 0.1 working (`import harness.workload`, `import systems.broker`).
 
-`chaos_harness.pth` appends a finder to `sys.meta_path` that calls `find_spec` for these names only. Because
-the finder comes last, a user's own package of the same name takes precedence.
+`_chaos_harness_start` appends a finder to `sys.meta_path` that calls `find_spec` for these names only.
+Because the finder comes last, a user's own package of the same name takes precedence.
 """
 
 from __future__ import annotations

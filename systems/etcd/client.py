@@ -23,6 +23,7 @@ from .kv_service import COMPARE_VALUE, COMPARE_VERSION, KvService
 MAX_ATTEMPTS = 20
 LOCK_WAIT_S = 0.2
 """How long a client waits in the queue of a lock."""
+LOCK_ROUNDS = 4
 WATCHED_PREFIX = "watched/"
 
 
@@ -175,13 +176,17 @@ class EtcdLocks(EtcdClient):
         """Maps each acquired lock to the base64-encoded key that represents this client in its queue."""
 
     async def acquire(self, lock: str, ttl_ms: int) -> int:
+        now = asyncio.get_running_loop().time
+        began_s = now()
         lease = (await self.call("lease/grant", TTL=math.ceil(ttl_ms / 1000)))["ID"]
+        # Even a free lock takes several rounds of consensus, each about as slow as that of the lease.
+        wait_s = LOCK_WAIT_S + LOCK_ROUNDS * (now() - began_s)
         try:
-            async with asyncio.timeout(LOCK_WAIT_S):
+            async with asyncio.timeout(wait_s):
                 key = (await self.call("lock/lock", name=encode_base64(f"locks/{lock}"), lease=lease))["key"]
         except TimeoutError:
             await self.call("lease/revoke", ID=lease)
-            raise DefiniteFailure(f"the lock was not granted within {LOCK_WAIT_S:g} s") from None
+            raise DefiniteFailure("the lock was not granted in time") from None
         # Renew the lease, so that it lasts for `ttl_ms` from the grant of the lock.
         renewal = await self.call("lease/keepalive", ID=lease)
         if "result" not in renewal:

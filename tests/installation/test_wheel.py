@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 import re
+import runpy
 import shutil
 import subprocess
 import zipfile
@@ -24,6 +25,8 @@ def test_one_package_with_all_its_files(installed: Installed) -> None:
     assert {re.sub(r"-.*\.dist-info", ".dist-info", n.split("/")[0]) for n in names} == {
         "chaos_harness",
         "chaos_harness.pth",
+        "chaos_harness.start",
+        "_chaos_harness_start.py",
         "chaos_harness.dist-info",
     }
     tracked = subprocess.run(
@@ -111,6 +114,14 @@ def test_chaos_toolkit_takes_only_one_of_the_commands(installed: Installed, tmp_
         assert "exactly-once" in installed.run(*words, "list", "checkers", cwd=tmp_path)
     installed.pip("uninstall", "-y", "chaostoolkit")
     installed.pip("install", "--no-deps", "--force-reinstall", installed.wheel)
+
+
+def test_an_archive_has_the_version_of_its_commit(installed: Installed, tmp_path: Path) -> None:
+    command = ["git", "archive", "-o", tmp_path / "chaos.zip", "HEAD", "CHANGELOG.md", "src/version.py"]
+    subprocess.run(command, cwd=ROOT, check=True)
+    shutil.unpack_archive(tmp_path / "chaos.zip", tmp_path)
+    versions = [runpy.run_path(str(root / "src" / "version.py"))["__version__"] for root in (tmp_path, ROOT)]
+    assert versions[0] == versions[1]
 
 
 @pytest.mark.sample(1)

@@ -221,7 +221,8 @@ class CrashStateSearch:
                 if not any(each.cause.explains(cause) for each in found):
                     found.append(StateFinding(cause, finding, folder))
         states = self.result.states + sum(each.states for each in self._progress.values())
-        return msgspec.structs.replace(self.result, states=states, found=found)
+        recordings = self.result.recordings + sum(each.target is None for each in self._progress.values())
+        return msgspec.structs.replace(self.result, states=states, recordings=recordings, found=found)
 
     def _record(self, record: JobResult) -> set[str]:
         """Add a job to the result, and return its run directories that are not needed."""
@@ -238,7 +239,13 @@ class CrashStateSearch:
             if any(each.cause.explains(cause) for each in result.found):
                 unused.append(folder)  # Another worker was first.
             else:
-                result.found.append(StateFinding(cause, finding, folder))
+                # An earlier finding may be this cause with further losses that do not matter.
+                covered = [each for each in result.found if cause.explains(each.cause)]
+                unused += [each.folder for each in covered]
+                result.found = [each for each in result.found if each not in covered]
+                result.found.append(
+                    StateFinding(cause, finding, folder, sum(each.states for each in covered))
+                )
         for each in result.found:
             each.states += sum(count for cause, count in record.matches if each.cause.explains(cause))
         if record.inconclusive is not None:

@@ -88,6 +88,8 @@ class BatchRecord(msgspec.Struct, kw_only=True):
     """The values of the settings that the search varies. Those that the user has set may be secret."""
     injected: list[str] | None = None
     """The kinds of fault that were injected. A run that ends early leaves out steps of its last sequence."""
+    incomplete: list[int] = []
+    """The positions of the sequences that started, but of which a fault was not injected."""
 
     def list_faults(self) -> list[str]:
         """Return the names of the steps whose faults the run has tried."""

@@ -17,7 +17,7 @@ from .patterns import Pattern
 from .search import Exploration
 from .variants import apply_if_safe, get_fixed_settings
 
-OUT_OF_BUDGET = "the search ended before its turn: raise --budget or --runs"
+OUT_OF_BUDGET = "the search ended before all its faults were injected: raise --budget or --runs"
 
 
 def explain_untried(patterns: Sequence[Pattern], exploration: Exploration, spec: Spec) -> dict[str, str]:
@@ -50,11 +50,14 @@ class _Obstacles:
             except UserError as error:
                 return str(error)
             return ""
-        if self._strategy != "enumerate":
-            return f"--strategy {self._strategy} uses no patterns: pass --strategy enumerate"
         if not pattern.steps:
             return "only --strategy branch repeats the exact times of a schedule: write it as steps"
-        return pattern.explain_misfit(self._repertoire)
+        misfit = pattern.explain_misfit(self._repertoire)
+        if misfit or self._strategy == "enumerate":
+            return misfit
+        return (
+            f"the search used --strategy {self._strategy}, which has no patterns: pass --strategy enumerate"
+        )
 
     def find_in_settings(self, pattern: Pattern) -> str:
         config = self._plan.spec.config

@@ -20,6 +20,7 @@ import msgspec
 
 from ...api import registry
 from ...api.errors import UserError
+from ...api.formatting import format_count
 from ...api.spec import Spec
 from ..engine import delete_run_directory
 from ..runs import RunLine
@@ -103,7 +104,8 @@ class RepeatedSearch(Search):
                 self._tell(f"came back in {self.first}", found or case, self._budget.runs)
         if not self.first.failed and self.first.runs:
             raise UserError(
-                f"'{self._anomaly}' did not come back in {self.first.runs} runs, so it occurs in less than "
+                f"'{self._anomaly}' did not come back in {format_count(self.first.runs, 'run')}, "
+                "so it occurs in less than "
                 f"{self.first.upper_confidence_bound:.0%} of runs, which is too rare to shrink. "
                 "Increase --budget to allow more runs"
             )

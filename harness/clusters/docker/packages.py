@@ -201,6 +201,7 @@ def copy_package_sources_and_hash(packages: Iterable[str], target: Path) -> str:
         if name == PACKAGE:
             _replace_symlink_stubs(origin.parent, target / name)
             shutil.copy(origin.parent.with_suffix(".pth"), target / "sitecustomize.py")
+            shutil.copy(origin.parent.with_name("_chaos_harness_start.py"), target)
     for file in sorted(target.rglob("*")):
         if file.is_file():
             digest.update(file.relative_to(target).as_posix().encode() + b"\0" + file.read_bytes() + b"\0")

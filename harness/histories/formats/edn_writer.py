@@ -6,14 +6,18 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+import msgspec
+
 from ...api.history.history import History, convert_event_to_json_object
-from ...api.history.ops import NEMESIS, Process
+from ...api.history.ops import NEMESIS, Op, Process
 from .edn import PROCESS_NAME, TUPLE
 
 _KEYWORD: Final = re.compile(r"[A-Za-z][A-Za-z0-9_-]*[?!]?")
 _ESCAPED: Final = re.compile(r'[\x00-\x1f"\\\x7f-\x9f]')
 _ESCAPES: Final = {"\n": "\\n", "\t": "\\t", "\r": "\\r", '"': '\\"', "\\": "\\\\"}
 _MICRO: Final = frozenset({"r", "w", "append", "send", "poll"})
+_WRITES: Final = frozenset({"write", "put", "cas", "add", "append", "enqueue"})
+"""The operations that have no result. For others, such as a read, `nil` is a result."""
 _LONG: Final = 2**63
 
 
@@ -44,6 +48,19 @@ def write(history: History) -> Iterator[bytes]:
                 keyword = encode_value_as_edn(value)
             words.append(f"{_encode_keyword(name)} {keyword}")
         yield f"{{{', '.join([*words[1:], words[0]])}}}\n".encode()
+
+
+def repeat_arguments(ops: Iterable[Op]) -> list[Op]:
+    """Copy the value of a write into a completion that has none, because Knossos reads it there."""
+    invoked: dict[Process, Op] = {}
+    repeated = []
+    for op in ops:
+        if op.type == "invoke":
+            invoked[op.process] = op
+        elif (invocation := invoked.pop(op.process, None)) and op.f in _WRITES and op.value is None:
+            op = msgspec.structs.replace(op, value=invocation.value)
+        repeated.append(op)
+    return repeated
 
 
 def _number_processes(processes: Iterable[Process]) -> dict[Process, int]:

@@ -233,3 +233,13 @@ def test_the_verdict_is_for_the_model_that_was_asked_for(
     assert [a.allowed for a in result.anomalies] == [verdict == "valid"]
     by_setting = CheckContext(config={"isolation": "repeatable-read"})
     assert ElleChecker().check(read_history(path), by_setting).verdict is Verdict.VALID
+
+
+def test_the_reason_quotes_the_error_of_most_transactions(tmp_path: Path) -> None:
+    event = {"process": 0, "f": "txn", "value": [["append", "x", 1]]}
+    failure = {**event, "type": "fail", "error": 'relation "txn0"\n does not exist'}
+    path = tmp_path / "history.jsonl"
+    path.write_text(f"{json.dumps({**event, 'type': 'invoke'})}\n{json.dumps(failure)}\n")
+    result = ElleChecker().check(read_history(path), CheckContext())
+    assert result.verdict is Verdict.UNKNOWN
+    assert result.reason.endswith('; the most common error was: relation "txn0" does not exist')

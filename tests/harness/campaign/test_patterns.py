@@ -242,15 +242,15 @@ def test_the_adapter_of_another_system_is_not_executed(tmp_path):
 @pytest.mark.parametrize(
     ("strategy", "fields", "reason"),
     [
-        ("branch", {"steps": ("kill leader",)}, "ended before its turn"),
+        ("branch", {"steps": ("kill leader",)}, "ended before all its faults"),
         ("branch", {"steps": ("pause leader",)}, "'pause' is not among the faults"),
         ("branch", {"faults": (Fault(at_ms=1, kind="kill", selector="leadr"),)}, "did you mean 'leader'"),
         ("branch", {"entry": "epoch-exhaustion-stuck", "system": "broker"}, "needs --workload eos"),
-        ("enumerate", {"steps": ("kill leader",)}, "ended before its turn"),
+        ("enumerate", {"steps": ("kill leader",)}, "ended before all its faults"),
         ("enumerate", {"steps": ("kill leader", "admin follower compact")}, "step 2, 'admin follower"),
         ("enumerate", {"faults": (Fault(at_ms=1, kind="kill", selector="b1"),)}, "write it as steps"),
-        ("mutate", {"steps": ("kill leader",)}, "uses no patterns"),
-        ("states", {"steps": ("kill leader",)}, "uses no patterns"),
+        ("mutate", {"steps": ("kill leader",)}, "has no patterns"),
+        ("states", {"steps": ("kill leader",)}, "has no patterns"),
     ],
 )
 def test_a_pattern_that_was_not_tried_has_a_reason(strategy, fields, reason):

@@ -25,7 +25,7 @@ def test_a_command_with_many_options_lists_each_once_in_a_section(name: str) -> 
 
 
 def _list_flags(text: str) -> list[str]:
-    return re.findall(r"^  (?:-\w, )?(--\S+)", text, flags=re.MULTILINE)
+    return re.findall(r"^  (?:-\S+, )?(--\S+)", text, flags=re.MULTILINE)
 
 
 def test_the_commands_are_listed_in_sections() -> None:

@@ -89,6 +89,22 @@ def test_clients_have_numbers_in_jepsens_files() -> None:
     assert [re.search(r":process (\S+),", line)[1] for line in lines] == ["4", "3", ":nemesis", "5", "0"]
 
 
+def test_the_completion_of_a_write_has_its_value_for_jepsen(tmp_path: Path) -> None:
+    file = tmp_path / "calls.csv"
+    rows = [
+        "worker,action,value,start_ms,end_ms,outcome",
+        "a,read,,1,2,ok",
+        "a,write,7,3,4,ok",
+        "a,read,7,5,6,ok",
+    ]
+    file.write_text("\n".join(rows))
+    done = CliRunner().invoke(chaos, ["convert", str(file), "--to", "jepsen"])
+    values = [
+        line.rpartition(":value ")[2].partition(",")[0].rstrip("}") for line in done.stdout.splitlines()
+    ]
+    assert values == ["nil", "nil", "7", "7", "nil", "7"], done.output
+
+
 def test_keys_become_jepsen_tuples(tmp_path: Path) -> None:
     """In the value, as `jepsen.independent` has them; so they are read, too, where nothing says that they
     were written here.

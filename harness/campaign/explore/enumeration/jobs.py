@@ -18,6 +18,7 @@ import msgspec
 from ....api import registry
 from ....api.errors import UserError
 from ....api.failures import has_accepted_end, identify_anomaly
+from ....api.fault_kind import fault_kinds
 from ....api.history.history import History
 from ....api.results import Anomaly, Blame, Verdict
 from ....api.spec import Spec
@@ -140,6 +141,7 @@ def run_job(job: Job, *, reports_status: bool = True) -> JobResult:
         accepted=has_accepted_end(store.read_failures(folder), job.spec.accept),
         disk_hits=disk_hits,
         injected=sorted({op.f for op in history.injected_faults if op.type == "ok"}),
+        incomplete=find_incomplete(history, job.starts, len(job.spec.schedule.faults)),
     )
     first = {identify_anomaly(a): a for a in reversed(result.anomalies) if a.blame is not Blame.HARNESS}
     sightings = [
@@ -150,6 +152,13 @@ def run_job(job: Job, *, reports_status: bool = True) -> JobResult:
     if not sightings and not is_unknown:
         store.remove_run_directory(folder)
     return JobResult(record, sightings, str(folder), interrupted=result.interrupted)
+
+
+def find_incomplete(history: History, starts: Sequence[int], count: int) -> list[int]:
+    """Return the sequences of which a fault never began or failed. The schedule has `count` faults."""
+    outcomes = {op.value["fault"]: op.type for op in history.injected_faults if op.f in fault_kinds()}
+    missing = (position for position in range(count) if outcomes.get(position, "fail") == "fail")
+    return sorted({bisect_right(starts, position) - 1 for position in missing})
 
 
 def locate_anomaly(

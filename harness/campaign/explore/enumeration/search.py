@@ -266,7 +266,8 @@ class EnumeratingSearch:
         record.nodes = run.repertoire.nodes
         record.values = self._variants.get_values(run.job.spec)
         record.estimate_s = sum(map(run.timing.estimate_s, started))
-        tried = [each for each in self._patterns for steps in started if steps == each.fit(run.repertoire)]
+        whole = [steps for at, steps in enumerate(started) if at not in record.incomplete]
+        tried = [each for each in self._patterns for steps in whole if steps == each.fit(run.repertoire)]
         config = resolve_plan(run.job.spec).spec.config if tried else {}
         record.patterns = [each.name for each in tried]
         record.configured_patterns = [each.name for each in tried if each.has_settings_in(config)]

@@ -179,3 +179,14 @@ def test_finding_counts_the_runs_that_met_its_error(build_spec, tmp_path):
         search.apply(msgspec.structs.replace(result, matches=matches, found=found * len(matches)))
     [finding] = search.run().found
     assert (finding.error_hits, finding.error_runs) == (1, 2)
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_cause_is_listed_once_whichever_job_finds_it_first(build_spec, tmp_path, order):
+    search = CrashStateSearch(build_spec("none"), Budget(0), tmp_path, 1, None)
+    for number, damage in enumerate([{"log", "index"}, {"log"}][::order]):
+        cause = Cause(WRONG_DATA, frozenset(damage))
+        found = [Found(cause, Finding("lost-write", 1, ""), str(tmp_path / str(number)))]
+        search.apply(JobResult(search="", recording=number, found=found, matches=[(cause, 1)]))
+    assert [(each.cause.damage, each.states) for each in search.run().found] == [({"log"}, 2)]
