@@ -77,9 +77,10 @@ def format_short_help(context: click.Context, summary: str) -> str:
     """Return the short help of the context's command."""
     usage = COMMON[str(context.info_name)]
     records = {
-        option.opts[-1]: record
+        flag: record
         for option in context.command.params
         if (record := option.get_help_record(context))
+        for flag in option.opts
     }
     rows = [(records[flag][0], _shorten(records[flag][1])) for flag in usage.options.split()]
     return _format_page(

@@ -236,8 +236,8 @@ def test_the_verdict_is_for_the_model_that_was_asked_for(
 
 
 def test_the_reason_quotes_the_error_of_most_transactions(tmp_path: Path) -> None:
-    event = {"process": 0, "f": "txn", "value": [["append", "x", 1]]}
-    failure = {**event, "type": "fail", "error": 'relation "txn0"\n does not exist'}
+    event = {"index": 0, "time": 0, "process": 0, "f": "txn", "value": [["append", "x", 1]]}
+    failure = {**event, "index": 1, "type": "fail", "error": 'relation "txn0"\n does not exist'}
     path = tmp_path / "history.jsonl"
     path.write_text(f"{json.dumps({**event, 'type': 'invoke'})}\n{json.dumps(failure)}\n")
     result = ElleChecker().check(read_history(path), CheckContext())

@@ -17,6 +17,7 @@ from chaos_harness import check
 from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.cli.convert import FORMATS
 from chaos_harness.harness.cli.group import chaos
+from chaos_harness.harness.histories.formats.edn_writer import repeat_arguments
 from chaos_harness.harness.histories.normalize.events import is_transaction
 from chaos_harness.harness.histories.reading import read, read_history_path
 
@@ -152,7 +153,8 @@ def test_verdict_is_the_same_in_each_format(tmp_path: Path, name: str) -> None:
         path = tmp_path / format
         done = CliRunner().invoke(chaos, ["convert", str(FILES / name), "--to", format, "-o", str(path)])
         assert done.exit_code == 0, done.output
-        assert read(path).ops == read_history_path(FILES / name).ops
+        ops = read_history_path(FILES / name).ops
+        assert list(read(path).ops) == (repeat_arguments(ops) if format == "jepsen" else list(ops))
         again = check(path, **options)
         assert (again.verdict, again.anomalies) == (first.verdict, first.anomalies)
 
