@@ -105,7 +105,13 @@ def build_matrices(summary: Summary) -> list[Matrix]:
         matrices.append(Matrix(title, columns, table))
     # A budget may repeat a scenario. A failure must not be hidden by a later success.
     extras = sorted((row for row in rows if not row.target), key=lambda row: row.status == "failed")
-    matrices.append(Matrix("further scenario", ["result"], {row.name: [row] for row in extras}))
+    matrices.append(
+        Matrix(
+            "nemesis" if summary.faults else "further scenario",
+            ["result"],
+            {row.name: [row] for row in extras},
+        )
+    )
     return [matrix for matrix in matrices if matrix.rows]
 
 
@@ -184,7 +190,7 @@ def _format_finding(number: int, group: FindingGroup) -> Iterator[str]:
 
 def list_facts(group: FindingGroup) -> Iterator[tuple[str, str]]:
     """Yield what is known about a finding beyond its sentence, each with a title."""
-    if group.window and group.is_confirmed:
+    if group.window and group.is_confirmed and group.with_fault.runs:
         yield "repeated", f"it recurred in {group.with_fault} runs, and in {group.control} without the fault"
     if group.suspect:
         yield "look at", f"`{group.suspect}`"

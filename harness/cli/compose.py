@@ -24,11 +24,13 @@ from ..api.results import Verdict
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..compose.checklist.execution import Driver, execute_run, find_obstacles
 from ..compose.checklist.journal import Journal
-from ..compose.checklist.outline import guess_links, outline_project, plan_rows
-from ..compose.checklist.state import Checklist
+from ..compose.checklist.outline import guess_links
+from ..compose.checklist.planning import ScenarioPlan
+from ..compose.checklist.tally import Tally
 from ..compose.project.model import list_service_names
 from ..compose.request import MAX_POINTS, Request, Subject
 from ..compose.summary import Summary
+from ..compose.testing.records import Baseline
 from ..run.planning.config_parsing import parse_key_value_settings
 from ..run.stored import store
 from . import options
@@ -194,14 +196,16 @@ SUMMARY_FILE = "summary.json"
     "--only",
     multiple=True,
     metavar="PATTERN",
-    help="Try only these scenarios: a fault (kill), a service (db), a point, or a name (kill:db, cut:api:*).",
+    help="Try only these scenarios: the most important ones (core), a fault (kill), a service (db), a point, "
+    "or a name (kill:db, cut:api:*).",
 )
 @click.option("--skip", multiple=True, metavar="PATTERN", help="Leave these scenarios out.")
 @click.option(
     "--budget",
     default="",
     metavar="TIME",
-    help="Start no scenario after this time, and spend what remains on combined and longer faults.",
+    help="Start no scenario and no confirmation after this time. The verdict is unknown if the core is not "
+    "complete by then. Time that remains is spent on combined and longer faults.",
 )
 @click.option(
     "--outage",
@@ -213,7 +217,8 @@ SUMMARY_FILE = "summary.json"
     "--hold",
     default="",
     metavar="TIME",
-    help="How long a response is held back. Make it outlast your locks and leases.  [default: 2.5s]",
+    help="How long a client is frozen, or a response held back. Make it outlast your locks and leases.  "
+    "[default: 2.5s]",
 )
 @click.option(
     "--max-points",
@@ -299,16 +304,21 @@ def command(
 ) -> int:
     """Test a Docker Compose project under faults, with the tests that it already has.
 
-    chaos starts its own copy of the project, runs the tests without faults, and observes which services talk
-    to which. While the tests run again, it kills, restarts and pauses each service, and breaks each link.
-    After each scenario the services must become healthy, and the tests and checks must pass.
+    chaos starts its own copy of the project, runs the tests twice without faults, and observes which requests
+    the services send to each other. While the tests run again, it injects one fault at a time. After each,
+    the services must become healthy, and the tests and checks must pass.
+
+    The core of the checklist comes first. At each request that changes data, it kills the client, loses the
+    response and freezes the client. It also kills each server and keeps it down, resets each link, and
+    partitions each cluster. Further faults at all requests, services and links follow, unless you pass
+    --only core.
 
     If you name services, only they and their dependencies start, as with `docker compose up`.
 
     Assertions of the Antithesis SDKs are always checked. Without TEST-COMMAND, chaos runs the Antithesis test
     templates in the containers.
 
-    Example: chaos compose --check ./every-order-is-charged-once.sh -- pytest tests/e2e
+    Example: chaos compose --only core --check ./every-order-is-charged-once.sh -- pytest tests/e2e
     """
     request = Request(settings=parse_key_value_settings(settings), **given)
     subject = Subject(_separate_services(request), Path())
@@ -359,20 +369,20 @@ def run_checklist(
     No scenario starts after `limit_s`. Unlike a budget, that time need not be used up.
     """
     journal = Journal(subject, out)
-    checklist = Checklist(
-        subject, find_obstacles(), limit_s, journal.read() if subject.request.resume else ()
-    )
+    obstacles = find_obstacles()
     if not subject.request.resume:
         journal.remove()
     with Progress(quiet=quiet, activity="starting the project") as progress:
-        display = ChecklistProgress(progress, checklist, quiet=quiet)
-        execute = partial(execute_run, out, display.show)
-        summary = Driver(checklist, execute, display.announce, jobs=subject.jobs, journal=journal).run()
+        display = ChecklistProgress(progress, quiet=quiet)
+        driver = Driver(Tally(subject, limit_s), obstacles, display.announce, journal=journal)
+        summary = driver.run(
+            partial(
+                execute_run, out, lambda order, live: display.show(order, live, driver.describe_progress())
+            )
+        )
         summary.command = command
         progress.draw_progress_line("writing the report")
         _store(summary, out)
-    if checklist.is_complete:
-        journal.remove()
     return summary
 
 
@@ -392,12 +402,13 @@ def _store(summary: Summary, out: Path) -> None:
 
 
 def _print_plan(subject: Subject, *, as_json: bool) -> int:
-    summary = outline_project(subject)
+    tally = Tally(subject)
+    tally.add_baseline(Baseline(links=guess_links(subject), peers=subject.peers, can_delay=True))
+    summary = tally.summary
     obstacles = {}
     with contextlib.suppress(UserError):
         obstacles = find_obstacles()
-    summary.links = guess_links(subject)
-    summary.scenarios = plan_rows(subject, summary.links, obstacles, subject.peers)
+    summary.scenarios = [each.row for each in ScenarioPlan(tally, obstacles).list_entries()]
     summary.headline = "nothing was run"
     click.echo(msgspec.json.encode(summary) if as_json else compose_text.format_plan(summary))
     subject.require_permissions()

@@ -10,7 +10,6 @@ import click
 
 from ...reports.compose_text import strip_control
 from ..compose.checklist.runs import Order
-from ..compose.checklist.state import Checklist
 from ..run.recording import RunProgress
 from .progress import Progress
 
@@ -18,9 +17,8 @@ from .progress import Progress
 class ChecklistProgress:
     """Several runs may report at once."""
 
-    def __init__(self, progress: Progress, checklist: Checklist, *, quiet: bool) -> None:
+    def __init__(self, progress: Progress, *, quiet: bool) -> None:
         self._progress = progress
-        self._checklist = checklist
         self._quiet = quiet
         self._began_s = time.monotonic()
         self._steps: dict[Order, str] = {}
@@ -33,14 +31,9 @@ class ChecklistProgress:
                 self._progress.clear()
                 click.echo(self._format_clock() + strip_control(text), err=True)
 
-    def show(self, order: Order, live: RunProgress) -> None:
-        planned = [
-            row.name
-            for row in list(self._checklist.summary.scenarios)
-            if row.target and row.status != "unavailable"
-        ]
-        done = sum(name in self._checklist.done for name in planned)
-        count = f"{done}/{len(planned)}  " if planned else ""
+    def show(self, order: Order, live: RunProgress, done: str) -> None:
+        """Report the step of a run. `done` says how far the checklist has come."""
+        count = f"{done}  " if done else ""
         step = ": ".join(filter(None, [order.text, live.scenario]))
         with self._lock:
             for notice in live.notices[self._notices[order] :]:

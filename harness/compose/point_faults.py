@@ -25,7 +25,7 @@ class Action(NamedTuple):
     """The type of timed fault after which its scenarios are named."""
     column: str
     phrase: str
-    """Describes it. `is` is "is" or "was", and `after` says how far the request had come."""
+    """Describes it. `is` and `d` give the tense, and `after` says how far the request had come."""
     replaces: tuple[str, ...] = ()
     """The types of timed fault that it makes unnecessary on a link whose requests are all understood."""
     resets: bool = True
@@ -40,6 +40,12 @@ ACTIONS: Mapping[str, Action] = {
         "the response of {server} to {request} from {client} {is} lost",
         replaces=("lose-responses",),
     ),
+    "freeze": Action(
+        "pause",
+        "freeze client",
+        "{client} {is} frozen just before {request} reache{d} {server}",
+        resets=False,
+    ),
     "reset": Action("reset", "lose request", "the request {request} from {client} to {server} {is} lost"),
     "hold": Action(
         "delay",
@@ -50,7 +56,7 @@ ACTIONS: Mapping[str, Action] = {
     ),
     "kill-server": Action("kill", "kill server", "{server} {is} killed just after {request} from {client}"),
 }
-"""In the order in which they are tried."""
+"""Scenarios of the same rank (`checklist/order.py`) are tried in this order."""
 
 
 def get_point(fault: Fault) -> Point | None:
@@ -74,7 +80,7 @@ def get_suspect(action: str, point: Point) -> str:
 
 
 def name_point_scenario(action: str, point: Point) -> str:
-    victim = get_victim(action, point)
+    victim = point.client if action == "freeze" else get_victim(action, point)
     ends = [victim] if victim else [point.client, point.server]
     return ":".join([ACTIONS[action].fault_type, *ends, point.name])
 
@@ -108,6 +114,7 @@ def describe_point_fault(action: str, point: Point, *, is_past: bool = True) -> 
     """Return a clause such as "`worker` was killed after `RPOP jobs` had returned data"."""
     words = {
         "is": "was" if is_past else "is",
+        "d": "d" if is_past else "s",
         "client": quote_node(point.client),
         "server": quote_node(point.server),
         "request": quote_request(point),

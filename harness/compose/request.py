@@ -41,6 +41,8 @@ from .testing.selection import find_pytest
 
 CHECKLIST = "checklist"
 """The name of the checklist for `--nemesis`."""
+CORE = "core"
+"""Selects the core of the checklist. If a service has that name, only `@core` does."""
 AFTER_SCHEDULE_MS = 2_000
 """How long the load goes on after the last timed fault, unless there is a time limit."""
 _OF_SERIES = ("time_limit", "seeds", "vary")
@@ -172,6 +174,7 @@ class Subject:
         # The signature of a timed scenario also stands for the points that have replaced it.
         points = [f"{each}@*" for each in request.accept if each.count("@") == 1 and not each.endswith("*")]
         self.accepted = (*request.accept, *points)
+        self._core = {f"@{CORE}", CORE} - self.project.services.keys()
         self._validate_numbers()
         self._validate_mode()
         self._validate_names()
@@ -213,7 +216,11 @@ class Subject:
         """Raise `UserError` if a run could change something of the user's that no option allows."""
         require_permissions(self.project, self.project.usable, self.permissions)
 
-    def selects(self, scenario: str) -> bool:
+    @property
+    def wants_only_core(self) -> bool:
+        return bool(self.request.only) and self._core.issuperset(self.request.only)
+
+    def selects(self, scenario: str, *, is_core: bool = False) -> bool:
         """Return True if the options select a scenario. A service's name stands for all its replicas."""
         timed, point = split_point(scenario)
         fault_type, *nodes = timed.split(":")
@@ -221,6 +228,9 @@ class Subject:
         general = ":".join([fault_type, *(services.get(node, node) for node in nodes)])
         names = [scenario] if point else [timed, general]
         is_wanted = not self.request.only or any(is_selected(name, self.request.only) for name in names)
+        if is_core:
+            is_wanted |= not self._core.isdisjoint(self.request.only)
+            is_wanted &= self._core.isdisjoint(self.request.skip)
         # Skipping a fault also skips its points and its longer forms, because a project may not tolerate it.
         basic = [
             name + each.removeprefix(fault_type) for name in list_basic_types(fault_type) for each in names
@@ -326,7 +336,7 @@ class Subject:
                 raise make_unknown_name_error("service for --workload", name, services)
             if self.request.has_tests:
                 raise UserError(f"--workload {name} takes the place of the tests: pass only one of them")
-        known = [*FAULT_TYPES, CPU, *names, TESTS, LEADER]
+        known = [*FAULT_TYPES, CPU, *names, TESTS, LEADER, *sorted(self._core)]
         for option, patterns in (("--only", self.request.only), ("--skip", self.request.skip)):
             for part in (part for pattern in patterns for part in _list_named_parts(pattern)):
                 if not any(is_selected(name, [part]) for name in known):
@@ -420,5 +430,5 @@ def _parse_time_ms(given: str | float, option: str, default_ms: int) -> int:
 def _list_named_parts(pattern: str) -> list[str]:
     """Return the parts of a pattern that name a fault or a service. Points are known only after a run."""
     parts = pattern.split(":")
-    is_glob = "*" in parts[-1] and len(parts) > (2 if parts[0] == "kill" else 3)
+    is_glob = "*" in parts[-1] and len(parts) > (2 if parts[0] in ("kill", "pause") else 3)
     return parts[:-1] if is_glob or POINT_NAME.fullmatch(parts[-1]) else parts

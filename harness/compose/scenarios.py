@@ -32,6 +32,8 @@ OUTAGE_MS = 70_000
 CATCH_UP_GAP_MS = 500
 """The longest delay between the return of a peer and its kill."""
 BACKLOG_MS = 10_000
+IDLE_MS = 1_000
+"""How long the project gets to finish its work before a fault that needs it to be idle."""
 MANY_HITS = 32
 """How many requests `break-requests` breaks. Common connection pools hold 10 to 20 connections."""
 MANY_HITS_S = 30
@@ -49,7 +51,7 @@ LEADER = "leader"
 class Strike(msgspec.Struct, frozen=True):
     duration_ms: int
     params: Mapping[str, Any] = {}
-    until: Literal["", "many-hits"] = ""
+    until: Literal["", "many-hits", "next-fault"] = ""
     kind: str = ""
     """The fault kind, if it is not that of its type."""
 
@@ -69,6 +71,8 @@ class FaultType(msgspec.Struct, frozen=True, kw_only=True):
     """
     is_severe: bool = False
     """True if no test can be expected to pass during it, even with `--tolerant`."""
+    is_idle: bool = False
+    """True if it strikes between two runs of the tests."""
 
 
 _BRIEF_AND_LONG = (Strike(300), Strike(300), Strike(2_500))
@@ -100,6 +104,24 @@ FAULT_TYPES: Mapping[str, FaultType] = {
         phrase="responses from {target} to {client} were delayed",
         strikes=(Strike(1_000, {"latency_ms": 200}), Strike(3_000, {"latency_ms": 2_500})),
         on_links=True,
+    ),
+    # During traffic a request fails too, and its handling can cure the damage to an idle connection.
+    "idle-restart": FaultType(
+        kind="stop",
+        phrase="{target} was restarted while the project was idle",
+        strikes=(Strike(0),),
+        targets="servers",
+        is_severe=True,
+        is_idle=True,
+    ),
+    "vanish": FaultType(
+        kind="kill",
+        phrase="{target} vanished without closing its connections",
+        # The partition drops the packets with which the kernel closes the sockets of a killed process.
+        strikes=(Strike(0, {"direction": "out"}, "next-fault", PARTITION), Strike(1_000)),
+        targets="servers",
+        is_severe=True,
+        is_idle=True,
     ),
     "isolate": FaultType(
         kind=PARTITION,
@@ -173,7 +195,7 @@ FAULT_TYPES: Mapping[str, FaultType] = {
         is_severe=True,
     ),
 }
-"""In the order in which they are tried, so that a short budget covers the most damaging ones."""
+"""The most damaging come first. Scenarios of the same rank (`checklist/order.py`) are tried in this order."""
 _BY_KIND = {each.kind: each for each in reversed(list(FAULT_TYPES.values()))}
 _TIMED_TYPES = {
     CPU: "{target} was throttled",
@@ -240,6 +262,10 @@ class Scenario(msgspec.Struct, frozen=True, dict=True):
         return bool(self.fault_type) and FAULT_TYPES[self.fault_type].targets == "clusters"
 
     @property
+    def is_idle(self) -> bool:
+        return self.point is None and bool(self.fault_type) and FAULT_TYPES[self.fault_type].is_idle
+
+    @property
     def needs_power(self) -> bool:
         return any(fault.kind == "power" for fault in self.faults)
 
@@ -268,13 +294,17 @@ def get_fault_type(fault: Fault) -> FaultType:
         phrase = _TIMED_TYPES.get(name, f"{{target}} got the fault `{name}`")
         return FaultType(kind=fault.kind, phrase=phrase, strikes=())
     named = FAULT_TYPES.get(name)
-    return named if named and named.kind == fault.kind else _BY_KIND[fault.kind]
+    # A strike that lasts until the next one is a part of the same event.
+    is_part = named and any(each.kind == fault.kind and each.until for each in named.strikes)
+    return named if named and (named.kind == fault.kind or is_part) else _BY_KIND[fault.kind]
 
 
 def list_basic_types(fault_type: str) -> list[str]:
     """Return the types of which a severe one is a longer form, such as `kill` for `outage`."""
     own = FAULT_TYPES.get(fault_type)
-    kinds = {strike.kind or own.kind for strike in own.strikes} if own and own.is_severe else ()
+    if not (own and own.is_severe):
+        return []
+    kinds = {strike.kind or own.kind for strike in own.strikes if strike.until != "next-fault"}
     return [name for name, each in FAULT_TYPES.items() if each.kind in kinds and _BY_KIND[each.kind] is each]
 
 
@@ -330,7 +360,8 @@ def plan_scenario(
 ) -> Scenario:
     """Return a scenario whose strikes are spread at random over one run of the tests.
 
-    `peers` is the group of the target, for a type that partitions it or strikes all of it.
+    `peers` is the group of the target, for a type that partitions it or strikes all of it. For `vanish`, they
+    are its clients.
     """
     name = name_scenario(fault_type, target)
     strikes = FAULT_TYPES[fault_type].strikes
@@ -344,6 +375,8 @@ def plan_scenario(
         if kind == PARTITION:
             params["to"] = "+".join(node for node in peers if node not in side)
         delay_ms = int(rng.uniform(0, CATCH_UP_GAP_MS if strike.kind else longest_gap_ms))
+        if FAULT_TYPES[fault_type].is_idle:
+            delay_ms = 0 if faults else IDLE_MS
         faults.append(
             Fault(
                 at_ms=0,
@@ -378,7 +411,8 @@ def can_share(first: Scenario, later: Scenario, *, are_tests_slow: bool) -> bool
         # A run of all tests ends a chain, and a selection lets it go on.
         has_same_load = bool(first.selection_s) == bool(later.selection_s)
         return are_tests_slow and first.can_chain and has_same_load and _can_follow(first, later)
-    if first.fault_type != later.fault_type:
+    # Servers that restart at once could exchange their addresses.
+    if first.fault_type != later.fault_type or first.is_idle:
         return False
     if first.affected:
         return first.affected.isdisjoint(later.affected)

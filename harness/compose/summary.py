@@ -19,8 +19,9 @@ from .scenarios import FAULT_TYPES, Target, describe_failure
 from .testing.records import Message, ObservedLink, Reaction, ScenarioFinding, ScenarioRecord
 
 FORMAT_VERSION = 1
-Status = Literal["passed", "failed", "accepted", "not-tested", "unavailable", "planned"]
+Status = Literal["passed", "failed", "accepted", "not-tested", "unavailable", "planned", "running"]
 MAX_NAMES = 8
+NO_CHECK = "no --check was given, so data that a fault loses or doubles goes unseen"
 
 
 class ServiceRow(msgspec.Struct, kw_only=True):
@@ -39,6 +40,8 @@ class RunRow(msgspec.Struct, kw_only=True):
     verdict: Verdict
     seconds: float
     run: str
+    is_explained: bool = False
+    """True if it ended with a failed round, whose scenarios have the same findings when they are alone."""
 
 
 class ScenarioRow(msgspec.Struct, kw_only=True):
@@ -49,7 +52,8 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
     target: Target | None = None
     """With `fault_type`, the cell of the matrix. A scenario that a budget adds has none."""
     peers: list[str] = []
-    """The nodes that it strikes together, if it strikes a whole group of peers."""
+    """The nodes that it strikes together, if it strikes a whole group of peers or is a timeline."""
+    is_core: bool = False
     status: Status = "planned"
     reason: str = ""
     """Why it was not tested, or how it failed."""
@@ -76,6 +80,14 @@ class ScenarioRow(msgspec.Struct, kw_only=True):
         """Its type of fault, and those that it replaces."""
         return (self.fault_type, *(ACTIONS[self.action].replaces if self.action else ()))
 
+    def note(self, own: ScenarioRecord, shared: ScenarioRecord) -> None:
+        """Take the measurements from its own record, and from that of its round."""
+        self.strikes = own.effective
+        self.reaction = own.reaction
+        self.recovery_seconds = own.recovery_seconds
+        self.seconds = shared.seconds
+        self.tests_failed = shared.failed_during > 0
+
     def involves(self, service: ServiceRow) -> bool:
         """Return True for a fault of a service, or of one of its links."""
         ends = (self.target.node, self.target.client) if self.target else ()
@@ -90,6 +102,7 @@ class PointRow(msgspec.Struct, kw_only=True):
     """The point, as the parameters of a fault."""
     count: int
     """How often it occurred in one run of the tests."""
+    is_effect: bool = False
     successor: str = ""
     """The point that its client sent next."""
     revealed_by: str = ""
@@ -141,6 +154,7 @@ class FindingGroup(msgspec.Struct, kw_only=True):
     normal_trace: list[Message] = []
     """The same requests without the fault."""
     is_accepted: bool = False
+    needs_confirmation: bool = True
     doubt: str = ""
     """Why the fault may not be the cause, apart from the hit rates."""
 
@@ -176,8 +190,8 @@ class FindingGroup(msgspec.Struct, kw_only=True):
 
     @property
     def is_confirmed(self) -> bool:
-        has_control = self.control.runs > 0 and not self.control.failed
-        return self.with_fault.failed > 0 and has_control and not self.doubt
+        has_evidence = self.with_fault.failed > 0 and self.control.runs > 0
+        return (has_evidence or not self.needs_confirmation) and not (self.control.failed or self.doubt)
 
     @property
     def sentence(self) -> str:
@@ -189,6 +203,8 @@ class FindingGroup(msgspec.Struct, kw_only=True):
             text += f" once, but in {self.with_fault} repetitions"
         elif self.with_fault.runs:
             text += f" in {self.with_fault} runs"
+        elif self.control.runs:
+            text += " once"
         if self.control.runs:
             text += f", and in {self.control} without the fault"
         return f"{text}; {self.doubt}" if self.doubt else text
@@ -209,6 +225,12 @@ class Summary(msgspec.Struct, kw_only=True):
     peers: list[list[str]] = []
     points: list[PointRow] = []
     scenarios: list[ScenarioRow] = []
+    faults: dict[str, int] = {}
+    """If each row is a timeline, how often the fault of each scenario met traffic in them."""
+    core_budget_seconds: int = 0
+    """About the budget that the core needs, if the given one ended first."""
+    shard: str = ""
+    has_checks: bool = True
     unplanned: dict[str, str] = {}
     """Why each of some kinds of fault has no scenario."""
     findings: list[FindingGroup] = []
@@ -246,13 +268,21 @@ class Summary(msgspec.Struct, kw_only=True):
             self.verdict = Verdict.INVALID
             self.headline = sentences[0] + (f" ({format_count(others, 'other finding')})" if others else "")
             return
-        doubts = [f"{group.sentence}, which does not confirm the fault as the cause" for group in findings]
+        doubts = [f"not confirmed: {group.sentence}" for group in findings]
         doubts += self.problems
         if self.interrupted:
             doubts.append("the checklist was interrupted")
-        doubts += [
-            f"the run {each.run} is {each.verdict}" for each in self.runs if each.verdict != Verdict.VALID
-        ]
+        if self.core_budget_seconds:
+            doubts.append(
+                "the budget ended before the core of the checklist, which needs about "
+                f"--budget {self.core_budget_seconds // 60}m"
+            )
+        runs = [each for each in self.runs if each.verdict != Verdict.VALID and not each.is_explained]
+        doubts += [f"the run {each.run} is {each.verdict}" for each in runs]
+        if self.shard and len(self.scenarios) == self.count("unavailable") and not doubts:
+            self.verdict = Verdict.VALID
+            self.headline = f"the tests pass without faults, and shard {self.shard} has no scenario"
+            return
         spared = [
             f"`{each.name}`" for each in self.services if each.is_exercised and not self._got_fault(each)
         ]
@@ -270,7 +300,8 @@ class Summary(msgspec.Struct, kw_only=True):
     def _has_untested(self) -> bool:
         # Whether a fault reveals a request is partly chance, so that request need not recur.
         revealed = {each.name for each in self.points if each.revealed_by}
-        return any(row.status == "not-tested" and row.point not in revealed for row in self.scenarios)
+        untested = [row for row in self.scenarios if row.status == "not-tested" and row.point not in revealed]
+        return bool(untested) or not all(self.faults.values())
 
     def _got_fault(self, service: ServiceRow) -> bool:
         return any(row.is_tested and row.involves(service) for row in self.scenarios)
@@ -278,19 +309,28 @@ class Summary(msgspec.Struct, kw_only=True):
     def _describe_coverage(self) -> Iterator[str]:
         tested = [row for row in self.scenarios if row.is_tested]
         services = [each for each in self.services if each.role == "long-running"]
-        yield (
-            f"{len(tested)} of {format_count(len(self.scenarios) - self.count('unavailable'), 'scenario')} "
-            f"tested, with faults on {sum(map(self._got_fault, services))} of "
-            f"{format_count(len(services), 'service')}"
-        )
+        reach = f"{sum(map(self._got_fault, services))} of {format_count(len(services), 'service')}"
+        if self.faults:
+            count = format_count(sum(self.faults.values()), "fault")
+            yield f"{count} met traffic in {format_count(len(self.scenarios), 'timeline')}, on {reach}"
+        else:
+            total = format_count(len(self.scenarios) - self.count("unavailable"), "scenario")
+            yield f"{len(tested)} of {total} tested, with faults on {reach}"
+        core = [row for row in self.scenarios if row.is_core and row.status != "unavailable"]
+        if 0 < len(core) < len(self.scenarios) - self.count("unavailable"):
+            yield f"{sum(row.is_tested for row in core)} of the core's {len(core)} are among them"
         if self.points:
             reached = {row.point for row in tested if row.point}
             points = {row.point for row in self.scenarios if row.point}
             yield f"faults were injected at {len(reached)} of {format_count(len(points), 'distinct request')}"
+        if not (self.has_checks or self.properties):
+            yield NO_CHECK
+        struck = {name.partition(":")[0] for name, count in self.faults.items() if count}
         untested: dict[str, list[str]] = {}
-        for name in FAULT_TYPES:
+        for name, fault_type in FAULT_TYPES.items():
             rows = [row for row in self.scenarios if name in row.covered_types]
-            if not any(row.is_tested for row in rows):
+            is_relevant = self.peers or fault_type.targets not in ("peers", "clusters")
+            if is_relevant and name not in struck and not any(row.is_tested for row in rows):
                 reasons = [row.reason for row in rows] or [self.unplanned.get(name, "")]
                 untested.setdefault(statistics.mode(reasons), []).append(name)
         yield from (
@@ -299,7 +339,8 @@ class Summary(msgspec.Struct, kw_only=True):
 
     def _describe_recovery(self) -> str:
         total = len(self.scenarios) - self.count("unavailable")
-        parts = [f"the project recovered in {self.count('passed')} of {format_count(total, 'scenario')}"]
+        unit = "timeline" if self.faults else "scenario"
+        parts = [f"the project recovered in {self.count('passed')} of {format_count(total, unit)}"]
         if accepted := self.count("accepted"):
             parts.append(f"{accepted} failed in an accepted way")
         if untested := self.count("not-tested"):

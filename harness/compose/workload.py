@@ -33,8 +33,7 @@ class ComposeWorkload(Workload):
     def __init__(self) -> None:
         self._operations = Operations()
         self.guide: Guide | None = None
-        """Chooses the scenarios in place of the schedule. A checklist sets this and `retry_s` for one run."""
-        self.retry_s: float | None = None
+        """Chooses the scenarios in place of the schedule. A checklist sets it for one run."""
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         if config[settings.MODEL.name]:
@@ -67,7 +66,7 @@ class ComposeWorkload(Workload):
         cluster = cast("CapturedCluster", run.test.cluster)
         watch = Watch(run, cluster)
         choose = partial(choose_load, cluster, watch)
-        return ComposePacer(run, cluster, self._operations, watch, choose, self.guide, self.retry_s)
+        return ComposePacer(run, cluster, self._operations, watch, choose, self.guide)
 
     def summarize_scenarios(
         self,

@@ -32,6 +32,8 @@ class Span(msgspec.Struct, kw_only=True):
     """The scenario that a fault belongs to."""
     node: str = ""
     """The service in which a command ran."""
+    is_of_nemesis: bool = False
+    """True for a fault after which the project was not verified before the next one struck."""
 
 
 class Window(msgspec.Struct, kw_only=True):
@@ -147,9 +149,11 @@ def list_recent(faults: Sequence[Span], time_ns: int) -> list[Span]:
 
 
 def describe_faults_before(faults: Sequence[Span], time_ns: int) -> str:
-    """Name the faults at or just before a failure, or else the last one. Any other may be the cause too."""
+    """Name the faults at or just before a failure, or else the last one. Only count those of a nemesis."""
     if not faults:
         return "without any fault"
+    if faults[0].is_of_nemesis and len({each.label for each in faults}) > 1:
+        return f"after {len(faults)} faults"
     active = list_active(faults, time_ns)
     ended = list_recent(faults, time_ns) or ([] if active else faults[-1:])
     during = dict.fromkeys(each.label for each in active)

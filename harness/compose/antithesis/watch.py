@@ -135,6 +135,7 @@ class Watch:
                 scenario=fault.scenario.name if fault.scenario else name_timed_fault(fault),
                 began_ns=each.began_ns,
                 ended_ns=each.ended_ns or now_ns,
+                is_of_nemesis=not fault.scenario,
             )
             for each in self.gate.spans
             for fault in (

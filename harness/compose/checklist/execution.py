@@ -7,12 +7,13 @@ import queue
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import msgspec
 
 from ...api.errors import UserError
+from ...api.failures import is_accepted
 from ...api.spec import Spec
 from ...client_log import capture_client_log
 from ...clusters.docker.engine import connect
@@ -27,10 +28,15 @@ from ..testing.guide import Guide, number_faults
 from ..testing.records import Baseline, ScenarioRecord
 from ..testing.striker import ScheduledFault
 from .journal import Journal
-from .runs import Order, Purpose, Run, read_run
+from .observation import Observation
+from .planning import ScenarioPlan
+from .runs import Order, Run, read_run
 from .state import Checklist
+from .tally import Planner, Tally
+from .timelines import Timelines, wants_nemesis
 
 POLL_S = 0.2
+LEFTOVERS = "chaos did not wait for its instances of the project to stop: `chaos doctor --clean` removes them"
 
 Execute = Callable[[Spec, Order, "OpenRun | None", Interrupt], Run]
 """Executes and stores the run of an order. An open run takes its scenarios from the third argument."""
@@ -53,7 +59,6 @@ def execute_run(
     """Implement `Execute`, with the run directories below `root`."""
     plan = resolve_plan(spec)
     plan.workload.guide = guide
-    plan.workload.retry_s = order.retry_s
 
     def store_schedules(folder: Path) -> None:
         if guide:
@@ -74,71 +79,116 @@ def execute_run(
 
 
 class Driver:
-    """Runs a checklist to its end, with up to `jobs` runs at once. `announce` prints a line."""
+    """Tests a project, with as many runs at once as its options allow. `announce` prints a line.
+
+    `obstacles` says why some types of fault are unavailable.
+    """
 
     def __init__(
         self,
-        checklist: Checklist,
-        execute: Execute,
+        tally: Tally,
+        obstacles: Mapping[str, str],
         announce: Callable[[str], None],
         *,
-        jobs: int = 1,
         journal: Journal | None = None,
         clock_s: Callable[[], float] = time.monotonic,
     ) -> None:
+        self.tally = tally
         self.journal = journal
-        self._checklist = checklist
-        self._execute = execute
+        self._planner = Planner(tally)
+        self._obstacles = obstacles
         self._announce = announce
-        self._jobs = jobs
         self._clock_s = clock_s
         self._began_s = clock_s()
         self._lock = threading.RLock()
         self._interrupt = Interrupt()
+        self._has_concluded = False
 
     @property
     def now_s(self) -> float:
         return self._clock_s() - self._began_s
 
-    def run(self) -> Summary:
+    def describe_progress(self) -> str:
+        with self._lock:
+            return self._planner.describe_progress()
+
+    def run(self, execute: Execute) -> Summary:
         """Return the result. Raises `UserError` if the project does not work without faults."""
+        tally = self.tally
         try:
-            if self._jobs == 1:
-                while order := self._checklist.advance(self.now_s):
-                    self._carry_out(order)
-            else:
-                self._run_in_threads()
+            for self._planner in self._list_planners():  # noqa: B020
+                self._drive(execute)
         except UserError as error:
-            self._checklist.fail(error)
+            tally.fail(error)
         except KeyboardInterrupt:
-            self._checklist.interrupt()
-        return self._checklist.conclude(self.now_s)
+            tally.interrupt()
+        with self.consult():
+            planner = self._planner
+            if (
+                self.journal
+                and isinstance(planner, Checklist)
+                and planner.is_complete
+                and not tally.is_stopped
+            ):
+                self.journal.remove()
+            planner.close(self.now_s)
+            self._has_concluded = True
+            return tally.conclude(self.now_s)
 
     @contextlib.contextmanager
-    def consult(self) -> Iterator[Checklist]:
-        """Lend the checklist to one thread, and then do what it has requested."""
+    def consult(self) -> Iterator[None]:
+        """Lend the planner to one thread, and then do what it has requested."""
         with self._lock:
-            yield self._checklist
-            while self._checklist.announcements:
-                self._announce(self._checklist.announcements.popleft())
-            while self._checklist.removable:
-                store.remove_run_directory(self._checklist.removable.popleft())
+            # After a second Ctrl-C, the other threads must leave the result alone.
+            if self._has_concluded:
+                raise KeyboardInterrupt
+            yield
+            while self.tally.announcements:
+                self._announce(self.tally.announcements.popleft())
+            while self.tally.removable:
+                store.remove_run_directory(self.tally.removable.popleft())
 
-    def _carry_out(self, order: Order) -> None:
-        with self.consult() as checklist:
-            spec = checklist.build_spec(order)
-        run = self._execute(spec, order, OpenRun(self, order) if order.is_open else None, self._interrupt)
-        with self.consult() as checklist:
-            checklist.finish(order, run, self.now_s)
+    def _list_planners(self) -> Iterator[Planner]:
+        """Yield each planner when the previous one has ended."""
+        tally = self.tally
+        plan = None
+        if not tally.subject.request.has_tests:
+            yield Observation(tally)
+            if tally.is_stopped:
+                return
+            plan = ScenarioPlan(tally, self._obstacles)
+            if tally.ledger.timelines and wants_nemesis(tally.subject, plan.scenarios):
+                yield Timelines(tally, plan.scenarios)
+                return
+        resumed = self.journal.read() if self.journal and tally.subject.request.resume else ()
+        yield Checklist(tally, self._obstacles, resumed, plan)
 
-    def _run_in_threads(self) -> None:
+    def _drive(self, execute: Execute) -> None:
+        if self.tally.subject.jobs > 1:
+            self._run_in_threads(execute)
+            return
+        while order := self._planner.advance(self.now_s):
+            self._carry_out(order, execute)
+
+    def _carry_out(self, order: Order, execute: Execute) -> None:
+        planner = self._planner
+        with self.consult():
+            spec = self.tally.subject.build_spec(order.scenarios, self.tally.build_settings(order))
+        guide = OpenRun(self, planner, order) if order.is_open and isinstance(planner, Checklist) else None
+        run = execute(spec, order, guide, self._interrupt)
+        with self.consult():
+            planner.finish(order, run, self.now_s)
+            if self.journal and self.tally.ledger.has_finding:
+                self.journal.void()
+
+    def _run_in_threads(self, execute: Execute) -> None:
         ended: queue.SimpleQueue[BaseException | None] = queue.SimpleQueue()
         errors: list[BaseException] = []
         running = 0
 
         def carry_out(order: Order) -> None:
             try:
-                self._carry_out(order)
+                self._carry_out(order, execute)
             except BaseException as error:
                 ended.put(error)
             else:
@@ -147,12 +197,11 @@ class Driver:
         # Each run redirects the log and restores it, which overlapping runs do in the wrong order.
         with capture_client_log(None), self._forward_signals():
             while True:
-                with self.consult() as checklist:
+                with self.consult():
                     if self._interrupt.requested:
-                        checklist.interrupt()
-                    if errors:
-                        checklist.stop()
-                    while running < self._jobs and (order := checklist.advance(self.now_s)):
+                        self.tally.interrupt()
+                    self.tally.is_stopped |= bool(errors)
+                    while running < self.tally.subject.jobs and (order := self._planner.advance(self.now_s)):
                         threading.Thread(target=carry_out, args=[order], daemon=True).start()
                         running += 1
                 if not running:
@@ -169,6 +218,7 @@ class Driver:
 
         def request_end(number: int, frame: object) -> None:
             if self._interrupt.requested and number == signal.SIGINT:
+                self.tally.summary.notes.append(LEFTOVERS)
                 raise KeyboardInterrupt
             self._interrupt.requested = True
 
@@ -186,8 +236,8 @@ class Driver:
 class OpenRun(Guide):
     """Feeds a run from the checklist. `store` receives its scenarios, so that it can be replayed."""
 
-    def __init__(self, driver: Driver, order: Order) -> None:
-        self.has_faults = order.purpose is Purpose.TEST
+    def __init__(self, driver: Driver, checklist: Checklist, order: Order) -> None:
+        self._checklist = checklist
         self.store: Callable[[Sequence[Scenario]], None] = lambda scenarios: None
         self._driver = driver
         self._order = order
@@ -197,12 +247,12 @@ class OpenRun(Guide):
 
     def observe(self, baseline: Baseline) -> None:
         self._is_final = not (baseline.has_assertions or baseline.has_idle_tests or baseline.is_partial)
-        with self._driver.consult() as checklist:
-            checklist.observe(self._order, msgspec.structs.replace(baseline), self._driver.now_s)
+        with self._driver.consult():
+            self._checklist.observe(msgspec.structs.replace(baseline))
 
     def take(self) -> Sequence[ScheduledFault]:
-        with self._driver.consult() as checklist:
-            scenario = checklist.take(self._order, self._driver.now_s)
+        with self._driver.consult():
+            scenario = self._checklist.take(self._order, self._driver.now_s)
         if scenario is None:
             return ()
         self._scenarios.append(scenario)
@@ -214,11 +264,17 @@ class OpenRun(Guide):
         if members := self._scenarios[-1].members:
             self._scenarios[-1] = join_scenarios([each for each in members if each.name in tried])
             self.store(self._scenarios)
-        with self._driver.consult() as checklist:
-            checklist.note(self._order, record)
+        with self._driver.consult():
+            self._checklist.note(self._order, record)
 
     def commit(self, record: ScenarioRecord) -> None:
-        if self._driver.journal and self._is_final and not (record.finding or record.unchecked):
-            with self._driver.consult():
+        journal = self._driver.journal
+        if journal is None:
+            return
+        with self._driver.consult():
+            accepted = self._driver.tally.subject.accepted
+            if not all(is_accepted(each.signature, accepted) for each in record.findings):
+                journal.void()
+            elif self._is_final and not (record.finding or record.unchecked):
                 for each in record.members or [record]:
-                    self._driver.journal.add(each)
+                    journal.add(each)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import json
 from pathlib import Path
 
 import msgspec
@@ -12,31 +13,57 @@ from ...api.masking import mask_secrets_in_text
 from ..request import Subject
 from ..testing.records import ScenarioRecord
 
+PROJECT = b"project "
+"""Starts the line with the digest of the resolved project. The journals of release 0.7 have none."""
+
 
 class Journal:
-    """A file with a record on each line. Checklists with the same project and options share it."""
+    """A file with a record on each line. Checklists with the same directory and options share it."""
 
     def __init__(self, subject: Subject, root: Path) -> None:
         request = msgspec.structs.replace(
             subject.request, budget="", jobs=1, port_variables=(), fail_fast=False, resume=False
         )
-        identity = mask_secrets_in_text(f"{subject.project.invocation.directory} {request}")
-        self._path = root / f"compose-{hashlib.sha256(identity.encode()).hexdigest()[:8]}.journal.jsonl"
+        identity = _digest(f"{subject.project.invocation.directory} {request}")
+        self._path = root / f"compose-{identity}.journal.jsonl"
+        services = {
+            name: {**each, "ports": None} for name, each in subject.project.document["services"].items()
+        }
+        # `--port-variable` changes the ports, and may differ between the attempts.
+        self._header = PROJECT + _digest(json.dumps(services, sort_keys=True, default=str)).encode()
+        self._is_void = False
 
     def read(self) -> list[ScenarioRecord]:
-        """Return the records. One that cannot be read only means that its scenario is tried again."""
+        """Return the records, unless the project has changed. One that cannot be read is tried again."""
+        try:
+            lines = self._path.read_bytes().splitlines()
+        except OSError:
+            return []
+        if any(line.startswith(PROJECT) and line != self._header for line in lines):
+            self.remove()
+            return []
         records = []
-        with contextlib.suppress(OSError):
-            for line in self._path.read_bytes().splitlines():
-                with contextlib.suppress(ValueError, msgspec.MsgspecError):
-                    records.append(msgspec.json.decode(line, type=ScenarioRecord))
+        for line in lines:
+            with contextlib.suppress(ValueError, msgspec.MsgspecError):
+                records.append(msgspec.json.decode(line, type=ScenarioRecord))
         return [each for each in records if each.effective and not (each.finding or each.shortfall)]
 
     def add(self, record: ScenarioRecord) -> None:
+        if self._is_void:
+            return
         # The line starts with a line break, in case a kill has cut the previous one short.
         with contextlib.suppress(OSError), self._path.open("ab") as file:
-            file.write(b"\n" + msgspec.json.encode(record))
+            file.write((b"" if file.tell() else self._header) + b"\n" + msgspec.json.encode(record))
+
+    def void(self) -> None:
+        """Keep nothing from now on, because a scenario that has passed may have prepared a failure."""
+        self._is_void = True
+        self.remove()
 
     def remove(self) -> None:
         with contextlib.suppress(OSError):
             self._path.unlink()
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(mask_secrets_in_text(text).encode()).hexdigest()[:8]

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Any
 
-from ...antithesis.properties import FailedEvaluation, Property, merge_properties, score_rarity
+from ...antithesis.properties import Property, merge_properties, score_rarity
 from ...antithesis.records import Kind
 from ...api.failures import is_accepted
 from .. import settings
@@ -36,6 +36,10 @@ class Ledger:
         self.timeline = 0
         """The number of the timeline that the next run uses."""
 
+    def take_timeline(self) -> int:
+        self.timeline += 1
+        return self.timeline - 1
+
     def add_run(self, folder: Path, properties: RunProperties | None) -> None:
         if properties:
             self._runs[folder] = properties
@@ -52,11 +56,7 @@ class Ledger:
     def build_settings(self) -> dict[str, Any]:
         """Return the settings for the next run."""
         known = [get_signature(each) for each in self._list_failing_without_faults()]
-        given = {
-            settings.TIMELINE.name: self.timeline,
-            settings.KNOWN_FAILURES.name: shlex.join(dict.fromkeys(known)),
-        }
-        return {name: value for name, value in given.items() if value}
+        return {settings.KNOWN_FAILURES.name: shlex.join(dict.fromkeys(known))} if known else {}
 
     def get_batch_limit(self, total: int) -> float:
         """Return how many scenarios a run may take, so that each timeline gets some of the `total`."""
@@ -85,10 +85,6 @@ class Ledger:
     def add_repetition(self, original: Path, folder: Path) -> None:
         """Note that a run has been repeated with its faults."""
         self._repetitions.setdefault(original, []).append(folder)
-
-    def list_new_failures(self, folder: Path) -> list[FailedEvaluation]:
-        """Return the first failure of each property in a run, unless it is accepted or needs no fault."""
-        return [each.evidence[0] for each in self._list_suspicious(folder) if not self._is_accepted(each)]
 
     def list_failed_signatures(self) -> list[str]:
         properties = merge_properties(map(self._list_properties, self._runs.values()))

@@ -48,6 +48,8 @@ def outline_project(subject: Subject) -> Summary:
         variables=subject.variables,
         services=services,
         notes=notes,
+        shard=request.shard,
+        has_checks=bool(request.checks or request.model),
     )
 
 
@@ -94,10 +96,8 @@ def plan_rows(
     links: Sequence[ObservedLink],
     obstacles: Mapping[str, str],
     peers: Sequence[Sequence[str]] = (),
-    *,
-    is_selective: bool = True,
 ) -> list[ScenarioRow]:
-    """Return the selected scenarios. `obstacles` says why some types of fault are unavailable."""
+    """Return all timed scenarios. `obstacles` says why some types of fault are unavailable."""
     rows = []
     servers = [
         node for node in subject.nodes if any(link.server == node and link.client != TESTS for link in links)
@@ -119,12 +119,16 @@ def plan_rows(
         else:
             nodes = {"all": subject.nodes, "servers": servers, "consumers": consumers}[fault_type.targets]
             targets = [Target(node) for node in nodes if name != "power" or _has_volume(subject, node)]
+        if name == "vanish":
+            # Only the nodes that may get faults can be cut off from it.
+            reached = {link.server for link in links if link.client in subject.nodes}
+            targets = [each for each in targets if each.node in reached]
         for target in targets:
             row = ScenarioRow(name=name_scenario(name, target), fault_type=name, target=target)
             if obstacle := obstacles.get(name) or obstacles.get(fault_type.kind):
                 row.status = "unavailable"
                 row.reason = obstacle
-            if (not is_selective or subject.selects(row.name)) and row not in rows:
+            if row not in rows:
                 rows.append(row)
     return rows
 

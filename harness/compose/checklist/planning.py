@@ -1,11 +1,10 @@
-"""Turns what a run has observed into the scenarios of the checklist, in the order in which they are tried."""
+"""Turns what a run has observed into the entries of the checklist's table."""
 
 from __future__ import annotations
 
 import itertools
 import zlib
 from collections.abc import Collection, Mapping, Sequence
-from enum import IntEnum, auto
 
 import msgspec
 
@@ -13,11 +12,14 @@ from ...api.errors import UserError
 from ..point_faults import name_services
 from ..project.model import TESTS
 from ..request import Subject
-from ..scenarios import FAULT_TYPES, LEADER, PARTITION, Scenario, Target, plan_scenario
+from ..scenarios import FAULT_TYPES, LEADER, Scenario, Target, plan_scenario
 from ..summary import ScenarioRow, Summary, list_names
 from ..testing.records import Baseline, ObservedLink, SeenPoint
+from .order import rank_timed
 from .outline import plan_rows
-from .points import PointPlan, create_row
+from .points import PointPlan
+from .table import Entry, form_rounds
+from .tally import Tally
 
 _NO_TARGET = {
     "all": "no link was observed",
@@ -30,40 +32,14 @@ _NO_TARGET = {
 """Why a type of fault has no scenario, by its targets."""
 
 
-class Rank(IntEnum):
-    PARTITION = auto()
-    EARLY = auto()
-    """With a budget, the brief timed faults, which are few but all different."""
-    WRITE = auto()
-    """The requests that change data for good."""
-    BRIEF = auto()
-    READ = auto()
-    """All other requests, including the writes of open transactions."""
-    LONG = auto()
-    RECOVERY = auto()
-    """The requests of recovery code. Each needs two faults, and waits for a recovery that may be slow."""
-
-
 class ScenarioPlan:
-    """The scenarios of a project, each with a row in `summary`. Raises `UserError` if none is selected.
+    """The selected scenarios of an observed project. `obstacles` says why some faults are unavailable."""
 
-    `obstacles` says why some types of fault are unavailable, and `templates` are the nodes with templates.
-    """
-
-    def __init__(
-        self,
-        subject: Subject,
-        summary: Summary,
-        baseline: Baseline,
-        obstacles: Mapping[str, str],
-        templates: Collection[str],
-        *,
-        has_budget: bool = False,
-    ) -> None:
-        self._has_budget = has_budget
-        self._subject = subject
-        self._summary = summary
-        self._baseline = baseline
+    def __init__(self, tally: Tally, obstacles: Mapping[str, str]) -> None:
+        assert tally.baseline
+        subject = self._subject = tally.subject
+        summary = self._summary = tally.summary
+        baseline = self._baseline = tally.baseline
         _note_one_shot(subject, summary, baseline)
         summary.links = baseline.links = _connect_peers(baseline, subject.nodes)
         summary.notes += [
@@ -73,24 +49,50 @@ class ScenarioPlan:
         summary.peers = baseline.peers
         self._points = PointPlan(subject, summary, baseline)
         exact = self._points.plan()
-        rows = self._plan_timed_rows(obstacles, templates)
-        planned = [row for row in rows if row.status == "planned"]
-        timed = [self._create_scenario(row.fault_type, row.target) for row in planned if row.target]
-        for row, scenario in zip(planned, timed, strict=True):
-            row.peers = scenario.faults[0].selector.split("+") if scenario.hits_all_peers else []
-        self._require_scenarios([*exact, *timed], rows)
-        summary.unplanned = self._explain_unplanned([*rows, *map(create_row, exact)])
-
-        summary.scenarios = [row for row in (*rows, *map(create_row, exact)) if self._is_in_shard(row.name)]
+        if not baseline.can_delay:
+            obstacles = {**obstacles, "delay": baseline.tap_obstacle or "packets cannot be queued"}
+        applicable = plan_rows(subject, baseline.links, obstacles, baseline.peers)
+        rows = _spare_load(
+            applicable, summary, tally.ledger.template_nodes, baseline.workloads, subject.request.only
+        )
+        timed = [self._create_entry(row, exact) for row in rows]
+        timed = [each for each in timed if subject.selects(each.row.name, is_core=each.rank.is_core)]
+        self._entries = sorted([*exact, *self._merge_replicas(timed)], key=lambda each: each.rank)
+        summary.unplanned = self._explain_unplanned(applicable)
         self._mark_exercised()
-        self.scenarios = self._sort([each for each in (*exact, *timed) if self._is_in_shard(each.name)])
-        """In the order in which they are tried."""
 
-    def reveal(self, points: Sequence[SeenPoint], cause: Scenario) -> list[Scenario]:
-        """Add the scenarios for the requests that the faults of `cause` have made the project send."""
-        scenarios = self._points.reveal(points, cause)
-        self._summary.scenarios += map(create_row, scenarios)
-        return scenarios
+    @property
+    def scenarios(self) -> list[Scenario]:
+        """The scenarios of all shards."""
+        return [each.scenario for each in self._entries if each.row.status == "planned"]
+
+    def list_entries(self) -> list[Entry]:
+        """Return the entries of this shard, in their rounds."""
+        request = self._subject.request
+        # These need a result that names a single scenario at once.
+        if request.has_tests and not (request.isolate or request.tolerant or self._baseline.has_assertions):
+            planned = [each for each in self._entries if each.row.status == "planned"]
+            form_rounds(planned, self._baseline.test_seconds)
+        for entry in self._entries:
+            if not self._is_in_shard(entry):
+                entry.skip("it belongs to another shard")
+        return list(filter(self._is_in_shard, self._entries))
+
+    def require_scenarios(self) -> None:
+        """Raise `UserError` if the options have left out every scenario."""
+        request = self._subject.request
+        if self.scenarios or not (request.only or request.skip):
+            return
+        links = ", ".join(f"{link.client}:{link.server}" for link in self._baseline.links) or "none"
+        reasons = dict.fromkeys(each.row.reason for each in self._entries)
+        why = "; ".join(reasons) or f"the observed links are {links}"
+        if points := [each.point.name for each in self._baseline.points]:
+            why += f"; the points are {list_names(points)}"
+        raise UserError(f"--only and --skip leave no scenario to run ({why}): select more")
+
+    def reveal(self, points: Sequence[SeenPoint], cause: Scenario) -> list[Entry]:
+        """Return the entries for the requests that the faults of `cause` have made the project send."""
+        return self._points.reveal(points, cause)
 
     def rotate(self, scenario: Scenario) -> list[Scenario]:
         """Return a scenario with each of the other peers in the place of its own, as far as selected."""
@@ -98,6 +100,7 @@ class ScenarioPlan:
         group = next((each for each in self._baseline.peers if target and target.node in each), None)
         if not (target and group) or scenario.is_recovery or scenario.hits_all_peers:
             return []
+        is_core = any(each.rank.is_core for each in self._entries if each.row.name == scenario.name)
         rotated = {scenario.name: scenario}
         for step in range(1, len(group)):
             names = dict(zip(group, [*group[step:], *group[:step]], strict=True))
@@ -107,35 +110,32 @@ class ScenarioPlan:
             else:
                 moved = self._create_scenario(scenario.fault_type, other)
             is_allowed = {other.node, other.client} <= {*self._subject.nodes, target.client}
-            if is_allowed and self._subject.selects(moved.name):
+            if is_allowed and self._subject.selects(moved.name, is_core=is_core):
                 rotated.setdefault(moved.name, moved)
         return list(rotated.values())[1:]
 
     def list_notes(self) -> list[str]:
         return list(self._points.list_notes())
 
-    def _plan_timed_rows(self, obstacles: Mapping[str, str], templates: Collection[str]) -> list[ScenarioRow]:
-        baseline = self._baseline
-        if not baseline.can_delay:
-            obstacles = {**obstacles, "delay": baseline.tap_obstacle or "packets cannot be queued"}
-        only = self._subject.request.only
-        rows = _spare_load(
-            plan_rows(self._subject, baseline.links, obstacles, baseline.peers),
-            self._summary,
-            templates,
-            baseline.workloads,
-            only,
+    def _create_entry(self, row: ScenarioRow, exact: Sequence[Entry]) -> Entry:
+        assert row.target
+        scenario = self._create_scenario(row.fault_type, row.target)
+        row.peers = scenario.faults[0].selector.split("+") if scenario.hits_all_peers else []
+        rank = rank_timed(
+            scenario, self._baseline, may_have_effects=self._points.may_have_effects(row.target)
         )
-        return self._merge_replicas([row for row in rows if not self._points.replaces(row)])
+        is_named = row.name in self._subject.request.only
+        return Entry(scenario, row, rank, () if is_named else self._points.list_substitutes(row, exact))
 
-    def _merge_replicas(self, rows: Sequence[ScenarioRow]) -> list[ScenarioRow]:
+    def _merge_replicas(self, entries: Sequence[Entry]) -> list[Entry]:
         """Keep one of the scenarios that differ only in the replica, unless `--only` names them in full.
 
         Replicas may have different roles, so each is still killed. Peers are merged only for the outages.
         """
         peers = {node: group[0] for group in self._baseline.peers for node in group}
-        kept: dict[object, ScenarioRow] = {}
-        for row in rows:
+        kept: dict[object, Entry] = {}
+        for entry in entries:
+            row = entry.row
             assert row.target
             ends = (row.target.client or TESTS, row.target.node)
             if row.fault_type == "kill" or row.name in self._subject.request.only or LEADER in ends:
@@ -146,9 +146,9 @@ class ScenarioPlan:
                 key = (row.fault_type, *(peers.get(end, end) for end in ends))
             else:
                 key = row.name
-            if key not in kept or self._is_unexercised(kept[key].target):
-                kept[key] = row
-        if len(kept) < len(rows):
+            if key not in kept or self._is_unexercised(kept[key].row.target):
+                kept[key] = entry
+        if len(kept) < len(entries):
             self._summary.notes.append(
                 "one replica stands for the others in each kind of timed fault but kill"
             )
@@ -157,47 +157,39 @@ class ScenarioPlan:
     def _create_scenario(self, fault_type: str, target: Target) -> Scenario:
         subject = self._subject
         baseline = self._baseline
-        peers = next((group for group in baseline.peers if target.node in (*group, LEADER)), ())
+        clients = [link.client for link in baseline.links if link.server == target.node]
+        peers = next((group for group in baseline.peers if target.node in (*group, LEADER)), [])
+        if fault_type == "vanish":
+            peers = [each for each in clients if each in subject.nodes]
         scenario = plan_scenario(
             fault_type, target, baseline.test_seconds, subject.request.seed, subject.outage_ms, peers
         )
         if FAULT_TYPES[fault_type].targets != "servers":
             return scenario
-        clients = (link.client for link in baseline.links if link.server == target.node)
         return msgspec.structs.replace(scenario, affected=frozenset({target.node, *clients}))
 
-    def _require_scenarios(self, scenarios: Sequence[Scenario], rows: Sequence[ScenarioRow]) -> None:
+    def _explain_unplanned(self, applicable: Sequence[ScenarioRow]) -> dict[str, str]:
         request = self._subject.request
-        if scenarios or not (request.only or request.skip):
-            return
-        links = ", ".join(f"{link.client}:{link.server}" for link in self._baseline.links) or "none"
-        why = "; ".join(dict.fromkeys(row.reason for row in rows)) or f"the observed links are {links}"
-        if points := [each.point.name for each in self._baseline.points]:
-            why += f"; the points are {list_names(points)}"
-        raise UserError(f"--only and --skip leave no scenario to run ({why}): select more")
-
-    def _explain_unplanned(self, rows: Sequence[ScenarioRow]) -> dict[str, str]:
-        request = self._subject.request
-        applicable = {
-            row.fault_type
-            for row in plan_rows(
-                self._subject, self._baseline.links, {}, self._baseline.peers, is_selective=False
-            )
-        }
-        selected = {name for row in rows for name in row.covered_types}
-        reasons = {name: _NO_TARGET[each.targets] for name, each in FAULT_TYPES.items()}
-        reasons["power"] = "no service has a named volume of its own"
+        selected = {name for each in self._entries for name in each.row.covered_types}
+        spared = ", apart from those of --exempt" if request.exempt else ""
+        reasons = {name: _NO_TARGET[each.targets] + spared for name, each in FAULT_TYPES.items()}
+        reasons["power"] = f"no service has a named volume of its own{spared}"
         if self._baseline.peers:
             reasons["split"] = "no group has more than three peers"
             reasons["kill-all"] = reasons["power-all"] = "not every peer has a named volume of its own"
         if request.only or request.skip:
-            reasons |= dict.fromkeys(applicable, "--only or --skip left them out")
+            reasons |= {row.fault_type: "--only or --skip left them out" for row in applicable}
         return reasons | dict.fromkeys(selected, "they belong to other shards" if request.shard else "")
 
-    def _is_in_shard(self, name: str) -> bool:
+    def _is_in_shard(self, entry: Entry) -> bool:
         # A hash keeps the shards disjoint and complete even if their runs observe slightly different points.
+        # Timed faults that may strike at once have the same type, and must not be separated.
+        scenario = entry.scenario
+        may_overlap = not scenario.point and (scenario.affected or FAULT_TYPES[scenario.fault_type].on_links)
         index, count = self._subject.shard
-        return zlib.crc32(name.encode()) % count == index - 1
+        return (
+            zlib.crc32((scenario.fault_type if may_overlap else scenario.name).encode()) % count == index - 1
+        )
 
     def _is_unexercised(self, target: Target | None) -> bool:
         return target is not None and target.node in self._baseline.unexercised
@@ -207,40 +199,10 @@ class ScenarioPlan:
         used = {end for link in baseline.links for end in (link.client, link.server)}
         nodes = set(self._subject.nodes) if self._subject.request.has_tests else used
         exercised = nodes - {*baseline.unexercised, *baseline.unobserved}
-        planned = [row for row in self._summary.scenarios if row.status == "planned"]
+        own = [each.row for each in self._entries if each.row.status == "planned" and self._is_in_shard(each)]
         for service in self._summary.services:
-            has_scenario = any(row.involves(service) for row in planned)
+            has_scenario = any(row.involves(service) for row in own)
             service.is_exercised = has_scenario and not exercised.isdisjoint(service.nodes)
-
-    def get_rank(self, scenario: Scenario) -> tuple[bool, int]:
-        """Return a key by which the scenarios that find the most for their time come first.
-
-        The faults of the services that the tests do not exercise come last, because they can only show that
-        one does not start again.
-        """
-        if scenario.is_recovery:
-            rank = Rank.RECOVERY
-        elif point := scenario.point:
-            rank = Rank.WRITE if self._points.takes_effect(point) else Rank.READ
-        elif scenario.faults[0].kind == PARTITION:
-            rank = Rank.PARTITION
-        elif scenario.is_long:
-            rank = Rank.LONG
-        else:
-            rank = Rank.EARLY if self._has_budget else Rank.BRIEF
-        return self._is_unexercised(scenario.target), rank
-
-    def _sort(self, scenarios: Sequence[Scenario]) -> list[Scenario]:
-        """Start with one fault for each exercised service, so that a short budget reaches them all."""
-        ranked = sorted(scenarios, key=self.get_rank)
-        rows = {row.name: row for row in self._summary.scenarios}
-        first: list[Scenario] = []
-        waiting = [service for service in self._summary.services if service.is_exercised]
-        for scenario in ranked:
-            if any(map(rows[scenario.name].involves, waiting)):
-                first.append(scenario)
-                waiting = [service for service in waiting if not rows[scenario.name].involves(service)]
-        return list({each.name: each for each in (*first, *ranked)}.values())
 
 
 def _connect_peers(baseline: Baseline, nodes: Collection[str]) -> list[ObservedLink]:

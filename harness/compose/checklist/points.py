@@ -1,9 +1,9 @@
-"""Plans the faults at single requests, and finds the timed faults that they replace."""
+"""Plans the faults at single requests, and finds those that can replace a timed fault."""
 
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -25,13 +25,15 @@ from ..scenarios import Scenario, Target
 from ..summary import PointRow, ScenarioRow, Summary, list_names
 from ..testing.records import Baseline, SeenPoint
 from ..testing.selection import MAX_SHARE
+from .order import rank_point
+from .table import Entry
 
 MIN_CHAIN_COUNT = 4
 """A point must occur this often in a run of the tests for another fault to follow it in the same run."""
 
 
 class PointPlan:
-    """The points of one checklist. It enters each into `summary`, with the rows of its scenarios."""
+    """The points of one checklist. It enters each into `summary`."""
 
     def __init__(self, subject: Subject, summary: Summary, baseline: Baseline) -> None:
         self._subject = subject
@@ -51,36 +53,15 @@ class PointPlan:
         self._peer_requests: set[tuple[object, ...]] = set()
         self._shapes: set[tuple[object, ...]] = set()
         self._omitted: list[Point] = []
-        self._selected: set[tuple[str, str, str]] = set()
-        """The action, client and server of each selected scenario."""
-        self._uncommitted = {
-            (seen.point.client, seen.point.server, label)
-            for seen in baseline.points
-            for label in seen.point.shape.transaction
-        }
-        """The client, server and label of each statement that has been seen inside a transaction."""
 
-    def plan(self) -> list[Scenario]:
-        """Return the scenarios of the points that the tests cause: the writes first, then by action."""
-        points = sorted(self._baseline.points, key=lambda each: self._get_priority(each.point))
-        scenarios = [each for seen in points for each in self._add(seen, None)]
+    def plan(self) -> list[Entry]:
+        """Return the scenarios of the points that the tests cause, by action. The limit spares effects."""
+        points = sorted(self._baseline.points, key=lambda each: not each.is_effect)
+        entries = [each for seen in points for each in self._add(seen, None)]
         actions = list(ACTIONS)
+        return sorted(entries, key=lambda each: actions.index(each.row.action))
 
-        def get_rank(scenario: Scenario) -> tuple[tuple[bool, bool], int, str]:
-            assert scenario.point
-            return self._get_priority(scenario.point), actions.index(scenario.action), scenario.point.client
-
-        return sorted(scenarios, key=get_rank)
-
-    def takes_effect(self, point: Point) -> bool:
-        """Return True for a write that a fault cannot undo, unlike one whose transaction is still open."""
-        shape = point.shape
-        return shape.is_write and (point.client, point.server, shape.label) not in self._uncommitted
-
-    def _get_priority(self, point: Point) -> tuple[bool, bool]:
-        return not self.takes_effect(point), not point.shape.is_write
-
-    def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Scenario]:
+    def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Entry]:
         """Return the scenarios of the new ones among the requests that followed the faults of `cause`."""
         new = [each for each in points if each.point.name not in self._known]
         self._known.update(each.point.name for each in new)
@@ -104,25 +85,39 @@ class PointPlan:
         seen = SeenPoint(point, count=1, is_polled=bool(pacing and pacing.delay_ms))
         return self._create_scenario(scenario.action, seen, target, None)
 
-    def replaces(self, row: ScenarioRow) -> bool:
-        """Return True if the selected points cover everything that a timed scenario could hit."""
-        assert row.target
-        if row.target.client:
-            link = name_services(self._subject.project, row.target.client, row.target.node)
-            actions = [name for name, action in ACTIONS.items() if row.fault_type in action.replaces]
-            return any(self._covers(action, link) for action in actions)
-        if row.fault_type != "kill":
+    def may_have_effects(self, target: Target) -> bool:
+        """Return True for a link of a service on which effects were seen, or may be hidden."""
+        link = name_services(self._subject.project, target.client, target.node)
+        if link not in self._links or target.client == TESTS or link in self._peers:
             return False
-        service = self._subject.project.find_service(row.target.node)
-        outgoing = [link for link in self._links if link[0] == service.name]
-        incoming = [link for link in self._links if link[1] == service.name]
-        # What a service writes to its own files, it can write between any two requests.
-        has_files = any(not mount.get("read_only") for mount in service.mounts)
-        return (
-            not has_files
-            and any(self._covers("kill-client", link) for link in outgoing)
-            and all(self._is_understood(link) for link in (*outgoing, *incoming))
-        )
+        effects = (each.point for each in self._baseline.points if each.is_effect)
+        return not self._is_understood(link) or any((each.client, each.server) == link for each in effects)
+
+    def list_substitutes(self, row: ScenarioRow, exact: Sequence[Entry]) -> list[Entry]:
+        """Return the faults at requests that together cover everything that a timed scenario could hit."""
+        assert row.target
+        project = self._subject.project
+        if row.target.client:
+            links = [name_services(project, row.target.client, row.target.node)]
+            actions = [name for name, action in ACTIONS.items() if row.fault_type in action.replaces]
+        else:
+            service = project.find_service(row.target.node) if row.fault_type == "kill" else None
+            # What a service writes to its own files, it can write between any two requests.
+            if service is None or any(not mount.get("read_only") for mount in service.mounts):
+                return []
+            if any(server == service.name for _, server in self._links):
+                return []
+            links = [link for link in self._links if link[0] == service.name]
+            actions = ["kill-client"]
+        if not all(map(self._is_understood, links)):
+            return []
+        return [
+            each
+            for each in exact
+            if (point := each.scenario.point)
+            and each.row.action in actions
+            and (point.client, point.server) in links
+        ]
 
     def list_notes(self) -> Iterator[str]:
         """Yield which requests get no faults of their own."""
@@ -152,8 +147,12 @@ class PointPlan:
                 f"--select-tests applied to {count} of {format_count(len(self._summary.points), 'request')}, "
                 f"whose tests take at most {MAX_SHARE:.0%} of the time of all"
             )
+        if once := [
+            f"`{label_request(each)}` of {quote_node(each.client)}" for each in baseline.first_effects
+        ]:
+            yield f"not tested, because only the first run of the tests caused them: {list_names(once)}"
         if self._omitted:
-            labels = list_names([f"`{label_request(each)}`" for each in self._omitted])
+            labels = list_names([each.name for each in self._omitted])
             yield (
                 f"{format_count(len(self._omitted), 'point')} beyond --max-points "
                 f"{self._subject.request.max_points} got only timed faults: {labels}"
@@ -161,26 +160,24 @@ class PointPlan:
 
     def _is_understood(self, link: tuple[str, str]) -> bool:
         decoded = [each for each in self._baseline.decoded if (each.client, each.server) == link]
-        is_complete = not self._baseline.tap_obstacle and all(
-            (p.client, p.server) != link for p in self._omitted
-        )
+        # A write that did not recur may have a value in its name, and then recurs under other names.
+        missing = (*self._omitted, *self._baseline.first_effects)
+        is_complete = not self._baseline.tap_obstacle and all((p.client, p.server) != link for p in missing)
         has_only_tcp = all(port.endswith("/tcp") for port in self._links[link].ports)
         # Which requests one peer sends to another changes with the leader.
         is_stable = link not in self._peers
         return is_complete and has_only_tcp and is_stable and bool(decoded) and not decoded[0].obstacles
 
-    def _covers(self, action: str, link: tuple[str, str]) -> bool:
-        return (action, *link) in self._selected and self._is_understood(link)
-
-    def _add(self, seen: SeenPoint, cause: Scenario | None) -> list[Scenario]:
+    def _add(self, seen: SeenPoint, cause: Scenario | None) -> list[Entry]:
         point = seen.point
         link = self._links.get((point.client, point.server))
         if link is None:
             return []
+        ranks = {each: rank_point(seen, each, is_recovery=bool(cause)) for each in self._list_actions(seen)}
         actions = [
-            each
-            for each in self._list_actions(seen)
-            if self._subject.selects(name_point_scenario(each, point))
+            action
+            for action, rank in ranks.items()
+            if self._subject.selects(name_point_scenario(action, point), is_core=rank.is_core)
         ]
         if actions and len(self._summary.points) >= self._subject.request.max_points:
             self._omitted.append(point)
@@ -191,38 +188,42 @@ class PointPlan:
                 request=point.to_params(),
                 name=point.name,
                 count=seen.count,
+                is_effect=seen.is_effect,
                 successor=seen.successor,
                 revealed_by=cause.name if cause else "",
             )
         )
         self._peer_requests.update(filter(None, [self._get_peer_request(point)]))
-        self._selected.update((action, point.client, point.server) for action in actions)
         target = Target(link.server, link.client)
-        return [self._create_scenario(action, seen, target, cause) for action in actions]
+        scenarios = [self._create_scenario(action, seen, target, cause) for action in actions]
+        return [Entry(each, _create_row(each), ranks[each.action]) for each in scenarios]
 
     def _list_actions(self, seen: SeenPoint) -> Iterator[str]:
         point = seen.point
-        # A request is lost before its result is known, so the points of one shape share that scenario.
+        # These strike before the result is known, so the points of one shape share them.
         shape = (point.client, point.server, point.shape)
-        may_reset = not seen.is_pushed and shape not in self._shapes
+        is_first = not seen.is_pushed and shape not in self._shapes
         self._shapes.add(shape)
         for action in ACTIONS:
-            victim = get_victim(action, point)
-            if victim:
-                is_possible = victim != TESTS and self._may_kill(victim)
+            if victim := get_victim(action, point):
+                is_possible = self._may_stop(victim)
+            elif action == "freeze":
+                is_possible = is_first and seen.is_effect and self._may_stop(point.client)
             else:
-                is_possible = may_reset if action == "reset" else point.result != "none"
+                is_possible = is_first if action == "reset" else point.result != "none"
             if is_possible:
                 yield action
 
-    def _may_kill(self, service: str) -> bool:
-        return set(self._subject.project.services[service].nodes) <= set(self._subject.nodes)
+    def _may_stop(self, service: str) -> bool:
+        return service != TESTS and set(self._subject.project.services[service].nodes) <= set(
+            self._subject.nodes
+        )
 
     def _create_scenario(
         self, action: str, seen: SeenPoint, target: Target, cause: Scenario | None
     ) -> Scenario:
         name = name_point_scenario(action, seen.point)
-        hold_ms = self._subject.hold_ms if action == "hold" else 0
+        hold_ms = self._subject.hold_ms if action in ("hold", "freeze") else 0
         fault = Fault(
             at_ms=0,
             kind=KIND,
@@ -248,7 +249,7 @@ def _rename(fault: Fault, name: str) -> Fault:
     return msgspec.structs.replace(fault, scenario=msgspec.structs.replace(fault.scenario, name=name))
 
 
-def create_row(scenario: Scenario) -> ScenarioRow:
+def _create_row(scenario: Scenario) -> ScenarioRow:
     assert scenario.point
     return ScenarioRow(
         name=scenario.name,

@@ -39,13 +39,16 @@ class Order(msgspec.Struct, frozen=True, eq=False):
     """The description of the run in the progress line."""
     scenarios: Sequence[Scenario] = ()
     changes: Mapping[str, Any] = {}
-    retry_s: float | None = None
-    """Replaces the recovery timeout for failing tests and checks. A replay uses the whole timeout."""
 
     @property
     def is_open(self) -> bool:
         """True if the run takes its scenarios from the checklist one after another, while it proceeds."""
         return self.purpose in (Purpose.OBSERVE, Purpose.TEST)
+
+    @property
+    def shared_changes(self) -> dict[str, Any]:
+        """The settings that a repetition or a control of the run needs too."""
+        return {name: value for name, value in self.changes.items() if name == settings.TIMELINE.name}
 
 
 class Run(msgspec.Struct, kw_only=True):
@@ -60,6 +63,7 @@ class Run(msgspec.Struct, kw_only=True):
     results: dict[str, ScenarioResult] = {}
     accepted: dict[str, str] = {}
     """The signature of an accepted failure in each of some scenarios."""
+    accepted_signatures: Sequence[str] = ()
     properties: RunProperties | None = None
     cleanup: Sequence[str] = ()
     is_interrupted: bool = False
@@ -78,7 +82,7 @@ def read_run(outcome: Outcome) -> Run:
     problems += [each.reason for each in result.results if each.verdict is Verdict.UNKNOWN and each.reason]
     if result.verdict is Verdict.UNKNOWN and not problems:
         problems.append(result.reason or f"the checker {settings.NAME} was inconclusive")
-    allowed = (anomaly for each in result.results for anomaly in each.anomalies if anomaly.allowed)
+    allowed = [anomaly for each in result.results for anomaly in each.anomalies if anomaly.allowed]
     return Run(
         folder=outcome.folder,
         verdict=result.verdict,
@@ -89,6 +93,7 @@ def read_run(outcome: Outcome) -> Run:
         accepted={
             name: each.data[SIGNATURE] for each in allowed for name in each.data.get(SCENARIOS_KEY, ())
         },
+        accepted_signatures=[each.data.get(SIGNATURE, "") for each in allowed],
         properties=read_properties(outcome.folder),
         cleanup=outcome.cleanup,
         is_interrupted=result.interrupted,

@@ -1,10 +1,9 @@
-"""Decides which run of a Compose project comes next, and which scenario. It does no I/O and reads no clock.
+"""Decides which run of a checklist comes next, and which scenario. It does no I/O and reads no clock.
 
-1. The first run observes the project without faults, from which the scenarios are planned.
-2. That run goes on with the scenarios. If one fails, a fresh project continues with the rest. Scenarios that
-   cannot hide each other's damage form rounds, and are tried alone if their round fails.
-3. Of the scenarios that fail in the same way, one is repeated, beside a control without its faults.
-4. If a failure was not confirmed, the tests are repeated without faults, in case they are flaky.
+1. The first run observes the project without faults, from which the table of scenarios is planned.
+2. That run goes on with the scenarios, in the table's order. After a failure, a fresh project continues.
+3. The scenarios of a failed round are tried alone. What none of them repeats is a finding of the round.
+4. A finding is confirmed before any further scenario starts.
 
 Each run has its own verdict, from which the summary derives that of the checklist.
 """
@@ -13,473 +12,427 @@ from __future__ import annotations
 
 import itertools
 import math
-import shlex
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from enum import StrEnum
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from ...api.errors import UserError
-from ...api.failures import FAILED_RECOVERY, FAILED_TEST
+from ...api.failures import FAILED_TEST
 from ...api.formatting import format_count
-from ...api.results import Verdict
-from ...api.spec import Spec
 from .. import settings
-from ..request import Subject
 from ..scenarios import LEADER, Scenario, generate_extras, join_scenarios
-from ..summary import FindingGroup, Summary
+from ..summary import NO_CHECK, FindingGroup, RunRow, ScenarioRow
 from ..testing.reach import IDLE_TESTS
-from ..testing.records import Baseline, ScenarioRecord, merge_links
+from ..testing.records import Baseline, ScenarioRecord
 from ..testing.rounds import NOT_REACHED
-from . import confirmation
-from .backlog import Backlog
-from .confirmation import Confirmation
-from .ledger import Ledger
-from .outline import outline_project
+from .confirmation import Confirmation, Step, is_same_failure
+from .order import Rank
 from .planning import ScenarioPlan
 from .runs import Order, Purpose, Run
-from .tally import Tally
-from .timelines import BUDGET_S, OF_TIMELINES, Timelines, wants_nemesis
+from .table import Entry, Table
+from .tally import Planner, Tally, fill_row
 from .windows import find_window
 
 MAX_CONFIRMATIONS = 3
-"""How many scenarios of a group are repeated before the group is left unconfirmed."""
+"""How many scenarios of a finding are repeated before it is left unconfirmed."""
 FLAKINESS_RUNS = 25
 """A test that fails in one run of five passes this many in a row with a probability of 0.4%."""
 FLAKINESS_S = 300
 EXTRAS_PER_RUN = 50
-MIN_RETRY_S = 5.0
-RETRY_FACTOR = 3
-"""A repetition retries a failing check for this multiple of the slowest recovery so far."""
+ROUND_NOTE = "several faults shared runs of the tests; --isolate separates them"
+RESUMED_NOTE = "--resume took over the results of scenarios that had passed"
+NO_TIME = "too little of the budget was left to confirm it"
 
 
-class Phase(StrEnum):
-    OBSERVING = "observing"
-    TESTING = "testing"
-    EXTRAS = "extras"
-    """Spends the rest of the budget on combined and longer faults."""
-    FLAKINESS = "flakiness"
-    DONE = "done"
+class _FailedRound(NamedTuple):
+    members: Sequence[Entry]
+    tried: Sequence[Scenario]
+    order: Order
+    run: Run
+    row: RunRow
 
 
-class Checklist:
-    """The state of a checklist. Execute each order of `advance`, and report its run with `finish`.
+class Checklist(Planner):
+    """Several orders may run at once. An open one calls `observe`, and then alternates `take` and `note`.
 
-    Several orders may run at once. An open one reports its baseline with `observe`, and then alternates
-    between `take` and `note`. Times are in seconds since the checklist began.
-
-    No scenario starts after `limit_s`, which unlike a budget need not be used up. `obstacles` says why some
-    types of fault are unavailable, and `resumed` are the scenarios that passed before an interruption.
+    `obstacles` says why some types of fault are unavailable, and `resumed` are the scenarios that passed
+    before an interruption. If the project has been observed already, `plan` is the result.
     """
 
     def __init__(
         self,
-        subject: Subject,
+        tally: Tally,
         obstacles: Mapping[str, str],
-        limit_s: float | None = None,
         resumed: Sequence[ScenarioRecord] = (),
+        plan: ScenarioPlan | None = None,
     ) -> None:
-        self.phase = Phase.OBSERVING
-        self.summary = outline_project(subject)
-        self.announcements: deque[str] = deque()
-        """Messages to print immediately. The caller removes them from the queue."""
-        self.removable: deque[Path] = deque()
-        """The run directories that nothing refers to. The caller takes and removes them."""
-        self.done: set[str] = set()
-        """The names of the scenarios that have been tried."""
-        self._subject = subject
-        self._request = subject.request
+        super().__init__(tally)
+        self.table = Table()
         self._obstacles = obstacles
         self._resumed = resumed
-        self._budget_s = min(each for each in (subject.budget_s, limit_s, math.inf) if each is not None)
-        self._ledger = Ledger(self._request, subject.accepted)
-        self._tally = Tally(self.summary, subject.accepted, self.announcements.append)
-        self._baseline = Baseline()
         self._plan: ScenarioPlan | None = None
-        self._timelines: Timelines | None = None
-        """Takes the place of the backlog if the templates get a nemesis."""
-        self._backlog = Backlog((), 0, may_share=False)
-        self._startup_s = 0.0
-        """How long a fresh project takes to start and to pass its tests."""
-        self._longest_wait_s = 0.0
-        self._extras: Iterator[Scenario] = iter(())
-        self._orders = deque([Order(Purpose.OBSERVE, "")])
-        """The runs that come before any further scenario."""
-        self._running: dict[Order, list[Scenario]] = {}
-        """The scenarios that each order has taken, and whose result is still to be entered."""
-        self._confirmations: dict[Confirmation, Order | None] = {}
-        self._postponed: list[tuple[list[FindingGroup], list[Scenario]]] = []
-        """The failed rounds. One of their scenarios alone is the better explanation, so they wait."""
-        self._leads: dict[Confirmation, tuple[list[FindingGroup], Sequence[Scenario]]] = {}
-        """The latest other failure in the repetitions of each confirmation, which is confirmed next."""
+        self._orders: deque[Order] = deque()
+        """The runs that come before any other."""
+        self._running: dict[Order, list[list[Entry]]] = {}
+        """The rounds that each order has taken."""
+        self._confirmations: list[Confirmation] = []
         self._attempts: Counter[int] = Counter()
+        self._failed_rounds: list[_FailedRound] = []
         self._controlled: dict[Order, Path] = {}
         """The run with a failed property that each control repeats."""
-        self._has_measured_flakiness = False
+        self._extras: Iterator[Scenario] | None = None
+        self._has_repeated_tests = False
+        self._has_finished_core = False
+        if plan:
+            self._begin(plan)
+        else:
+            changes = {settings.REPEATS.name: 1, settings.TIMELINE.name: tally.ledger.take_timeline()}
+            self._orders.append(Order(Purpose.OBSERVE, "", changes=changes))
 
     @property
     def is_complete(self) -> bool:
         """True if every planned scenario has been tried."""
-        return not self.summary.interrupted and not any(each.target for each in self._backlog.scenarios)
+        return bool(self._plan) and not any(
+            each.is_pending and each.row.target for each in self.table.entries
+        )
+
+    def describe_progress(self) -> str:
+        entries = [
+            each for each in self.table.entries if each.row.target and each.row.status != "unavailable"
+        ]
+        core = [each for each in entries if each.rank.is_core]
+        title, shown = ("core ", core) if any(each.is_pending for each in core) else ("", entries)
+        return f"{title}{sum(not each.is_pending for each in shown)}/{len(shown)}" if shown else ""
 
     def advance(self, now_s: float) -> Order | None:
-        """Return a run that can start now. If there is none and none is running, the checklist has ended."""
-        while self.phase is not Phase.DONE:
-            if order := (
-                self._orders.popleft() if self._orders else self._confirm() or self._open_run(now_s)
-            ):
-                self._running[order] = []
-                return order
-            if self._running:
-                break
-            self._enter_next_phase(now_s)
-        return None
+        if self.tally.is_stopped:
+            return None
+        order = self._orders.popleft() if self._orders else self._confirm(now_s) or self._open_run(now_s)
+        if not (order or self._running):
+            order = self._use_rest_of_budget(now_s)
+        if order:
+            self._running[order] = []
+        return order
 
-    def build_spec(self, order: Order) -> Spec:
-        changes = self._ledger.build_settings()
-        if self._baseline.workloads:
-            changes[settings.WORKLOADS.name] = shlex.join(self._baseline.workloads)
-        return self._subject.build_spec(order.scenarios, {**changes, **order.changes})
-
-    def observe(self, order: Order, baseline: Baseline, now_s: float) -> None:
-        """Record what an open run has seen without faults. Raises `UserError` if there is nothing to test."""
-        if order.purpose is not Purpose.OBSERVE:
-            return
-        if self._startup_s:
-            self._baseline.links = merge_links([*self._baseline.links, *baseline.links])
-            self._baseline.peers = self._baseline.peers or baseline.peers
-            return
-        self._baseline = baseline
-        self._startup_s = now_s or math.ulp(0)
-        self._tally.add_notes(baseline.notes, "without faults")
-        # Other loads end with their run, and the later runs need to know a property that has already failed.
-        if self._request.has_tests and not baseline.has_failed_assertions:
-            self._start_testing()
+    def observe(self, baseline: Baseline) -> None:
+        """Plan the scenarios after the first run without faults. Raises `UserError` if there are none."""
+        if self._plan is None:
+            self.tally.add_baseline(baseline)
+            self._begin(ScenarioPlan(self.tally, self._obstacles))
 
     def take(self, order: Order, now_s: float) -> Scenario | None:
         """Return the next scenario or round of an open run, or None if the run should end."""
-        taken = self._running[order]
-        limit = self._ledger.get_batch_limit(len(self.summary.scenarios))
-        if self.phase not in (Phase.TESTING, Phase.EXTRAS) or self._is_failing_fast() or len(taken) >= limit:
-            return None
-        scenario = self._backlog.take(
-            needs_power=settings.POWER.name in order.changes,
-            left_s=self._budget_s - now_s,
-            # A long fault leaves the cores idle, so it is the best neighbour for the first run.
-            prefers_long=order is not next(each for each in self._running if each.is_open),
+        tally = self.tally
+        rounds = self._running[order]
+        # The later runs need to know a property that fails without faults.
+        is_tainted = (
+            order.purpose is Purpose.OBSERVE and tally.baseline and tally.baseline.has_failed_assertions
         )
-        taken += (scenario.members or [scenario]) if scenario else []
-        return scenario
+        is_full = len(rounds) >= tally.ledger.get_batch_limit(len(self.table.entries))
+        if tally.is_stopped or tally.is_failing_fast or is_tainted or is_full:
+            return None
+        members = self.table.take(tally.budget_s - now_s, needs_power=settings.POWER.name in order.changes)
+        if not members:
+            return None
+        rounds.append(members)
+        return join_scenarios([each.scenario for each in members])
 
     def note(self, order: Order, record: ScenarioRecord) -> None:
         """Record that an open run has tried what it took last, and that nothing has failed so far."""
-        taken = self._running[order]
-        own = {each.name: each for each in record.members or [record]}
-        self._longest_wait_s = max(self._longest_wait_s, record.wait_seconds)
-        for scenario in [each for each in taken if each.name in own][-len(own) :]:
-            self._learn(scenario, own[scenario.name])
-        # A chain ends with the run of the tests, so its last points may not have had their turn.
-        left = [each for each in taken if each.name not in self.done]
-        taken[:] = [each for each in taken if each.name in self.done]
-        self._backlog.put_back(left)
+        for entry, own in _match(self._running[order][-1], record):
+            self._learn(entry, own, record)
+        self._review()
 
     def finish(self, order: Order, run: Run, now_s: float) -> None:
-        """Record the run of an order. Raises `UserError` if there is nothing to test."""
-        taken = self._running.pop(order)
-        row = self._tally.add_run(order, run)
-        self._ledger.add_run(run.folder, run.properties)
-        if order.is_open and self._plan:
-            self._finish_scenarios(taken, run, now_s)
-        if run.is_interrupted:
-            self.interrupt()
-        elif self.phase is Phase.OBSERVING:
-            self._finish_observation(run)
-        elif self._timelines and order.scenarios and order.purpose in OF_TIMELINES:
-            self._finish_timeline(order, run)
-        elif order.purpose in (Purpose.REPEAT, Purpose.CONTROL):
-            self._finish_confirmation(order, run)
-            if run.verdict is Verdict.VALID and not run.failure and not run.accepted:
-                row.run = ""
-                self._ledger.removed.add(run.folder)
-                self.removable.append(run.folder)
+        tally = self.tally
+        rounds = self._running.pop(order)
+        row = tally.add_run(order, run)
+        if order.is_open:
+            self._finish_scenarios(order, rounds, run, row, now_s)
+        elif run.is_interrupted:
+            return
+        elif current := next((each for each in self._confirmations if each.order is order), None):
+            self._finish_confirmation(current, order, run)
+            tally.discard_if_valid(row, run)
         elif order in self._controlled and run.records:
-            self._ledger.add_control(self._controlled[order])
+            tally.ledger.add_control(self._controlled[order])
+        self._review()
 
-    def fail(self, error: UserError) -> None:
-        """End the checklist because a run could not be executed. Raises the error if nothing is known yet."""
-        summary = self.summary
-        if not (
-            summary.count("passed") or any(each.is_confirmed or each.is_accepted for each in summary.findings)
-        ):
-            raise error
-        summary.problems.append(str(error))
-        self.phase = Phase.DONE
-
-    def stop(self) -> None:
-        """Start no further run or scenario."""
-        self.phase = Phase.DONE
-
-    def interrupt(self) -> None:
-        self.summary.interrupted = True
-        self.phase = Phase.DONE
-
-    def conclude(self, now_s: float) -> Summary:
-        summary = self.summary
-        for row in summary.scenarios:
-            if row.status == "planned":
-                row.status = "not-tested"
-                row.reason = self._explain_early_end()
-        self._tally.drop_explained_rounds()
+    def close(self, now_s: float) -> None:
+        tally = self.tally
+        summary = tally.summary
+        # A result counts only once its run has a verdict.
+        for entry in (each for rounds in self._running.values() for members in rounds for each in members):
+            entry.row.status = "planned"
+        for failed in self._failed_rounds:
+            self._blame_round(failed)
+        pending = [each for each in self.table.entries if each.is_pending]
+        summary.scenarios = self.table.list_rows()
+        core = [each for each in pending if each.rank.is_core]
+        if core and not (tally.is_stopped or tally.is_failing_fast):
+            needed_s = now_s + tally.start_s + self.table.estimate_seconds(core) / tally.subject.speedup
+            summary.core_budget_seconds = 60 * math.ceil(max(needed_s, tally.budget_s + 1) / 60)
+        for entry in pending:
+            entry.skip(self._explain_early_end())
         for group in summary.findings:
             group.window = find_window(group, summary)
-        summary.notes += [
-            *(self._plan.list_notes() if self._plan and not self._timelines else ()),
-            *self._tally.list_notes(),
-        ]
-        summary.notes += self._timelines.list_notes() if self._timelines else ()
-        summary.seconds = round(now_s, 1)
-        self._ledger.summarize(summary)
-        summary.conclude(strict=self._request.strict)
-        return summary
+        summary.notes += self._plan.list_notes() if self._plan else ()
 
-    def _enter_next_phase(self, now_s: float) -> None:
-        if self._postponed and not self._is_failing_fast():
-            self._add_confirmation(*self._postponed.pop(0))
-        elif self.phase is Phase.FLAKINESS:
-            self.phase = Phase.DONE
-        elif not self._add_extras(now_s):
-            self.phase = Phase.FLAKINESS
-            findings = [each for each in self.summary.findings if not each.is_accepted]
-            limit_s = min(FLAKINESS_S, self._budget_s - now_s)
-            if findings and not any(each.is_confirmed for each in findings) and limit_s > self._startup_s:
-                self._measure_flakiness(limit_s)
-
-    def _finish_observation(self, run: Run) -> None:
-        if not self._startup_s:
-            raise UserError(f"the project could not be observed: {'; '.join(self.summary.problems)}")
-        if self._ledger.timeline + 1 < self._ledger.timelines:
-            self._ledger.timeline += 1
-            self._orders.append(Order(Purpose.OBSERVE, "observing the other commands of the templates"))
-        else:
-            self._start_testing()
-
-    def _start_testing(self) -> None:
-        baseline = self._baseline
-        request = self._request
-        self._plan = ScenarioPlan(
-            self._subject,
-            self.summary,
-            baseline,
-            self._obstacles,
-            self._ledger.template_nodes,
-            has_budget=self._budget_s < math.inf,
-        )
-        if self._ledger.timelines and wants_nemesis(self._subject, self._plan.scenarios):
-            self._start_timelines(self._plan.scenarios)
-            return
-        # These need a result that names a single scenario at once.
-        needs_names = request.tolerant or request.accept or baseline.has_assertions or not request.has_tests
-        self._backlog = Backlog(
-            self._plan.scenarios, baseline.test_seconds, may_share=not (request.isolate or needs_names)
-        )
-        self.phase = Phase.TESTING
+    def _begin(self, plan: ScenarioPlan) -> None:
+        tally = self.tally
+        assert tally.baseline
+        plan.require_scenarios()
+        self._plan = plan
+        self.table = Table(plan.list_entries(), tally.baseline.test_seconds)
         for record in self._resumed:
-            if scenario := next((each for each in self._backlog.scenarios if each.name == record.name), None):
-                self._backlog.scenarios.remove(scenario)
-                self._learn(scenario, record)
-                self._tally.add_resumed(record)
-        minutes = max(1, round(self._backlog.estimate_seconds() / self._subject.speedup / 60))
-        count = format_count(len(self._backlog.scenarios), "scenario")
-        self.announcements.append(
-            f"{count} planned, for about {format_count(minutes, 'minute')} if none fails"
-        )
-        if baseline.has_idle_tests:
-            self.announcements.append(f"the verdict cannot be `valid`, because {IDLE_TESTS}")
+            if entry := next(
+                (each for each in self.table.list_waiting() if each.row.name == record.name), None
+            ):
+                self._learn(entry, record, record)
+                tally.add_notes([RESUMED_NOTE], record.name)
+        tally.summary.scenarios = self.table.list_rows()
+        waiting = self.table.list_waiting()
+        core = [each for each in waiting if each.rank.is_core]
+        text = f"{format_count(len(waiting), 'scenario')} planned, for {self._describe_time(waiting)}"
+        if 0 < len(core) < len(waiting):
+            text += f"; the {len(core)} of the core come first, and take {self._describe_time(core)}"
+        tally.announcements.append(text)
+        if not (tally.summary.has_checks or tally.baseline.has_assertions):
+            tally.announcements.append(NO_CHECK)
+        if tally.baseline.has_idle_tests:
+            tally.announcements.append(f"the verdict cannot be `valid`, because {IDLE_TESTS}")
 
-    def _start_timelines(self, planned: Sequence[Scenario]) -> None:
-        self._timelines = Timelines(self._subject, self.summary, planned, self._ledger)
-        if self._subject.budget_s is None:
-            self._budget_s = min(self._budget_s, BUDGET_S)
-        self.phase = Phase.TESTING
-        self.announcements.append(
-            f"the templates get overlapping faults until {self._budget_s:.0f} s, which --budget can change"
-        )
+    def _describe_time(self, entries: Sequence[Entry]) -> str:
+        minutes = max(1, round(self.table.estimate_seconds(entries) / self.tally.subject.speedup / 60))
+        return f"about {format_count(minutes, 'minute')}"
 
-    def _finish_timeline(self, order: Order, run: Run) -> None:
-        assert self._timelines
-        self._timelines.finish(order, run)
-        if not run.records:
-            self.phase = Phase.FLAKINESS  # Another run would end in the same way.
-        for record in run.records if order.purpose is Purpose.TIMELINE else ():
-            self._tally.add_notes(record.notes, order.text)
-            self.done.update(each.name for each in record.tried)
-            groups = [self._tally.add_finding(finding, record, run) for finding in record.findings]
-            self._add_confirmation(groups, order.scenarios)
-
-    def _learn(self, scenario: Scenario, record: ScenarioRecord) -> None:
-        """Adapt the plan to a scenario that has not failed."""
+    def _learn(self, entry: Entry, own: ScenarioRecord, shared: ScenarioRecord) -> None:
+        """Enter a scenario that has not failed, and adapt the table to what it has shown."""
         assert self._plan
-        self.done.add(scenario.name)
-        self._backlog.count(passed=bool(record.effective))
-        if scenario.point and record.shortfall == NOT_REACHED:
-            for other in self._backlog.drop(scenario.point):
-                self.done.add(other.name)
-                self._tally.skip(other.name, NOT_REACHED)
+        scenario = entry.scenario
+        entry.row.status = "not-tested" if own.shortfall else "passed"
+        entry.row.note(own, shared)
+        if scenario.point and own.shortfall == NOT_REACHED:
+            for other in self.table.list_waiting():
+                if other.scenario.point == scenario.point:
+                    other.skip(NOT_REACHED)
         # Only one fault precedes a point, so the search ends with the recovery code's own requests.
-        if (
-            scenario.target
-            and record.effective
-            and not (
-                scenario.is_recovery or scenario.is_long or scenario.needs_power or scenario.hits_all_peers
+        is_simple = not (scenario.is_recovery or scenario.is_long or scenario.needs_power)
+        if scenario.target and own.effective and is_simple and not scenario.hits_all_peers:
+            self.table.add(self._plan.reveal(own.revealed, scenario))
+
+    def _review(self) -> None:
+        """Act on what the latest results have completed: the split of a failed round, or the core."""
+        tally = self.tally
+        for failed in list(self._failed_rounds):
+            if not any(each.is_pending or self._is_taken(each) for each in failed.members):
+                self._failed_rounds.remove(failed)
+                self._blame_round(failed)
+        entries = self.table.entries
+        core = [each for each in entries if each.rank.is_core and each.row.status != "unavailable"]
+        rest = [each for each in entries if each.is_pending and not each.rank.is_core]
+        if core and rest and not (self._has_finished_core or any(each.is_pending for each in core)):
+            self._has_finished_core = True
+            counts = Counter(each.row.status.replace("-", " ") for each in core)
+            results = ", ".join(f"{count} {status}" for status, count in counts.items())
+            tally.announcements.append(
+                f"the core is complete: {results}; "
+                f"the other {len(rest)} take {self._describe_time(rest)}, and --only core leaves them out"
             )
-        ):
-            self._backlog.insert(self._plan.reveal(record.revealed, scenario), self._plan.get_rank)
+
+    def _is_taken(self, entry: Entry) -> bool:
+        return any(entry in members for rounds in self._running.values() for members in rounds)
 
     def _open_run(self, now_s: float) -> Order | None:
         """Return a further run for the waiting scenarios, if they are worth the start of a project."""
-        if self._timelines and self.phase is Phase.TESTING and not self._running:
-            left_s = self._budget_s - now_s
-            return self._timelines.create_order(
-                left_s, self._startup_s, is_failing_fast=self._is_failing_fast()
-            )
-        fitting = self._backlog.list_fitting(self._budget_s - now_s - self._startup_s)
-        if self.phase not in (Phase.TESTING, Phase.EXTRAS) or not fitting or self._is_failing_fast():
+        tally = self.tally
+        waiting = self.table.list_waiting(tally.get_left_s(now_s))
+        if not waiting or tally.is_failing_fast:
             return None
         others = [each for each in self._running if each.is_open]
         # Only the runs that need them get disk images, which limit the size of the volumes.
-        needs_power = all(each.needs_power for each in fitting)
+        needs_power = all(each.scenario.needs_power for each in waiting)
         has_colleague = any((settings.POWER.name in each.changes) == needs_power for each in others)
-        if has_colleague and self._backlog.estimate_seconds() < self._startup_s * len(others):
+        if has_colleague and self.table.estimate_seconds(waiting) < tally.start_s * len(others):
             return None
-        self._ledger.timeline += 1
-        return Order(Purpose.TEST, "", changes={settings.POWER.name: True} if needs_power else {})
-
-    def _finish_scenarios(self, taken: list[Scenario], run: Run, now_s: float) -> None:
-        tried: list[Scenario] = []
-        groups: list[FindingGroup] = []
-        for record in run.records:
-            names = [each.name for each in record.members or [record]]
-            tried.append(
-                join_scenarios([taken.pop([each.name for each in taken].index(name)) for name in names])
-            )
-            groups = self._tally.add_record(record, run)
-        self.done.difference_update(each.name for each in taken)
-        self._backlog.put_back(taken)
-        if not run.baseline or (taken and not tried):
-            # Another run would end in the same way.
-            self.phase = Phase.FLAKINESS
-        elif groups and tried[-1].members:
-            # In a chain, the last point that struck is the likeliest cause.
-            members = tried[-1].members
-            self.done.difference_update(each.name for each in members)
-            self._backlog.put_back(reversed(members) if members[0].point else members, alone=True)
-            self._postponed.append((groups, tried))
-        elif groups:
-            self.done.add(tried[-1].name)
-            self._backlog.count(failed=1)
-            self._add_confirmation(groups, tried)
-        has_time = now_s + self._startup_s < self._budget_s and not self._is_failing_fast()
-        if tried and has_time and self._ledger.needs_control(run.folder):
-            order = Order(
-                Purpose.PROPERTY_CONTROL, "control without the faults", tried, {settings.CONTROL.name: True}
-            )
-            self._orders.append(order)
-            self._controlled[order] = run.folder
-
-    def _add_confirmation(self, groups: Iterable[FindingGroup], tried: Sequence[Scenario]) -> None:
-        pending = [group for each in self._confirmations for group in each.groups]
-        groups = [
-            group
-            for group in groups
-            if not (group.is_accepted or group.is_confirmed or any(group is each for each in pending))
-            and self._attempts[id(group)] < MAX_CONFIRMATIONS
-        ]
-        self._attempts.update(map(id, groups))
-        findings = [group.finding for group in groups]
-        if any(each.anomaly == FAILED_TEST for each in findings):
-            self._measure_flakiness(time_limit_s=0)
-        # Tests that pass only once on a project fail like this, and deserve an error that says so.
-        is_incurable = any(each.anomaly == FAILED_RECOVERY and not each.service for each in findings)
-        if is_incurable and self._request.has_tests and not self.summary.count("passed"):
-            self._orders.append(
-                Order(Purpose.FLAKINESS, "repeating the tests", (), {settings.REPEATS.name: 1})
-            )
-        if groups:
-            rotations = self._plan.rotate(tried[-1]) if self._plan else ()
-            self._confirmations[Confirmation(groups, tried, self._subject.accepted, rotations)] = None
-
-    def _confirm(self) -> Order | None:
-        if any(each.purpose is Purpose.FLAKINESS for each in self._running):
-            return None
-        for current, running in list(self._confirmations.items()):
-            for group in current.groups:
-                if group.finding.anomaly == FAILED_TEST and self._tally.repeats.failed:
-                    group.doubt = "the tests are flaky"
-            if running:
-                continue
-            if all(group.doubt for group in current.groups) or self._is_failing_fast():
-                del self._confirmations[current]
-                continue
-            self._confirmations[current] = current.create_order(
-                max(MIN_RETRY_S, RETRY_FACTOR * self._longest_wait_s)
-            )
-            return self._confirmations[current]
-        return None
-
-    def _finish_confirmation(self, order: Order, run: Run) -> None:
-        current = next(each for each, running in self._confirmations.items() if running is order)
-        self._confirmations[current] = None
-        others = current.finish(run)
-        if others and run.failure:
-            groups = [self._tally.add_finding(finding, run.failure, run) for finding in others]
-            names = [each.name for each in order.scenarios]
-            if run.failure.name in names:
-                self._leads[current] = (groups, order.scenarios[: names.index(run.failure.name) + 1])
-        if current.phase is confirmation.Phase.DONE:
-            del self._confirmations[current]
-            if lead := self._leads.pop(current, None):
-                self._add_confirmation(*lead)
-            for group in current.groups:
-                state = "confirmed" if group.is_confirmed else "not confirmed"
-                self.announcements.append(f"{state}: {group.sentence}")
-
-    def _add_extras(self, now_s: float) -> bool:
-        """Plan further scenarios for the rest of a budget. Return False if none can start."""
-        passed = {row.name for row in self.summary.scenarios if row.status == "passed"}
-        brief = [
-            each
-            for each in (self._plan.scenarios if self._plan else ())
-            if each.name in passed
-            and not (each.point or each.is_long or each.needs_power)
-            and each.faults[0].selector != LEADER
-        ]
-        if self._subject.budget_s is None or self._timelines or not brief or self._is_failing_fast():
-            return False
-        if self.phase is not Phase.EXTRAS:
-            self.phase = Phase.EXTRAS
-            self._extras = generate_extras(self._ledger.weigh(brief), self._request.seed)
-        self._backlog.scenarios += list(itertools.islice(self._extras, EXTRAS_PER_RUN))
-        return bool(self._backlog.list_fitting(self._budget_s - now_s - self._startup_s))
-
-    def _measure_flakiness(self, time_limit_s: float) -> None:
-        """Repeat the tests without faults, unless that has been done. A time limit of 0 means none."""
-        if self.summary.flaky or self._has_measured_flakiness or not self._request.has_tests:
-            return
-        self._has_measured_flakiness = True
-        changes = {settings.REPEATS.name: FLAKINESS_RUNS, settings.BUDGET.name: int(time_limit_s * 1000)}
-        self._orders.append(
-            Order(Purpose.FLAKINESS, "repeating the tests, in case they are flaky", (), changes)
+        changes = {settings.POWER.name: True} if needs_power else {}
+        return Order(
+            Purpose.TEST, "", changes={**changes, settings.TIMELINE.name: tally.ledger.take_timeline()}
         )
 
-    def _is_failing_fast(self) -> bool:
-        has_finding = any(group.is_confirmed for group in self.summary.findings)
-        return self._request.fail_fast and (has_finding or self._ledger.has_finding)
+    def _finish_scenarios(
+        self, order: Order, rounds: Sequence[list[Entry]], run: Run, row: RunRow, now_s: float
+    ) -> None:
+        tally = self.tally
+        if self._plan is None and not run.is_interrupted:
+            raise UserError(f"the project could not be observed: {'; '.join(tally.summary.problems)}")
+        tried: list[Scenario] = []
+        for members, record in zip(rounds, run.records, strict=False):
+            matched = _match(members, record)
+            tried.append(join_scenarios([entry.scenario for entry, _ in matched]))
+            tally.add_notes(record.notes, record.name)
+            if record.members and record.finding:
+                for entry in members:
+                    entry.row.status, entry.round = "planned", object()
+                self._failed_rounds.append(_FailedRound(members, tried, order, run, row))
+                tally.announcements.append(f"{record.describe(record.finding)}, so each is tried alone")
+                continue
+            for entry, own in matched:
+                fill_row(entry.row, own, record, run)
+            if record.members and ROUND_NOTE not in tally.summary.notes:
+                tally.summary.notes.append(ROUND_NOTE)
+            groups = tally.add_findings(record.findings, record, run, members[0].row)
+            self._add_confirmation(groups, tried, order, run)
+        for entry in (each for members in rounds[len(tried) :] for each in members):
+            entry.row.status = "planned"
+        tally.summary.scenarios = self.table.list_rows()
+        # Another run would end in the same way.
+        tally.is_stopped |= not run.baseline or bool(rounds and not tried)
+        has_time = tally.get_left_s(now_s) > 0 and not tally.is_failing_fast
+        if tried and has_time and tally.ledger.needs_control(run.folder):
+            changes = {**order.shared_changes, settings.CONTROL.name: True}
+            control = Order(Purpose.PROPERTY_CONTROL, "control without the faults", tried, changes)
+            self._orders.append(control)
+            self._controlled[control] = run.folder
+
+    def _blame_round(self, failed: _FailedRound) -> None:
+        """Enter the findings of a round that none of its scenarios has repeated alone."""
+        tally = self.tally
+        record = failed.run.failure
+        assert record
+        names = {each.row.name for each in failed.members}
+        alone = [group.finding for group in tally.summary.findings if names.intersection(group.scenarios)]
+        findings = [each for each in record.findings if not any(is_same_failure(each, one) for one in alone)]
+        failed.row.is_explained = not findings
+        if findings:
+            row = ScenarioRow(name=record.name)
+            fill_row(row, record, record, failed.run)
+            self.table.add([Entry(failed.tried[-1], row, Rank.EXTRA)])
+            groups = tally.add_findings(findings, record, failed.run, row)
+            self._add_confirmation(groups, failed.tried, failed.order, failed.run)
+            # A scenario that has not been tried alone may have an accepted signature.
+            if tally.subject.accepted and any(each.is_pending for each in failed.members):
+                for group in (each for each in groups if each.scenarios == [record.name]):
+                    group.doubt = "its scenarios were not tried alone, which --accept needs"
+
+    def _add_confirmation(
+        self, groups: Sequence[FindingGroup], tried: Sequence[Scenario], order: Order, run: Run
+    ) -> None:
+        if groups and self._plan:
+            rotations = self._plan.rotate(tried[-1])
+            self._confirmations.append(Confirmation(groups, tried, run, rotations, order.shared_changes))
+
+    def _confirm(self, now_s: float) -> Order | None:
+        """Return the next run of the first confirmation that has none."""
+        tally = self.tally
+        if tally.is_failing_fast or any(each.purpose is Purpose.FLAKINESS for each in self._running):
+            return None
+        busy: set[int] = set()
+        for current in list(self._confirmations):
+            is_waiting = current.order or busy.intersection(map(id, current.groups))
+            if not is_waiting and (order := self._continue(current, now_s)):
+                return order
+            if is_waiting:
+                busy.update(map(id, current.groups))
+            else:
+                self._confirmations.remove(current)
+        return None
+
+    def _continue(self, current: Confirmation, now_s: float) -> Order | None:
+        """Return the next run of a confirmation, or None if it should end."""
+        tally = self.tally
+        assert tally.baseline
+        if not current.has_begun:
+            current.groups = [
+                each
+                for each in current.groups
+                if not (each.is_accepted or each.is_confirmed)
+                and self._attempts[id(each)] < MAX_CONFIRMATIONS
+            ]
+        # With --tolerant, a single failure of the tests is a finding.
+        for group in (each for each in current.groups if each.finding.anomaly == FAILED_TEST):
+            if order := self._repeat_tests(tally.get_left_s(now_s)):
+                return order
+            group.doubt = "the tests are flaky" if tally.repeats.failed else ""
+        if all(group.doubt for group in current.groups):
+            return None
+        expected_s = current.estimate_seconds(tally.baseline.test_seconds)
+        if expected_s > tally.get_left_s(now_s):
+            for group in current.groups:
+                group.doubt = group.doubt or NO_TIME
+            return None
+        if not current.has_begun:
+            self._attempts.update(map(id, current.groups))
+        return current.create_order(tally.start_s + expected_s)
+
+    def _finish_confirmation(self, current: Confirmation, order: Order, run: Run) -> None:
+        tried = current.list_tried(run) if run.failure else []
+        if (others := current.finish(run)) and run.failure:
+            self._add_confirmation(self.tally.add_findings(others, run.failure, run, None), tried, order, run)
+        if current.step is Step.DONE:
+            self._confirmations.remove(current)
+            for group in current.groups:
+                state = "confirmed" if group.is_confirmed else "not confirmed"
+                self.tally.announcements.append(f"{state}: {group.sentence}")
+
+    def _repeat_tests(self, limit_s: float) -> Order | None:
+        """Return the run that repeats the tests without faults, unless that is done or pointless."""
+        tally = self.tally
+        if (
+            self._has_repeated_tests
+            or tally.summary.flaky
+            or not tally.subject.request.has_tests
+            or limit_s <= 0
+        ):
+            return None
+        self._has_repeated_tests = True
+        changes = {settings.REPEATS.name: FLAKINESS_RUNS}
+        if limit_s < math.inf:
+            changes[settings.BUDGET.name] = math.ceil((tally.start_s + limit_s) * 1000)
+        text = f"repeating the tests up to {FLAKINESS_RUNS} times, in case they are flaky"
+        return Order(Purpose.FLAKINESS, text, (), changes)
+
+    def _use_rest_of_budget(self, now_s: float) -> Order | None:
+        """Return a run that explains an unconfirmed finding, or else one with combined and longer faults."""
+        tally = self.tally
+        findings = [each for each in tally.summary.findings if not each.is_accepted]
+        is_in_doubt = findings and not any(each.is_confirmed for each in findings)
+        if is_in_doubt and (order := self._repeat_tests(min(FLAKINESS_S, tally.get_left_s(now_s)))):
+            return order
+        brief = [
+            each.scenario
+            for each in self.table.entries
+            if each.row.status == "passed"
+            and each.row.target
+            and not (each.scenario.point or each.scenario.is_long or each.scenario.needs_power)
+            and not each.scenario.is_idle
+            and each.scenario.faults[0].selector != LEADER
+        ]
+        if tally.subject.budget_s is None or tally.subject.wants_only_core or not brief:
+            return None
+        self._extras = self._extras or generate_extras(tally.ledger.weigh(brief), tally.subject.request.seed)
+        extras = itertools.islice(self._extras, EXTRAS_PER_RUN)
+        self.table.add(Entry(each, ScenarioRow(name=each.name), Rank.EXTRA) for each in extras)
+        return self._open_run(now_s)
 
     def _explain_early_end(self) -> str:
-        if self.summary.interrupted:
+        if self.tally.summary.interrupted:
             return "the checklist was interrupted"
-        if self._is_failing_fast():
+        if self.tally.is_failing_fast:
             return "--fail-fast ended the checklist"
-        if self.summary.problems or self._budget_s == math.inf:
-            return "an error ended the checklist"
-        return "too little of the budget was left"
+        return (
+            "an error ended the checklist" if self.tally.is_stopped else "too little of the budget was left"
+        )
+
+
+def _match(members: list[Entry], record: ScenarioRecord) -> list[tuple[Entry, ScenarioRecord]]:
+    """Pair the scenarios of a round with their records.
+
+    A chain of points ends with the run of the tests. Those that had no turn leave the round, and wait again.
+    """
+    own = {each.name: each for each in record.members or [record]}
+    for entry in [each for each in members if each.row.name not in own]:
+        members.remove(entry)
+        entry.row.status = "planned"
+    return [(each, own[each.row.name]) for each in members]

@@ -1,18 +1,26 @@
-"""Enters the results of runs into the summary, and groups the scenarios that fail in the same way."""
+"""Collects what all runs of a project have shown, and groups the scenarios that fail in the same way."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+import math
+import shlex
+from collections import deque
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
 
+from ...api.errors import UserError
 from ...api.failures import is_accepted
-from ..scenarios import split_name
+from ...api.results import Verdict
+from .. import settings
+from ..point_faults import split_point
+from ..request import Subject
 from ..summary import FindingGroup, HitRate, RunRow, ScenarioRow, Summary, list_names
-from ..testing.records import ScenarioFinding, ScenarioRecord
+from ..testing.records import Baseline, ScenarioFinding, ScenarioRecord
+from .ledger import Ledger
+from .outline import outline_project
 from .runs import Order, Purpose, Run
 
-ROUND_NOTE = "several faults shared runs of the tests; --isolate separates them"
-RESUMED_NOTE = "--resume took over the results of scenarios that had passed"
 AMBIGUOUS = "a property failed after several scenarios, which --only can tell apart"
 
 
@@ -25,141 +33,176 @@ class _GroupKey(NamedTuple):
 
 
 class Tally:
-    """`announce` receives each failure when it is found."""
+    """Times are in seconds since the first run began.
 
-    def __init__(self, summary: Summary, accept: Sequence[str], announce: Callable[[str], None]) -> None:
+    No run starts that would end after `limit_s`, which unlike a budget need not be used up.
+    """
+
+    def __init__(self, subject: Subject, limit_s: float | None = None) -> None:
+        self.subject = subject
+        self.summary = outline_project(subject)
+        self.ledger = Ledger(subject.request, subject.accepted)
+        self.baseline: Baseline | None = None
+        self.budget_s = min(each for each in (subject.budget_s, limit_s, math.inf) if each is not None)
+        self.start_s = 0.0
+        """How long a fresh project takes to start and to pass its tests, once its images exist."""
+        self.is_stopped = False
+        """True if no further run or scenario may start."""
         self.repeats = HitRate()
         """How often the tests failed without faults, after they had passed."""
-        self._summary = summary
-        self._accept = accept
-        self._announce = announce
+        self.announcements: deque[str] = deque()
+        """Messages to print immediately. The caller removes them from the queue."""
+        self.removable: deque[Path] = deque()
+        """The run directories that nothing refers to. The caller takes and removes them."""
         self._groups: dict[_GroupKey, FindingGroup] = {}
         self._problems: set[str] = set()
-        self._rounds: set[str] = set()
-        """The names of the rounds that have failed."""
         self._occasions: dict[str, list[str]] = {}
         """The scenarios in which each note was made."""
 
+    @property
+    def is_failing_fast(self) -> bool:
+        has_finding = any(group.is_confirmed and not group.is_accepted for group in self.summary.findings)
+        return self.subject.request.fail_fast and (has_finding or self.ledger.has_finding)
+
+    def get_left_s(self, now_s: float) -> float:
+        """Return the time that the scenarios of a fresh project would have."""
+        return self.budget_s - now_s - self.start_s
+
+    def build_settings(self, order: Order) -> dict[str, Any]:
+        changes = self.ledger.build_settings()
+        if self.baseline and self.baseline.workloads:
+            changes[settings.WORKLOADS.name] = shlex.join(self.baseline.workloads)
+        return {**changes, **order.changes}
+
+    def add_baseline(self, baseline: Baseline) -> None:
+        self.baseline = baseline
+        self.start_s = baseline.start_seconds + baseline.test_seconds
+        self.add_notes(baseline.notes, "without faults")
+
     def add_run(self, order: Order, run: Run) -> RunRow:
-        """Enter the verdict and the problems of any run, and how often its tests failed."""
-        summary = self._summary
+        """Enter the verdict, the problems and the properties of any run, and how often its tests failed."""
+        summary = self.summary
         row = RunRow(purpose=order.purpose, verdict=run.verdict, seconds=run.seconds, run=str(run.folder))
         summary.runs.append(row)
-        if not run.is_interrupted:
+        self.ledger.add_run(run.folder, run.properties)
+        if run.is_interrupted:
+            self.interrupt()
+        else:
             summary.problems += [
                 f"{each} (in {run.folder})" for each in run.problems if each not in self._problems
             ]
             self._problems.update(run.problems)
         summary.notes += [line for line in run.cleanup if line not in summary.notes]
+        # The first start may have included pulls and builds.
+        if order.purpose is not Purpose.OBSERVE and run.records:
+            self.start_s = max(0, run.seconds - sum(record.seconds for record in run.records))
         if baseline := run.baseline:
             self._count_repeats(failed=baseline.failed_repeats, runs=baseline.repeats)
             summary.flaky_output = summary.flaky_output or baseline.flaky_output
-        for record in run.records:
-            if order.purpose is Purpose.CONTROL:
-                failed = record.failed_during + record.failed_after
-                self._count_repeats(failed=failed, runs=record.test_runs + record.failed_after)
+        for record in run.records if order.purpose is Purpose.CONTROL else ():
+            failed = record.failed_during + record.failed_after
+            self._count_repeats(failed=failed, runs=record.test_runs + record.failed_after)
         return row
 
-    def _count_repeats(self, *, failed: int, runs: int) -> None:
-        self.repeats.failed += failed
-        self.repeats.runs += runs
-        self._summary.flaky = self.repeats if self.repeats.failed else None
+    def discard_if_valid(self, row: RunRow, run: Run) -> None:
+        if run.verdict is Verdict.VALID and not run.failure and not run.accepted:
+            row.run = ""
+            self.ledger.removed.add(run.folder)
+            self.removable.append(run.folder)
 
-    def add_record(self, record: ScenarioRecord, run: Run) -> list[FindingGroup]:
-        """Enter the result of a scenario or a round, and return the groups of its findings.
-
-        The scenarios of a failed round stay planned.
-        """
-        self.add_notes(record.notes, record.name)
-        if record.members and not record.finding:
-            for member in record.members:
-                self._fill_row(member, record, run)
-            if ROUND_NOTE not in self._summary.notes:
-                self._summary.notes.append(ROUND_NOTE)
-            return []
-        if record.members:
-            self._rounds.add(record.name)
-        row = self._fill_row(record, record, run)
-        groups = [self.add_finding(finding, record, run) for finding in record.findings]
-        if groups:
-            finding, group = min(
-                zip(record.findings, groups, strict=True), key=lambda pair: pair[1].is_accepted
-            )
+    def add_findings(
+        self, findings: Sequence[ScenarioFinding], record: ScenarioRecord, run: Run, row: ScenarioRow | None
+    ) -> list[FindingGroup]:
+        """Return the group of each finding, and let `row` refer to the first that is not accepted."""
+        groups = [self._add_finding(finding, record, run) for finding in findings]
+        if row and groups:
+            finding, group = min(zip(findings, groups, strict=True), key=lambda pair: pair[1].is_accepted)
             row.reason = finding.symptom
-            row.finding = self._summary.findings.index(group) + 1
+            row.finding = self.summary.findings.index(group) + 1
         return groups
-
-    def _fill_row(self, own: ScenarioRecord, shared: ScenarioRecord, run: Run) -> ScenarioRow:
-        """Fill a scenario's row from its result, from its own record and from that of its round."""
-        row = self._find_row(own.name)
-        result = run.results.get(own.name)
-        if result and result.status == "failed":
-            row.status = "failed"
-            row.reason = f"{', '.join(result.anomalies)} occurred"
-        elif own.name in run.accepted:
-            row.status = "accepted"
-            row.reason = f"{run.accepted[own.name]} occurred"
-        elif result and result.status == "passed":
-            row.status = "passed"
-        else:
-            row.status = "not-tested"
-            row.reason = (result.reason or AMBIGUOUS) if result else "its run ended before it had a result"
-        row.strikes = own.effective
-        row.reaction = own.reaction
-        row.recovery_seconds = own.recovery_seconds
-        row.seconds = shared.seconds
-        row.tests_failed = shared.failed_during > 0
-        row.run = str(run.folder)
-        return row
-
-    def add_resumed(self, record: ScenarioRecord) -> None:
-        """Enter a scenario that passed before the checklist was interrupted."""
-        row = self._find_row(record.name)
-        row.status = "passed"
-        row.strikes = record.effective
-        row.reaction = record.reaction
-        row.recovery_seconds = record.recovery_seconds
-        self.add_notes([RESUMED_NOTE], record.name)
-
-    def skip(self, name: str, reason: str) -> None:
-        row = self._find_row(name)
-        row.status = "not-tested"
-        row.reason = reason
-
-    def _find_row(self, name: str) -> ScenarioRow:
-        """Return the row of a planned scenario. Each execution of another one gets a new row."""
-        rows = self._summary.scenarios
-        row = next((row for row in rows if row.name == name and row.target), None)
-        if row is None:
-            rows.append(row := ScenarioRow(name=name))
-        return row
 
     def add_notes(self, notes: Sequence[str], occasion: str) -> None:
         for note in notes:
             self._occasions.setdefault(note, []).append(occasion)
 
-    def list_notes(self) -> list[str]:
-        return [f"{note} ({list_names(occasions)})" for note, occasions in self._occasions.items()]
+    def fail(self, error: UserError) -> None:
+        """Stop because a run could not be executed. Raises the error if there is no result yet."""
+        has_failed = any(each.verdict is Verdict.INVALID for each in self.summary.runs)
+        if not (has_failed or any(row.is_tested for row in self.summary.scenarios)):
+            raise error
+        self.summary.problems.append(str(error))
+        self.is_stopped = True
 
-    def add_finding(self, finding: ScenarioFinding, record: ScenarioRecord, run: Run) -> FindingGroup:
-        key = _GroupKey(
-            finding.anomaly, finding.cause, is_accepted(finding.signature, self._accept), record.suspect
-        )
+    def interrupt(self) -> None:
+        self.summary.interrupted = True
+        self.is_stopped = True
+
+    def conclude(self, now_s: float) -> Summary:
+        summary = self.summary
+        summary.notes += [f"{note} ({list_names(occasions)})" for note, occasions in self._occasions.items()]
+        summary.seconds = round(now_s, 1)
+        self.ledger.summarize(summary)
+        summary.conclude(strict=self.subject.request.strict)
+        return summary
+
+    def _count_repeats(self, *, failed: int, runs: int) -> None:
+        self.repeats.failed += failed
+        self.repeats.runs += runs
+        self.summary.flaky = self.repeats if self.repeats.failed else None
+
+    def _add_finding(self, finding: ScenarioFinding, record: ScenarioRecord, run: Run) -> FindingGroup:
+        accepted = is_accepted(finding.signature, self.subject.accepted)
+        key = _GroupKey(finding.anomaly, finding.cause, accepted, record.suspect)
+        # A request plays no part in a failure that the same fault causes at any time.
+        timed = self._groups.get(key._replace(suspect=""))
+        if timed and split_point(record.name)[0] in timed.scenarios:
+            key = key._replace(suspect="")
         if key not in self._groups:
-            self._groups[key] = FindingGroup.create(finding, record, run.folder, is_accepted=key.is_accepted)
-            self._summary.findings.append(self._groups[key])
+            self._groups[key] = FindingGroup.create(finding, record, run.folder, is_accepted=accepted)
+            self.summary.findings.append(self._groups[key])
         group = self._groups[key]
+        if finding.is_fact and group.needs_confirmation:
+            group.cite(finding, record, run.folder)
+            group.needs_confirmation = False
         if record.name not in group.scenarios:
             group.scenarios.append(record.name)
-            self._announce(record.describe(finding))
-        if group.scenario in self._rounds and not record.members and not group.is_confirmed:
-            group.cite(finding, record, run.folder)
+            self.announcements.append(record.describe(finding))
         return group
 
-    def drop_explained_rounds(self) -> None:
-        """Remove each failed round of which a scenario has failed alone in the same way."""
-        for group in self._summary.findings:
-            for name in self._rounds.intersection(group.scenarios) - {group.scenario}:
-                if set(split_name(name)).intersection(group.scenarios):
-                    group.scenarios.remove(name)
-                    self._summary.scenarios = [row for row in self._summary.scenarios if row.name != name]
+
+class Planner:
+    """Base class of what decides the runs. Execute each order of `advance`, and report it with `finish`."""
+
+    def __init__(self, tally: Tally) -> None:
+        self.tally = tally
+
+    def advance(self, now_s: float) -> Order | None:
+        """Return a run that can start now. If there is none and none is running, the planner has ended."""
+        raise NotImplementedError
+
+    def finish(self, order: Order, run: Run, now_s: float) -> None:
+        """Record the run of an order. Raises `UserError` if there is nothing to test."""
+        raise NotImplementedError
+
+    def describe_progress(self) -> str:
+        return ""
+
+    def close(self, now_s: float) -> None:
+        """Complete the summary after the last run."""
+        return
+
+
+def fill_row(row: ScenarioRow, own: ScenarioRecord, shared: ScenarioRecord, run: Run) -> None:
+    """Fill a scenario's row from its result, from its own record and from that of its round."""
+    result = run.results.get(own.name)
+    if result and result.status == "failed":
+        row.status, row.reason = "failed", f"{', '.join(result.anomalies)} occurred"
+    elif own.name in run.accepted:
+        row.status, row.reason = "accepted", f"{run.accepted[own.name]} occurred"
+    elif result and result.status == "passed":
+        row.status, row.reason = "passed", ""
+    else:
+        row.status = "not-tested"
+        row.reason = (result.reason or AMBIGUOUS) if result else "its run ended before it had a result"
+    row.note(own, shared)
+    row.run = str(run.folder)

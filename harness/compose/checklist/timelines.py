@@ -10,29 +10,27 @@ from pathlib import Path
 import msgspec
 
 from ...api.formatting import format_count
+from ...api.results import Verdict
 from ...api.schedule import Fault
 from .. import settings
-from ..antithesis.results import list_active, list_recent
 from ..request import Subject
 from ..scenarios import CATCH_UP, CPU, FAULT_TYPES, Scenario, Target, is_selected, name_scenario
-from ..summary import Summary
+from ..summary import FindingGroup, HitRate, ScenarioRow
 from ..testing.records import ScenarioRecord
 from ..testing.timed import NAME
-from .confirmation import CONFIRMATION_RUNS
-from .ledger import Ledger
-from .overlap import Overlap, can_draw
+from . import confirmation
+from .overlap import Overlap, can_draw, get_end_ms
 from .runs import Order, Purpose, Run
+from .tally import Planner, Tally
 
 BUDGET_S = 600
 MAX_LENGTH_S = 180
 MIN_LENGTH_S = 10
 AFTER_FAILURE_MS = 10_000
 """How much longer than the first time a repetition waits for a failure."""
-OF_TIMELINES = (Purpose.TIMELINE, Purpose.PROPERTY_REPEAT, Purpose.PROPERTY_CONTROL)
 CORES = (0.02, 0.1)
 UNPLANNED = "templates get a nemesis, unless you pass --nemesis checklist"
-SUSPECTS = "the table marks each fault at or just before a failure: `chaos shrink` finds those that cause it"
-IN_FAILED_TIMELINE = "a timeline failed, and any of its faults may be the cause"
+SUSPECTS = "any fault of a timeline may be the cause of its failure: `chaos shrink` finds those that are"
 
 
 def wants_nemesis(subject: Subject, planned: Sequence[Scenario]) -> bool:
@@ -43,18 +41,24 @@ def wants_nemesis(subject: Subject, planned: Sequence[Scenario]) -> bool:
     return not is_checklist and any(map(can_draw, planned))
 
 
-class Timelines:
-    """Each timeline is one run. A property that fails in it is repeated, for its hit rate, and controlled."""
+class Timelines(Planner):
+    """Each timeline is one run of a nemesis, and one row of the summary. Several may run at once.
 
-    def __init__(
-        self, subject: Subject, summary: Summary, planned: Sequence[Scenario], ledger: Ledger
-    ) -> None:
+    As with `--nemesis`, a failure decides the verdict. The budget permitting, its faults are repeated for a
+    hit rate, and left out for a control.
+    """
+
+    def __init__(self, tally: Tally, planned: Sequence[Scenario]) -> None:
+        super().__init__(tally)
+        subject, summary = tally.subject, tally.summary
         scenarios = list(filter(can_draw, planned))
-        self._summary = summary
-        self._ledger = ledger
+        summary.faults = dict.fromkeys((each.name for each in scenarios), 0)
+        summary.unplanned |= dict.fromkeys(
+            FAULT_TYPES.keys() & {each.fault_type for each in planned}, UNPLANNED
+        )
+        summary.unplanned |= {each.fault_type: "none of them met traffic in the budget" for each in scenarios}
         self._has_power = {each.needs_power for each in scenarios}
         peers = [node for group in summary.peers for node in group]
-        self._drop_rows([each for each in planned if not can_draw(each)])
         if any(is_selected(name_scenario("kill", Target(node)), subject.request.skip) for node in peers):
             scenarios = list(map(_drop_kills, scenarios))
         self._overlap = Overlap([*scenarios, *_plan_throttling(subject, scenarios)], subject.request.seed)
@@ -62,116 +66,136 @@ class Timelines:
             node: group
             for group in summary.peers
             for node in group
-            if subject.selects(name_scenario(CATCH_UP, Target(node)))
+            if subject.selects(name_scenario(CATCH_UP, Target(node)), is_core=True)
         }
         self._count = 0
-        self._overhead_s = 0.0
+        self._overhead_s = tally.start_s
         """How much longer than its faults the latest run took."""
-        self._follow_ups: deque[tuple[Order, Path]] = deque()
-        self._origin: Path | None = None
-        """The run that the current one repeats, if any."""
+        self._follow_ups: deque[Order] = deque()
+        self._origins: dict[Order, tuple[Path, list[FindingGroup]]] = {}
+        """The run that each follow-up repeats, with its findings."""
         self._active_ns = self._driving_ns = 0
+        if subject.budget_s is None:
+            tally.budget_s = min(tally.budget_s, BUDGET_S)
+        tally.announcements.append(
+            f"the templates get overlapping faults until {tally.budget_s:.0f} s, which --budget can change"
+        )
 
-    def create_order(self, left_s: float, startup_s: float, *, is_failing_fast: bool) -> Order | None:
-        """Return the next run, or None if there should be no further one. Report it with `finish`."""
-        left_s -= max(self._overhead_s, startup_s)
-        while self._follow_ups:
-            order, self._origin = self._follow_ups.popleft()
-            if order.scenarios[0].faults[-1].at_ms / 1000 <= left_s:
+    def advance(self, now_s: float) -> Order | None:
+        tally = self.tally
+        left_s = tally.budget_s - now_s - self._overhead_s
+        while self._follow_ups and not tally.is_stopped:
+            order = self._follow_ups.popleft()
+            if max(map(get_end_ms, order.scenarios[0].faults)) / 1000 <= left_s:
                 return order
-        self._origin = None
-        if is_failing_fast or (left_s < MIN_LENGTH_S and self._count):
+        if tally.is_stopped or tally.is_failing_fast or (left_s < MIN_LENGTH_S and self._count):
             return None
         # Each set of commands gets a timeline, and a second one is there for the loss of power.
-        wanted = max(self._ledger.timelines, len(self._has_power)) - self._count
+        wanted = max(tally.ledger.timelines, len(self._has_power)) - self._count
         length_s = max(MIN_LENGTH_S, min(MAX_LENGTH_S, left_s / max(1, wanted)))
         has_power = True in self._has_power and (self._count % 2 == 1 or False not in self._has_power)
         faults = self._overlap.draw(int(length_s * 1000), self._absentees, has_power=has_power)
         self._count += 1
-        self._ledger.timeline += 1
-        changes = {settings.KNOWN_FAILURES.name: shlex.join(self._ledger.list_failed_signatures())}
+        changes = {
+            settings.KNOWN_FAILURES.name: shlex.join(tally.ledger.list_failed_signatures()),
+            settings.TIMELINE.name: tally.ledger.take_timeline(),
+        }
         return Order(Purpose.TIMELINE, f"timeline {self._count}", [Scenario(NAME, faults)], changes)
 
-    def finish(self, order: Order, run: Run) -> None:
-        """Record a run, which the ledger has already been given."""
-        if self._origin is not None:
-            if order.purpose is Purpose.PROPERTY_REPEAT and run.records:
-                self._ledger.add_repetition(self._origin, run.folder)
-            elif run.records:
-                self._ledger.add_control(self._origin)
-            return
-        if not run.records or run.properties is None:
-            return
+    def finish(self, order: Order, run: Run, now_s: float) -> None:
+        self.tally.add_run(order, run)
+        if not run.records:
+            self.tally.is_stopped = True  # Another run would end in the same way.
+        elif order.purpose is Purpose.TIMELINE:
+            self._finish_timeline(order, run)
+        elif not run.is_interrupted:
+            self._finish_follow_up(order, run)
+
+    def close(self, now_s: float) -> None:
+        summary = self.tally.summary
+        if any(row.status == "failed" and row.strikes > 1 for row in summary.scenarios):
+            summary.notes.append(SUSPECTS)
+        if self._driving_ns:
+            summary.notes.append(
+                f"in {format_count(len(summary.scenarios), 'timeline')}, overlapping faults were active for "
+                f"{self._active_ns / self._driving_ns:.0%} of the drivers' {self._driving_ns / 1e9:.0f} s"
+            )
+
+    def _finish_timeline(self, order: Order, run: Run) -> None:
+        tally = self.tally
         record = run.records[0]
-        active_ns, driving_ns = run.properties.measure_fault_share()
-        self._active_ns += active_ns
-        self._driving_ns += driving_ns
-        self._overhead_s = run.seconds - driving_ns / 1e9
-        self._fill_rows(record, run)
-        if self._ledger.needs_control(run.folder):
-            self._plan_follow_ups(order.scenarios[0], record, run.folder)
+        if run.properties:
+            active_ns, driving_ns = run.properties.measure_fault_share()
+            self._active_ns += active_ns
+            self._driving_ns += driving_ns
+            self._overhead_s = run.seconds - driving_ns / 1e9
+        row = self._add_row(order, record, run)
+        tally.add_notes(record.notes, order.text)
+        groups = tally.add_findings(record.findings, record, run, row)
+        groups = [each for each in groups if each.needs_confirmation and not each.is_accepted]
+        for group in groups:
+            group.needs_confirmation = False
+        if groups or tally.ledger.needs_control(run.folder):
+            self._plan_follow_ups(order, record, (run.folder, groups))
 
-    def list_notes(self) -> list[str]:
-        if not self._driving_ns:
-            return []
-        failed = [row for row in self._summary.scenarios if row.status == "failed"]
-        return [
-            *([SUSPECTS] if len(failed) > 1 else []),
-            f"in {format_count(self._count, 'timeline')}, overlapping faults were active for "
-            f"{self._active_ns / self._driving_ns:.0%} of the drivers' {self._driving_ns / 1e9:.0f} s",
+    def _add_row(self, order: Order, record: ScenarioRecord, run: Run) -> ScenarioRow:
+        summary = self.tally.summary
+        row = ScenarioRow(name=order.text, run=str(run.folder))
+        row.note(record, record)
+        if run.verdict is Verdict.INVALID:
+            row.status, row.reason = "failed", "a property failed"
+        elif run.verdict is Verdict.VALID:
+            row.status = "accepted" if record.finding or run.accepted else "passed"
+        else:
+            row.status, row.reason = "not-tested", "; ".join(run.problems)
+        # One peer stands for the others in `catch-up`.
+        stand_in = next((name for name in summary.faults if name.startswith(CATCH_UP)), "")
+        for each in (each for each in record.tried if each.effective):
+            name = (each.name.startswith(CATCH_UP) and stand_in) or each.name
+            summary.faults[name] = summary.faults.get(name, 0) + each.effective
+            row.peers += [node for node in each.name.split(":")[1:] if node not in row.peers]
+        summary.scenarios.append(row)
+        return row
+
+    def _plan_follow_ups(
+        self, order: Order, record: ScenarioRecord, origin: tuple[Path, list[FindingGroup]]
+    ) -> None:
+        faults = order.scenarios[0].faults
+        last = faults[max(record.faults, default=0)]
+        scenarios = [
+            Scenario(NAME, tuple(each for each in faults if each.at_ms <= last.at_ms + AFTER_FAILURE_MS))
         ]
+        count = confirmation.CONFIRMATION_RUNS
+        orders = [
+            Order(
+                Purpose.PROPERTY_REPEAT,
+                f"repeating {order.text}, {n} of {count}",
+                scenarios,
+                order.shared_changes,
+            )
+            for n in range(1, count + 1)
+        ]
+        changes = {**order.shared_changes, settings.CONTROL.name: True}
+        control = Order(Purpose.PROPERTY_CONTROL, "control without the faults", scenarios, changes)
+        # A control can show that a failed check is no finding, so it must not be what the budget cuts off.
+        orders.insert(0 if origin[1] else count, control)
+        self._follow_ups += orders
+        self._origins |= dict.fromkeys(orders, origin)
 
-    def _drop_rows(self, scenarios: Sequence[Scenario]) -> None:
-        names = {each.name for each in scenarios}
-        self._summary.scenarios = [row for row in self._summary.scenarios if row.name not in names]
-        self._summary.unplanned |= {
-            each.fault_type: UNPLANNED for each in scenarios if each.fault_type in FAULT_TYPES
-        }
-
-    def _fill_rows(self, record: ScenarioRecord, run: Run) -> None:
-        assert run.properties
-        failures = self._ledger.list_new_failures(run.folder)
-        blamed = set()
-        for failure in failures:
-            before = run.properties.list_faults_before(failure)
-            near = [*list_active(before, failure.time_ns), *list_recent(before, failure.time_ns)]
-            blamed |= {each.scenario for each in near or before[-1:]}
-        if record.finding and len(record.tried) == 1:
-            blamed.add(record.tried[0].name)
-        rows = {row.name: row for row in self._summary.scenarios if row.status != "unavailable"}
-        # One peer stands for the others in the row of `catch-up`.
-        stand_in = next((row for row in rows.values() if row.fault_type == CATCH_UP), None)
-        for each in record.tried:
-            row = rows.get(each.name) or (stand_in if each.name.startswith(CATCH_UP) else None)
-            if row is None:
-                continue
-            row.strikes += each.effective
-            if row.status == "failed":
-                continue
-            if each.name in blamed:
-                row.status, row.reason = "failed", "a timeline failed during this fault or just after it"
-            elif each.effective and not (failures or record.finding or record.unchecked):
-                row.status, row.reason = "passed", ""
-            elif row.status != "passed":
-                row.status, row.reason = (
-                    "not-tested",
-                    each.shortfall or record.unchecked or IN_FAILED_TIMELINE,
-                )
+    def _finish_follow_up(self, order: Order, run: Run) -> None:
+        folder, groups = self._origins[order]
+        findings = run.records[0].findings
+        is_control = order.purpose is Purpose.PROPERTY_CONTROL
+        if is_control:
+            self.tally.ledger.add_control(folder)
+        else:
+            self.tally.ledger.add_repetition(folder, run.folder)
+        for group in groups:
+            has_recurred = any(confirmation.is_same_failure(each, group.finding) for each in findings)
+            if is_control:
+                group.control = HitRate(int(has_recurred), 1)
             else:
-                continue
-            row.run = str(run.folder)
-
-    def _plan_follow_ups(self, timeline: Scenario, record: ScenarioRecord, folder: Path) -> None:
-        last = timeline.faults[max(record.faults, default=0)]
-        faults = tuple(each for each in timeline.faults if each.at_ms <= last.at_ms + AFTER_FAILURE_MS)
-        scenarios = [Scenario(NAME, faults)]
-        for number in range(1, CONFIRMATION_RUNS + 1):
-            text = f"repeating the timeline, {number} of {CONFIRMATION_RUNS}"
-            self._follow_ups.append((Order(Purpose.PROPERTY_REPEAT, text, scenarios), folder))
-        control = Order(
-            Purpose.PROPERTY_CONTROL, "control without the faults", scenarios, {settings.CONTROL.name: True}
-        )
-        self._follow_ups.append((control, folder))
+                group.with_fault = HitRate(group.with_fault.failed + has_recurred, group.with_fault.runs + 1)
 
 
 def _drop_kills(scenario: Scenario) -> Scenario:

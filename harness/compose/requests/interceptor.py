@@ -73,7 +73,7 @@ class Trigger(NamedTuple):
     hold_ms: float = 0
 
     def matches(self, route: Route, shape: Shape, result: Result | None, *, from_client: bool) -> bool:
-        is_due = from_client if self.action == "reset" else result == self.result
+        is_due = from_client if self.action in ("reset", "freeze") else result == self.result
         return (
             is_due
             and (shape.statement, shape.label) == (self.shape.statement, self.shape.label)
@@ -104,7 +104,7 @@ class Delay:
 
 
 class _Hold(NamedTuple):
-    """A connection whose packets wait. The first is the response, which has already been read."""
+    """A connection whose packets wait. The first is the one that was struck, and has already been read."""
 
     key: int
     packets: list[Packet]
@@ -176,9 +176,7 @@ class Interceptor:
         for connection, hold in list(self._holds.items()):
             if hold.key == key:
                 self._release(connection, hold)
-        host = self._frozen.pop(key, None)
-        if host is not None and host not in self._frozen.values():
-            host.thaw()
+        self._thaw(key)
 
     def undelay(self, key: int) -> int:
         """End a delay, deliver its packets, and return how many it has affected."""
@@ -337,15 +335,15 @@ class Interceptor:
             packet.host.drop(packet.number)
             self._reset(connection, packet.host, expected)
             return
-        if trigger.action == "kill-client":
+        if trigger.action in ("kill-client", "freeze"):
             self._freeze(key, self.hosts.get(connection.route.client))
         elif trigger.action == "kill-server" and is_response:
             self._freeze(key, packet.host)
-        if trigger.action == "kill-server" or not is_response:
+        if trigger.action == "kill-server" or not (is_response or trigger.action == "freeze"):
             self._forward(packet, is_significant=True)
             return
         hold = self._holds[connection] = _Hold(key, [packet], expected, trigger.action == "kill-client")
-        if trigger.action == "hold":
+        if trigger.action in ("hold", "freeze"):
             self._schedule(int(trigger.hold_ms * 1e6), partial(self._release, connection, hold))
 
     def _finish_response(self, connection: Connection, server: Host) -> None:
@@ -360,16 +358,22 @@ class Interceptor:
             host.freeze()
             self._frozen[key] = host
 
+    def _thaw(self, key: int) -> None:
+        host = self._frozen.pop(key, None)
+        if host is not None and host not in self._frozen.values():
+            host.thaw()
+
     def _release(self, connection: Connection, hold: _Hold) -> None:
         if self._holds.get(connection) is not hold:
             return
         del self._holds[connection]
-        response, *later = hold.packets
+        struck, *later = hold.packets
         if hold.ends_with_reset:
-            response.host.drop(response.number)
-            self._reset(connection, response.host, hold.expected)
+            struck.host.drop(struck.number)
+            self._reset(connection, struck.host, hold.expected)
         else:
-            self._forward(response, is_significant=True)
+            self._forward(struck, is_significant=True)
+            self._thaw(hold.key)
         for packet in later:
             self._handle(packet, may_wait=False)
 

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 
 from ...api.errors import UserError
-from ...api.formatting import shorten_path
+from ...api.formatting import format_count, shorten_path
 from ...api.masking import mask_secrets_in_text
 from ...api.results import Verdict
 from ..cluster.cluster import ComposeCluster
@@ -65,15 +65,22 @@ async def establish_baseline(
     baseline = records.Baseline(
         test_seconds=last.seconds, failed_starts=len(failed), can_delay=cluster.network.can_delay
     )
-    ended_ns = cluster.now_ns()
-    last_began_ns = max(began_ns, ended_ns - int(last.seconds * 1e9) - START_MARGIN_NS)
-    await survey.observe_tests(baseline, last_began_ns, ended_ns)
+    if failed:
+        baseline.notes.append(
+            f"the tests failed {format_count(len(failed), 'time')} before they first passed"
+        )
+    first = span = _measure_span(cluster, began_ns, last)
+    if repeats:
+        # The first run also fills caches and opens connections, so the points are those of the second.
+        span = _measure_span(cluster, first[1], await _repeat_tests(commands, baseline))
+    await survey.observe_tests(baseline, span, first)
     if selector := commands.selector:
-        selector.learn(cluster.tap.log, last_began_ns, cluster.now_ns(), last.seconds)
+        selector.learn(cluster.tap.log, span[0], cluster.now_ns(), (span[1] - span[0]) / 1e9)
         for seen in baseline.points:
             if selection := selector.selections.get(seen.point):
                 seen.selection_seconds = round(selection.seconds, 3)
-    await _repeat_tests(cluster, commands, baseline, repeats=repeats, deadline_ns=deadline_ns)
+    while baseline.repeats < repeats and not baseline.failed_repeats and cluster.now_ns() <= deadline_ns:
+        await _repeat_tests(commands, baseline)
     # From here on, what comes from outside the project is the traffic of the checks.
     await cluster.network.sync()
     used_by_tests = {link for link, seen in cluster.network.traffic.items() if seen.last_ns >= began_ns}
@@ -125,23 +132,25 @@ async def _try_until_passed(run: Callable[[], Awaitable[CommandResult]]) -> list
     return results
 
 
-async def _repeat_tests(
-    cluster: ComposeCluster, commands: Commands, baseline: records.Baseline, *, repeats: int, deadline_ns: int
-) -> None:
-    while baseline.repeats < repeats and not baseline.failed_repeats:
-        if baseline.repeats and cluster.now_ns() > deadline_ns:
-            return
-        results = await _try_until_passed(commands.run_tests)
-        if not results[-1].passed:
-            raise UserError(
-                "the tests pass at first, but fail when they are repeated on the same project without any "
-                f"fault: let them use new data each time, or remove their old data "
-                f"{format_output(results[-1])}"
-            )
-        baseline.repeats += len(results)
-        baseline.failed_repeats += len(results) - 1
-        baseline.flaky_output = results[0].output if baseline.failed_repeats else ""
-        baseline.test_seconds = min(baseline.test_seconds, results[-1].seconds)
+def _measure_span(cluster: ComposeCluster, earliest_ns: int, result: CommandResult) -> tuple[int, int]:
+    """Return when the run of the tests began and ended that has just returned a result."""
+    ended_ns = cluster.now_ns()
+    return max(earliest_ns, ended_ns - int(result.seconds * 1e9) - START_MARGIN_NS), ended_ns
+
+
+async def _repeat_tests(commands: Commands, baseline: records.Baseline) -> CommandResult:
+    """Run the tests until they pass again, count their failures, and return the run that passed."""
+    results = await _try_until_passed(commands.run_tests)
+    if not results[-1].passed:
+        raise UserError(
+            "the tests pass at first, but fail when they are repeated on the same project without any "
+            f"fault: let them use new data each time, or remove their old data {format_output(results[-1])}"
+        )
+    baseline.repeats += len(results)
+    baseline.failed_repeats += len(results) - 1
+    baseline.flaky_output = results[0].output if baseline.failed_repeats else ""
+    baseline.test_seconds = min(baseline.test_seconds, results[-1].seconds)
+    return results[-1]
 
 
 async def require_health(cluster: ComposeCluster, baseline: records.Baseline) -> None:

@@ -24,6 +24,8 @@ SLOWDOWN = 3
 """After the baseline, the tests are stopped at this multiple of their duration plus the recovery timeout."""
 PAUSE_AFTER_FAILURE_S = 0.25
 PAUSE_IN_OUTAGE_S = 2.0
+RELAPSE = "after the fault, the tests passed and then failed again, so they may be flaky"
+UNPROVEN = "the tests never passed twice in a row after the fault, which leaves its recovery unproven"
 
 
 class Context(NamedTuple):
@@ -107,21 +109,13 @@ class TestLoad(Load):
     async def exercise(self, current: Round) -> list[ScenarioFinding]:
         verifier = self._verifier
         verifier.failed_tests = 0
+        verifier.has_relapsed = verifier.is_unproven = False
         self._results = []
         findings: list[ScenarioFinding] = []
-        striking = asyncio.ensure_future(current.strike())
-        tests = asyncio.ensure_future(self._repeat(current, findings))
-        try:
-            await asyncio.wait([striking, tests], return_when=asyncio.FIRST_COMPLETED)
-            if tests.done():
-                tests.result()
-            await striking
-            illness = await verifier.wait_for_health(self._list_suspects(current), tests)
-            verifier.activity = "the tests to end"
-            await tests
-        finally:
-            striking.cancel()
-            tests.cancel()
+        strike = self._strike_while_idle if current.steps and current.steps[0].is_idle else self._strike
+        illness = await strike(current, findings)
+        if not self._results:
+            return list(filter(None, [illness]))
 
         # Tests that went on to use the targets after the last fault, and passed, have shown the recovery.
         has_resumed = all(part.resumed_ns < self._ended_ns for part in current.parts)
@@ -141,7 +135,38 @@ class TestLoad(Load):
             return []
         if illness := await self._verifier.repeat_tests(self._list_suspects(last)):
             return [illness]
+        self._note_relapse(last)
         return await self._verifier.check_data(last.record)
+
+    async def _strike(self, current: Round, findings: list[ScenarioFinding]) -> ScenarioFinding | None:
+        """Inject the faults while the tests run. Return a finding if a service stays unhealthy."""
+        striking = asyncio.ensure_future(current.strike())
+        tests = asyncio.ensure_future(self._repeat(current, findings))
+        try:
+            await asyncio.wait([striking, tests], return_when=asyncio.FIRST_COMPLETED)
+            if tests.done():
+                tests.result()
+            await striking
+            illness = await self._verifier.wait_for_health(self._list_suspects(current), tests)
+            self._verifier.activity = "the tests to end"
+            await tests
+        finally:
+            striking.cancel()
+            tests.cancel()
+        return illness
+
+    async def _strike_while_idle(
+        self, current: Round, findings: list[ScenarioFinding]
+    ) -> ScenarioFinding | None:
+        """Inject the faults, and run the tests only once the services are healthy again."""
+        self._verifier.activity = "the faults to end"
+        await current.strike()
+        if illness := await self._verifier.wait_for_health(self._list_suspects(current), None):
+            return illness
+        findings += await self._verifier.run_checks()
+        self._verifier.activity = "the tests"
+        await self._run_tests(current)
+        return None
 
     def _list_suspects(self, current: Round) -> list[str]:
         known = self._context.config[settings.SUSPECT.name]
@@ -209,6 +234,16 @@ class TestLoad(Load):
         for part in current.parts:
             ends_ns = [self._verifier.recovered_ns, part.resumed_ns if is_shown else 0]
             part.record_recovery(max(ends_ns))
+        self._note_relapse(current)
+
+    def _note_relapse(self, current: Round) -> None:
+        """Withdraw what a passing run of flaky tests seemed to show."""
+        if not self._verifier.has_relapsed:
+            return
+        current.record.notes.append(RELAPSE)
+        for record in (current.record, *current.record.members):
+            record.recovery_seconds = None
+            record.shortfall = UNPROVEN if self._verifier.is_unproven else record.shortfall
 
     def _check_tolerance(self, current: Round) -> list[ScenarioFinding]:
         timed = [step.fault for step in current.steps if step.fault.kind != KIND]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
@@ -22,7 +21,7 @@ from . import records
 from .baseline import run_setup
 from .commands import Commands
 from .guide import Guide, ScheduleGuide
-from .load import Context, Load
+from .load import UNPROVEN, Context, Load
 from .logs import excerpt_log
 from .operations import Operations
 from .peers import observe_peers
@@ -63,9 +62,8 @@ class ComposePacer(RunPacer):
         observer: Observer,
         choose_load: Callable[[Context], Awaitable[Load]],
         guide: Guide | None = None,
-        retry_s: float | None = None,
     ) -> None:
-        """Without a `guide`, the run follows its schedule. `retry_s` shortens `Verifier.retry_s`."""
+        """Without a `guide`, the run follows its schedule."""
         config = run.test.config
         commands = Commands(cluster, config, operations)
         self._run = run
@@ -73,7 +71,6 @@ class ComposePacer(RunPacer):
         self._observer = observer
         self._choose_load = choose_load
         self._verifier = Verifier(cluster, commands, config["recovery.timeout.ms"] / 1000)
-        self._verifier.retry_s = min(retry_s or math.inf, self._verifier.timeout_s)
         faults = run.schedule.faults
         self.notices = observer.notices
         self.injects_all_faults = not all(fault.scenario for fault in faults)
@@ -107,6 +104,7 @@ class ComposePacer(RunPacer):
             load = await self._choose_load(self._context)
             try:
                 baseline = await load.start()
+                baseline.start_seconds = round(self._cluster.startup_s, 1)
                 baseline.peers = self._cluster.peers = await observe_peers(
                     self._cluster, self._context.config
                 )
@@ -128,6 +126,7 @@ class ComposePacer(RunPacer):
             async with self._observer.follow_scenario(lambda: current.record.name):  # noqa: B023
                 findings = await self._run_round(current, load)
             await self._describe(current, baseline)
+            current.record.seconds = self._measure_seconds(current)
             # A scenario that the end of the load has overtaken is left for a fresh project.
             record = current.record
             is_overtaken = bool(self._records) and not record.faults and record.shortfall == load.end_reason
@@ -182,7 +181,6 @@ class ComposePacer(RunPacer):
     async def _describe(self, current: Round, baseline: Baseline) -> None:
         """Add to the records of a round what its requests show."""
         ended_ns = self._verifier.diagnosed_ns or self._cluster.now_ns()
-        current.record.wait_seconds = round(self._verifier.longest_wait_s, 2)
         survey = self._context.survey
         starts_ns = [part.began_ns for part in current.parts]
         for part, next_ns in zip(current.parts, [*starts_ns[1:], ended_ns], strict=True):
@@ -209,8 +207,10 @@ class ComposePacer(RunPacer):
 
     async def _record(self, current: Round, findings: Sequence[ScenarioFinding]) -> None:
         record = current.record
-        record.seconds = round((self._cluster.now_ns() - current.began_ns) / 1e9, 3)
+        record.seconds = self._measure_seconds(current)
         record.notes += self._cluster.take_notes()
+        if record.shortfall == UNPROVEN:
+            self._run.report(UNPROVEN, "flaky-tests")
         for finding in findings:
             finding = self._add_hint(finding, current)
             now_ns = self._cluster.now_ns()
@@ -225,6 +225,9 @@ class ComposePacer(RunPacer):
         self._records.append(record)
         await self._context.operations.record(records.SCENARIO, record)
         self._guide.commit(record)
+
+    def _measure_seconds(self, current: Round) -> float:
+        return round((self._cluster.now_ns() - current.began_ns) / 1e9, 3)
 
     def _add_hint(self, finding: ScenarioFinding, current: Round) -> ScenarioFinding:
         hints = [

@@ -7,7 +7,7 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from ...api.failures import CHECKERS, FAILED_RECOVERY, Failure
+from ...api.failures import CHECKERS, CRASH, FAILED_RECOVERY, Failure
 from ...api.history.history import History
 from ...api.history.ops import Op
 from ...api.results import Blame
@@ -74,6 +74,10 @@ class SeenPoint(msgspec.Struct):
     """The name of the point that its client sent next, for the same piece of work."""
     selection_seconds: float = 0.0
     """About how long the tests take that reach it, if only they run during its faults."""
+    is_effect: bool = False
+    """True if it changes something for good."""
+    is_paired: bool = False
+    """True if the next effect of the same piece of work is on another server."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,11 +96,15 @@ class Baseline(msgspec.Struct, kw_only=True):
 
     test_seconds: float = 0.0
     """The duration of the tests."""
+    start_seconds: float = 0.0
+    """How long the services took to become healthy, without pulls and builds."""
     links: list[ObservedLink] = []
     peers: list[list[str]] = []
     """The groups of nodes that talk to each other on the same port, or that the user has named."""
     points: list[SeenPoint] = []
     """The requests that the tests cause."""
+    first_effects: list[Point] = []
+    """The effects that only the first run of the tests caused."""
     known_points: list[str] = []
     """The names of all requests so far, including idle polls and those of the checks."""
     decoded: list[DecodedLink] = []
@@ -142,6 +150,13 @@ class ScenarioFinding(msgspec.Struct, frozen=True, kw_only=True):
     """The node that is most likely at fault, if the evidence names one."""
     signature: str = ""
     """The signature of its `Failure`. Release 0.6 stored neither for an anomaly of the tests' history."""
+    may_have_finished: bool = False
+    """True for an exit with 0, which may be the normal end of a service's work."""
+
+    @property
+    def is_fact(self) -> bool:
+        """True if it is an error whatever has caused it, and so needs no confirmation."""
+        return self.anomaly == CRASH or (self.is_exit and not self.may_have_finished)
 
     @property
     def can_be_accepted(self) -> bool:
@@ -174,8 +189,6 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     seconds: float = 0.0
     recovery_seconds: float | None = None
     """The time from the end of the last fault until the project worked again, if something measured it."""
-    wait_seconds: float = 0.0
-    """The longest time for which a test or a check had to be retried."""
     test_runs: int = 0
     """How many runs of the tests began before the last fault ended."""
     failed_during: int = 0

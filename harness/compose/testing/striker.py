@@ -13,8 +13,9 @@ from typing import Literal, NamedTuple
 from ...api.fault_kind import get_fault_kind
 from ...api.schedule import Fault, ScenarioStep
 from ..cluster.network import ClientLink
+from ..point_faults import KIND
 from ..project.model import TESTS
-from ..scenarios import LONG_FAULT_MS, MANY_HITS_S, PARTITION, Target, get_target
+from ..scenarios import LONG_FAULT_MS, MANY_HITS_S, PARTITION, Target, get_fault_type, get_target
 from .records import Baseline
 
 MIN_WAIT_S = 5.0
@@ -53,6 +54,11 @@ class ScheduledFault(NamedTuple):
     @property
     def is_long(self) -> bool:
         return self.needs_many_hits or self.duration_s * 1000 >= LONG_FAULT_MS[0]
+
+    @property
+    def is_idle(self) -> bool:
+        """True if it strikes while no test runs."""
+        return bool(self.fault.scenario) and self.fault.kind != KIND and get_fault_type(self.fault).is_idle
 
     @property
     def stops_node(self) -> bool:
@@ -110,7 +116,8 @@ class Striker:
         self._steps = deque(steps)
         self._baseline = baseline
         self._wait_s = MIN_WAIT_S + 2 * baseline.test_seconds
-        self._deadline_s = self._wait_s if any(link.client == TESTS for link in baseline.links) else 0.0
+        awaits_tests = any(link.client == TESTS for link in baseline.links) and not steps[0].is_idle
+        self._deadline_s = self._wait_s if awaits_tests else 0.0
         self._began_s = 0.0
         self._next_probe_s = 0.0
         self._is_busy = False
@@ -154,7 +161,7 @@ class Striker:
                 step = self._steps[0]
                 # A partition lasts long enough to meet traffic.
                 is_blind = step.fault.kind == PARTITION or step.target.node in self._baseline.unobserved
-                if self.active or self._is_rarely_used or is_blind:
+                if self.active or self._is_rarely_used or is_blind or step.is_idle:
                     return self._begin(now_s, is_busy=True)
                 self._enter(Phase.AIMING, now_s + self._get_wait_s())
             case Phase.AIMING if self._has_traffic(traffic):

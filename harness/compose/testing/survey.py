@@ -32,13 +32,22 @@ class Survey:
         if not self._tap.obstacle:
             await asyncio.sleep(IDLE_S)
 
-    async def observe_tests(self, baseline: Baseline, began_ns: int, ended_ns: int) -> None:
-        """Add to `baseline` the points of the run of the tests between two times."""
+    async def observe_tests(self, baseline: Baseline, span: tuple[int, int], first: tuple[int, int]) -> None:
+        """Add to `baseline` the points of the run of the tests in a span of time. `first` is their first."""
         tap = self._tap
         await tap.sync()
         idle = traces.select(tap.log, self._idle_ns, self._idle_ns + int(IDLE_S * 1e9))
-        self._normal = traces.select(tap.log, began_ns, ended_ns)
-        baseline.points = traces.find_points(idle, self._normal, (ended_ns - began_ns) / 1e9 / IDLE_S)
+
+        def find_points(began_ns: int, ended_ns: int) -> list[SeenPoint]:
+            busy = traces.select(tap.log, began_ns, ended_ns)
+            return traces.find_points(idle, busy, (ended_ns - began_ns) / 1e9 / IDLE_S)
+
+        self._normal = traces.select(tap.log, *span)
+        baseline.points = find_points(*span)
+        recurring = {each.point for each in self._normal}
+        baseline.first_effects = [
+            each.point for each in find_points(*first) if each.is_effect and each.point not in recurring
+        ]
         baseline.decoded = traces.list_decoded_links(tap.opaque)
         baseline.tap_obstacle = tap.obstacle
         if tap.omitted:

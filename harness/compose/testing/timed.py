@@ -171,7 +171,7 @@ class TimedRound(Round):
         distinct = list(dict.fromkeys(phrases))
         if len(distinct) <= FAULTS_DESCRIBED:
             return " and ".join(distinct) or "the faults of the schedule"
-        return f"{len(phrases)} faults, in the last of which {phrases[-1]}"
+        return f"{len(phrases)} faults"
 
     def _explain_shortfall(self, part: Part) -> str:
         if not self._effective:

@@ -12,6 +12,7 @@ from ..cluster.tap import Coverage, Record
 from ..point_faults import label_request
 from ..project.model import TESTS
 from ..requests.points import Point
+from .effects import find_effects, find_pairs
 from .records import DecodedLink, Message, Reaction, SeenPoint
 
 POLL_FACTOR = 1.5
@@ -52,6 +53,12 @@ def find_points(idle: Sequence[Record], busy: Sequence[Record], ratio: float) ->
         latest[record.client] = points[point] = SeenPoint(point, counts[point], bool(polls[point]), is_pushed)
         if previous:
             previous.successor = point.name
+    exchanges = [each for each in busy if each.kind == "exchange"]
+    effects = [each for each in find_effects(exchanges) if each.point in caused]
+    paired = find_pairs(exchanges, effects)
+    for record in effects:
+        points[record.point].is_effect = True
+        points[record.point].is_paired = record.point in paired
     return list(points.values())
 
 
@@ -101,7 +108,7 @@ def find_reaction(
     ]
     if all(each.point.server != point.server for each in own):
         return "fell silent"
-    if action in ("hold", "kill-server"):
+    if action in ("hold", "freeze", "kill-server"):
         return "went on"
     # What the client does in the next run of the tests is new work.
     own = [each for each in own if each.point not in polls and each.sent_ns < test_end_ns]

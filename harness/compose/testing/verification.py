@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 
@@ -31,15 +32,15 @@ class Verifier:
         self._cluster = cluster
         self._commands = commands
         self.timeout_s = timeout_s
-        self.retry_s = timeout_s
-        """How long a failing test or check is retried. It is shorter while a known failure is repeated."""
-        self.longest_wait_s = 0.0
-        """The longest time for which a test or a check had to be retried."""
         self.recovered_ns = 0
         """The latest time at which something that had failed was found to work again."""
         self.diagnosed_ns = 0
         """When the search for a cure began, which ends the run."""
         self.failed_tests = 0
+        self.has_relapsed = False
+        """True if the tests have failed again after they had passed. The caller resets this and the next."""
+        self.is_unproven = False
+        """True if the tests have passed after the latest fault, but never twice in a row."""
         self.activity = ""
         self.has_waited = False
         """True if the services have already had their time to become healthy."""
@@ -69,9 +70,13 @@ class Verifier:
 
     async def repeat_tests(self, suspects: Sequence[str]) -> ScenarioFinding | None:
         self.activity = "the tests to pass again"
-        results = await self._retry(self._commands.run_tests, self.retry_s, MIN_ATTEMPTS)
+        results = await self._retry_tests(self.timeout_s, MIN_ATTEMPTS, is_in_doubt=False)
         self.failed_tests += sum(not result.passed for result in results)
-        if results[-1].passed:
+        self.has_relapsed |= any(
+            one.passed and not other.passed for one, other in itertools.pairwise(results)
+        )
+        if any(result.passed for result in results):
+            self.is_unproven = not results[-1].passed
             return None
         detail = (
             f"they failed {len(results)} times in a row after the fault had ended ({results[-1].describe()})"
@@ -83,7 +88,7 @@ class Verifier:
         """Run every check that is not `known` to fail. The checks share the timeout."""
         checks = self._commands.checks
         skipped = {each.cause for each in known if each.anomaly == FAILED_CHECK}
-        deadline_ns = self._cluster.now_ns() + self.retry_s * 1e9
+        deadline_ns = self._cluster.now_ns() + self.timeout_s * 1e9
         findings = []
         for number, script in enumerate(checks, start=1):
             if str(number) in skipped:
@@ -98,7 +103,7 @@ class Verifier:
                     cause=str(number),
                     symptom=f"{name} failed",
                     consequence=f"{name} fails",
-                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {self.retry_s:g} s "
+                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {self.timeout_s:g} s "
                     f"({last.describe()})",
                     output=last.output,
                 )
@@ -156,6 +161,25 @@ class Verifier:
                 record.notes.append(note)
         return list(findings.values())
 
+    async def _retry_tests(
+        self, timeout_s: float, attempts: int, *, is_in_doubt: bool
+    ) -> list[CommandResult]:
+        """Repeat the tests until they pass twice in a row, because flaky ones pass once by chance.
+
+        One pass is enough if it is the first attempt, unless the project `is_in_doubt`.
+        """
+        first_ns = self._cluster.now_ns()
+        results: list[CommandResult] = []
+        while True:
+            left_s = timeout_s - (self._cluster.now_ns() - first_ns) / 1e9
+            results += await self._retry(self._commands.run_tests, left_s, attempts)
+            if not results[-1].passed or (len(results) == 1 and not is_in_doubt):
+                return results
+            again = await self._commands.run_tests()
+            results.append(again)
+            if again.passed or self._cluster.has_expired(first_ns, timeout_s):
+                return results
+
     async def _retry(
         self, run: Callable[[], Awaitable[CommandResult]], timeout_s: float, attempts: int
     ) -> list[CommandResult]:
@@ -175,7 +199,6 @@ class Verifier:
             results.append(result)
             if result.passed:
                 self.recovered_ns = began_ns
-                self.longest_wait_s = max(self.longest_wait_s, (began_ns - first_ns) / 1e9)
             elif result.code is None and is_late:
                 break
         return results
@@ -212,7 +235,7 @@ class Verifier:
                 continue
             if not self._commands.has_tests:
                 return node
-            if (await self._retry(self._commands.run_tests, timeout_s, attempts=2))[-1].passed:
+            if (await self._retry_tests(timeout_s, attempts=2, is_in_doubt=True))[-1].passed:
                 return node
         return ""
 
@@ -240,6 +263,7 @@ def _report_exit(ended: Exit, log: str) -> ScenarioFinding:
         consequence=f"`{ended.node}` exits and stays down",
         detail=f"no restart policy covers this exit, so Docker Compose would not start it again: {advice}"
         + ("" if ended.code else "; if it has only finished its work, pass --exempt"),
+        may_have_finished=not ended.code,
         output=log,
         service=ended.node,
     )

@@ -19,6 +19,7 @@ EFFECTS = {
     "lose-response": "the response of {server} to `{label}` from {client} is lost",
     "kill-client": "{client} is killed after it has sent `{label}` to {server}",
     "hold": "the response of {server} to `{label}` from {client} is held",
+    "freeze": "{client} is frozen just before `{label}` reaches {server}",
     "kill-server": "{server} is killed after `{label}` from {client}",
 }
 """What each action does."""
@@ -60,10 +61,10 @@ class AtRequest(FaultKind):
         Parameter(
             "result",
             "data",
-            "What it returns. The action `reset` strikes before that is known.",
+            "What it returns. The actions `reset` and `freeze` strike before that is known.",
             choices=("data", "empty", "error", "none"),
         ),
-        Parameter("hold_ms", 1_500.0, "How long the action `hold` holds the response.", minimum=1),
+        Parameter("hold_ms", 1_500.0, "How long the actions `hold` and `freeze` last.", minimum=1),
         Parameter("skip", 0, "How many such requests pass first.", minimum=0),
     )
     may_miss = True
@@ -79,8 +80,8 @@ class AtRequest(FaultKind):
         action = params.get("action")
         if action in RESPONSE_ACTIONS and params.get("result") == "none":
             raise UserError(f"{self.name}: {action} needs a response: choose reset or a kill")
-        if action == "kill-client" and params["client"] == "tests":
-            raise UserError(f"{self.name}: the tests cannot be killed: choose lose-response")
+        if action in ("kill-client", "freeze") and params["client"] == "tests":
+            raise UserError(f"{self.name}: the tests cannot be killed or frozen: choose lose-response")
         try:
             labels = json.loads(params.get("transaction", "[]"))
         except (ValueError, RecursionError):

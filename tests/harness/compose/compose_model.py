@@ -1,6 +1,7 @@
 """A model of a project that executes the runs of a checklist without Docker. The real checker judges them."""
 
 import itertools
+from collections import Counter
 from pathlib import Path
 from unittest import mock
 
@@ -13,11 +14,19 @@ from chaos_harness.harness.api.scenarios import assign_anomalies_to_scenarios
 from chaos_harness.harness.compose import request
 from chaos_harness.harness.compose.checklist import execution, runs
 from chaos_harness.harness.compose.checklist.journal import Journal
-from chaos_harness.harness.compose.checklist.state import Checklist
+from chaos_harness.harness.compose.checklist.tally import Tally
 from chaos_harness.harness.compose.point_faults import KIND, get_point, get_suspect
+from chaos_harness.harness.compose.scenarios import name_timed_fault
 from chaos_harness.harness.compose.testing.guide import ScheduleGuide
-from chaos_harness.harness.compose.testing.records import Baseline, Message, ObservedLink, ScenarioFinding
+from chaos_harness.harness.compose.testing.records import (
+    Baseline,
+    Message,
+    ObservedLink,
+    ScenarioFinding,
+    ScenarioRecord,
+)
 from chaos_harness.harness.compose.testing.rounds import NOT_REACHED, create_record
+from chaos_harness.harness.compose.testing.timed import TimedGuide
 from chaos_harness.harness.compose.workload import ComposeWorkload
 from chaos_harness.harness.run.checking.tested import Tested
 from chaos_harness.harness.run.checking.verdict import compute_verdict
@@ -62,6 +71,7 @@ class Model:
         failed_repeats=0,
         scenario_seconds=0,
         startup_seconds=0,
+        build_seconds=0,
         chain_length=None,
         reveals=None,
         properties=None,
@@ -74,31 +84,37 @@ class Model:
         self.failed_repeats = failed_repeats
         self.scenario_seconds = scenario_seconds
         self.startup_seconds = startup_seconds
+        self.build_seconds = build_seconds
         self.chain_length = chain_length
         self.reveals = reveals or {}
         self.properties = properties
-        self.baseline = {"test_seconds": 1, "links": LINKS} | baseline
+        self.baseline = {"test_seconds": 1, "start_seconds": startup_seconds, "links": LINKS} | baseline
         self.now_s = 0
         self.runs = []
         self.orders = []
         self.results = []
         self.removed = []
+        self.announcements = []
 
     def __call__(self, spec, order, guide, interrupt):
         is_control = spec.settings.get("compose.control", False)
         repeats = spec.settings.get("compose.repeats", 0)
         failed_repeats = self.failed_repeats if repeats > 1 else 0
         baseline = Baseline(repeats=repeats, failed_repeats=failed_repeats, **self.baseline)
-        guide = guide or ScheduleGuide(spec.schedule.faults if spec.schedule else (), lambda test_s: True)
+        faults = spec.schedule.faults if spec.schedule else ()
+        is_timed = not all(each.scenario for each in faults)
+        guide = guide or (TimedGuide(faults) if is_timed else ScheduleGuide(faults, lambda test_s: True))
         records, failures, names = [], [], []
         self.runs.append((names, is_control))
         self.orders.append(order)
         folder = Path(str(len(self.runs)))
-        self.now_s += self.startup_seconds
+        began_s = self.now_s
+        self.now_s += self.startup_seconds + (self.build_seconds if len(self.runs) == 1 else 0)
         guide.observe(baseline)
         while not failures and (steps := guide.take()):
             self.now_s += self.scenario_seconds
             record = self.make_round(steps)
+            record.seconds = self.scenario_seconds
             names.append(record.name)
             failures += [
                 record.report(each, 0, is_control=is_control) for each in self.fails(names, is_control)
@@ -107,7 +123,9 @@ class Model:
             if not failures:
                 guide.note(record)
             guide.commit(record)
-        return runs.read_run(self.judge(spec, folder, baseline, records, failures, self.problems(names)))
+        outcome = self.judge(spec, folder, baseline, records, failures, self.problems(names))
+        outcome.result.wall_seconds = self.now_s - began_s
+        return runs.read_run(outcome)
 
     def make_round(self, steps):
         parts = [list(group) for _, group in itertools.groupby(steps, lambda step: step.pacing.name)]
@@ -126,6 +144,14 @@ class Model:
         if record.name in self.idle:
             record.shortfall = NOT_REACHED if point else "the fault met no traffic"
         record.effective = int(not record.shortfall)
+        if not steps[0].fault.scenario:
+            record.description = f"{len(steps)} faults"
+            names = Counter(name_timed_fault(step.fault) for step in steps)
+            record.tried = [
+                ScenarioRecord(name=name, number=0, description="", effective=count)
+                for name, count in names.items()
+            ]
+            record.effective = len(steps)
         record.has_missed = bool(point and record.shortfall)
         if point and record.effective:
             record.action = steps[-1].fault.params["action"]
@@ -169,8 +195,7 @@ def run_checklist(model, journal=None, **options):
     ):
         subject = request.Subject(request.Request(**{"command": ("test",)} | options), Path())
         journal = journal and Journal(subject, journal)
-        checklist = Checklist(subject, {}, resumed=journal.read() if subject.request.resume else ())
-        clock = {"clock_s": lambda: model.now_s}
+        tally = Tally(subject)
         return execution.Driver(
-            checklist, model, lambda text: None, jobs=subject.jobs, journal=journal, **clock
-        ).run()
+            tally, {}, model.announcements.append, journal=journal, clock_s=lambda: model.now_s
+        ).run(model)

@@ -38,7 +38,7 @@ def fail_after(*culprits):
 def test_a_correct_project_needs_one_run():
     summary, runs = run()
     assert summary.verdict is Verdict.VALID
-    assert [len(names) for names, _ in runs] == [12]
+    assert [len(names) for names, _ in runs] == [14]
     assert [row.name for row in summary.scenarios if "api:db" in row.name] == ["cut:api:db", "delay:api:db"]
 
 
@@ -46,16 +46,16 @@ def test_a_finding_is_confirmed_once_and_the_other_scenarios_continue():
     summary, runs = run(fail_after("kill:db", "pause:api"))
     assert summary.verdict is Verdict.INVALID
     assert summary.headline == (
-        "after `db` was killed, the check failed in 2 of 2 runs, and in 0 of 3 without the fault"
+        "after `db` was killed, the check failed in 1 of 1 runs, and in 0 of 3 without the fault"
     )
     assert [group.scenarios for group in summary.findings] == [["kill:db", "pause:api"]]
-    assert runs[1:4] == [(["kill:db"], False)] * 2 + [(["kill:db"] * 3, True)]
-    assert (summary.count("passed"), summary.count("failed")) == (10, 2)
+    assert runs[1:3] == [(["kill:db"], False), (["kill:db"] * 3, True)]
+    assert (summary.count("passed"), summary.count("failed")) == (12, 2)
 
 
 def test_fail_fast_reports_the_rest_as_not_tested():
     summary, _ = run(fail_after("kill:db"), fail_fast=True)
-    assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 10)
+    assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 12)
 
 
 def test_a_failure_that_the_control_shares_is_not_blamed_on_the_fault():
@@ -88,7 +88,7 @@ def test_an_earlier_scenario_that_fails_in_a_repetition_is_confirmed_too():
     project = Model(fails)
     summary = run_checklist(project, only=("kill",))
     assert summary.verdict is Verdict.INVALID
-    assert summary.headline.startswith("after `api` was killed, the check failed in 2 of 2 runs")
+    assert summary.headline.startswith("after `api` was killed, the check failed in 1 of 1 runs")
 
 
 def test_an_accepted_signature_does_not_hide_another_scenario():
@@ -139,7 +139,7 @@ def test_unrelated_links_share_a_run_of_slow_tests():
     assert any("--isolate" in note for note in summary.notes)
 
 
-@pytest.mark.parametrize("option", [{"isolate": True}, {"tolerant": True}, {"accept": ("crash",)}])
+@pytest.mark.parametrize("option", [{"isolate": True}, {"tolerant": True}])
 def test_an_option_gives_each_link_its_own_run_of_the_tests(option):
     _, runs = run(model=SLOW_TESTS, only=("cut",), **option)
     assert runs[0][0] == ["cut:tests:api", "cut:api:db"]
@@ -155,7 +155,7 @@ def test_links_with_the_same_client_or_server_do_not_share(other):
 def test_a_failed_round_is_traced_to_one_scenario():
     summary, runs = run(fail_after(ROUND, "cut:api:db"), model=SLOW_TESTS, only=("cut", "delay"))
     assert summary.headline.startswith(
-        "after the link from `api` to `db` was cut, the check failed in 2 of 2"
+        "after the link from `api` to `db` was cut, the check failed in 1 of 1"
     )
     assert [names for names, _ in runs[:2]] == [[ROUND], ["cut:tests:api", "cut:api:db"]]
     assert [row.name for row in summary.scenarios if row.status == "failed"] == ["cut:api:db"]
@@ -201,19 +201,25 @@ def test_a_run_that_a_problem_refers_to_is_kept():
     project = Model(fail_after("kill:db"), problems=lambda names: next(problems, []))
     summary = run_checklist(project, only=("kill:db",))
     assert summary.problems == ["the collector failed (in 2)"]
-    assert project.removed == ["4"]
+    assert project.removed == ["3"]
 
 
-def test_a_short_budget_reaches_each_service_before_it_is_valid():
-    model = {"services": ["api", "db", "idle", "queue"], "unexercised": {"idle": UNREACHED}}
-    summary, runs = run(model=model | {"scenario_seconds": 10}, budget="25s")
-    assert (summary.verdict, runs[0][0]) == (Verdict.VALID, ["kill:api", "kill:db", "kill:queue"])
-    assert summary.coverage[0] == "3 of 18 scenarios tested, with faults on 3 of 4 services"
+def test_a_budget_must_suffice_for_the_core():
+    model = {"services": ["api", "db", "idle"], "unexercised": {"idle": UNREACHED}, "scenario_seconds": 20}
+    summary, runs = run(model=model, budget="75s", outage="10s")
+    assert runs[0][0] == ["kill:api", "kill:db", "reset:tests:api", "outage:db"]
+    assert summary.verdict is Verdict.VALID
+    assert summary.coverage[:2] == [
+        "4 of 17 scenarios tested, with faults on 2 of 3 services",
+        "4 of the core's 4 are among them",
+    ]
     assert any("restart" in line and "budget" in line for line in summary.coverage)
 
-    summary, _ = run(model=model | {"scenario_seconds": 10}, budget="15s")
+    summary, _ = run(model=model, budget="50s", outage="10s")
     assert summary.verdict is Verdict.UNKNOWN
-    assert summary.headline.startswith("no fault was tested on `queue`")
+    assert summary.headline.startswith("the budget ended before the core of the checklist, which needs about")
+    enough = f"{summary.core_budget_seconds}s"
+    assert run(model=model, budget=enough, outage="10s")[0].verdict is Verdict.VALID
 
 
 @pytest.mark.parametrize(("only", "expected"), [(("kill",), []), (("kill", "kill:api"), ["kill:api"])])
@@ -259,7 +265,7 @@ def test_unrelated_links_share_a_long_fault_even_if_the_tests_are_short():
 
 def test_skipping_a_fault_skips_its_longer_forms():
     summary, _ = run(skip=("kill:db",))
-    assert list_names(summary, "kill", "outage", "silence") == ["kill:api", "silence:db"]
+    assert list_names(summary, "kill", "outage", "vanish", "silence") == ["kill:api", "silence:db"]
 
 
 @pytest.mark.parametrize("options", [{}, {"budget": "3m"}])
@@ -301,9 +307,8 @@ def test_a_repetition_goes_through_the_peers_because_the_leader_may_be_another()
 
     project = Model(fails, **CLUSTER)
     summary = run_checklist(project, only=("cut",), skip=("tests",), fail_fast=True)
-    assert project.runs[1:] == [(["cut:a:b", "cut:b:c"], False)] * 2 + [(["cut:a:b", "cut:b:c"], True)]
-    assert summary.headline.startswith("after the link from `b` to `c` was cut, the check failed in 2 of 2")
-    assert not any(order.retry_s for order in project.orders)
+    assert project.runs[1:] == [(["cut:a:b", "cut:b:c"], False), (["cut:a:b", "cut:b:c"], True)]
+    assert summary.headline.startswith("after the link from `b` to `c` was cut, the check failed in 1 of 1")
 
 
 def test_a_repetition_leaves_out_the_peers_that_are_not_selected():
@@ -372,11 +377,11 @@ def test_an_interrupted_checklist_resumes_from_its_journal(tmp_path):
 
     second = Model(fail_after())
     summary = run_checklist(second, journal=tmp_path, resume=True)
-    assert (summary.verdict, summary.count("passed"), len(second.runs[0][0])) == (Verdict.VALID, 12, 9)
+    assert (summary.verdict, summary.count("passed"), len(second.runs[0][0])) == (Verdict.VALID, 14, 11)
     assert set(first.runs[0][0][:3]).isdisjoint(second.runs[0][0])
     other = Model(fail_after())
     run_checklist(other, journal=tmp_path, resume=True, seed=1)
-    assert len(other.runs[0][0]) == 12
+    assert len(other.runs[0][0]) == 14
 
 
 def test_two_jobs_try_each_scenario_once_and_reach_the_same_verdict():
@@ -397,7 +402,7 @@ def test_two_jobs_try_each_scenario_once_and_reach_the_same_verdict():
         for name in names
     ]
     assert sorted(tested) == sorted(row.name for row in summary.scenarios if row.status != "unavailable")
-    assert (summary.verdict, summary.count("passed")) == (Verdict.INVALID, 11)
+    assert (summary.verdict, summary.count("passed")) == (Verdict.INVALID, 13)
 
 
 def publish(port, **tester):

@@ -353,6 +353,18 @@ def test_a_client_is_frozen_and_never_gets_the_response(bench):
     assert (bench.client.is_frozen, bench.get_verdicts(response)) == (False, ["drop"])
 
 
+def test_a_client_is_frozen_while_its_request_waits_and_then_both_go_on(bench):
+    bench.arm("freeze")
+    wire = Wire(bench)
+    request = wire.send(True, b"get\n")
+    bench.advance(99)
+    assert (bench.client.is_frozen, bench.get_verdicts(request)) == (True, [None])
+    bench.advance(1)
+    assert (bench.client.is_frozen, bench.get_verdicts(request)) == (False, ["accept"])
+    wire.send(False, b"data\n")
+    assert bench.list_records()[-1] == ("exchange", "get")
+
+
 def test_a_server_is_frozen_and_its_response_is_delivered(bench):
     bench.arm("kill-server")
     assert bench.get_verdicts(*Wire(bench).exchange()) == ["accept", "accept"]

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 from unittest import mock
 
+import msgspec
 import pytest
 from compose_fakes import make_project
 
@@ -17,10 +18,10 @@ from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.compose import request
 from chaos_harness.harness.compose.antithesis.results import RunProperties, Span, describe_faults_before
 from chaos_harness.harness.compose.checklist.ledger import Ledger
-from chaos_harness.harness.compose.checklist.outline import outline_project
 from chaos_harness.harness.compose.checklist.overlap import MAX_ACTIVE, get_end_ms
 from chaos_harness.harness.compose.checklist.planning import ScenarioPlan
 from chaos_harness.harness.compose.checklist.runs import Run
+from chaos_harness.harness.compose.checklist.tally import Tally
 from chaos_harness.harness.compose.checklist.timelines import Timelines, wants_nemesis
 from chaos_harness.harness.compose.cluster.network import ClientLink
 from chaos_harness.harness.compose.cluster.throttle import build_cpu_limit
@@ -185,18 +186,17 @@ def test_throttling_restores_the_limit_of_the_service(own, limited, restored):
 
 
 def plan_templates(**options):
-    subject = make_subject(**options)
-    summary = outline_project(subject)
+    tally = Tally(make_subject(**options))
     links = [ObservedLink("client", node, ("80/tcp",)) for node in PEERS]
     links.append(ObservedLink("db-1", "db-2", ("81/tcp",)))
-    planned = ScenarioPlan(subject, summary, Baseline(links=links, peers=[PEERS]), {}, ["client"]).scenarios
-    return subject, summary, planned
+    tally.add_baseline(Baseline(links=links, peers=[PEERS], start_seconds=20))
+    tally.ledger.add_run(Path(), RunProperties(observations=Observations(), template_nodes=["client"]))
+    return tally, ScenarioPlan(tally, {})
 
 
 def draw_timeline(**options):
-    subject, summary, planned = plan_templates(**options)
-    timelines = Timelines(subject, summary, planned, Ledger(subject.request))
-    return timelines.create_order(600, 20, is_failing_fast=False).scenarios[0].faults
+    tally, plan = plan_templates(**options)
+    return Timelines(tally, plan.scenarios).advance(0).scenarios[0].faults
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -226,8 +226,8 @@ def test_only_and_skip_select_the_faults_of_a_timeline():
     ],
 )
 def test_templates_get_the_checklist_if_a_scenario_needs_its_own_result(options, expected):
-    subject, _, planned = plan_templates(**options)
-    assert wants_nemesis(subject, planned) is expected
+    tally, plan = plan_templates(**options)
+    assert wants_nemesis(tally.subject, plan.scenarios) is expected
 
 
 def test_a_failure_names_the_active_faults_and_its_command():
@@ -238,6 +238,8 @@ def test_a_failure_names_the_active_faults_and_its_command():
     ]
     assert describe_faults_before(faults, 4 * second) == "while b and c (following 1 other fault)"
     assert describe_faults_before(faults, 6 * second) == "while b, after c (following 1 other fault)"
+    drawn = [msgspec.structs.replace(each, is_of_nemesis=True) for each in faults]
+    assert describe_faults_before(drawn, 6 * second) == "after 3 faults"
     commands = [Span(label=f"main/{name}", began_ns=0, ended_ns=second, node="client") for name in "xy"]
     driving = Span(label="", began_ns=0, ended_ns=10 * second)
     run = RunProperties(observations=Observations(), faults=faults, commands=commands, driving=driving)
@@ -251,8 +253,9 @@ def test_a_failure_names_the_active_faults_and_its_command():
 
 
 def test_a_service_that_only_collects_assertions_is_suggested_for_exemption():
-    subject, summary, _ = plan_templates()
-    ledger = Ledger(subject.request)
+    tally, plan = plan_templates()
+    summary, ledger = tally.summary, Ledger(tally.subject.request)
+    summary.scenarios = [each.row for each in plan.list_entries()]
     observations = Observations(records={"api": 1, "db": 1})
     ledger.add_run(Path(), RunProperties(observations=observations, template_nodes=["client"]))
     summary.links += [ObservedLink(node, "api", ("90/tcp",)) for node in PEERS]

@@ -39,13 +39,15 @@ LINKS = [("tests", "db"), ("worker", "db"), ("worker", "redis")]
 
 def log(*points):
     return [
-        Record("exchange", time_ns * 10 + 5, time_ns * 10, point.client, point.server, 0, point)
+        Record(
+            "exchange", time_ns * 10 + 5, time_ns * 10, point.client, point.server, len(point.server), point
+        )
         for time_ns, point in enumerate(points, start=1)
     ]
 
 
 def make_model(fails=lambda names, is_control: [], *, opaque=(), count=2, **fields):
-    points = [SeenPoint(POST, count), *traces.find_points((), log(*WORK * count), 1)]
+    points = [SeenPoint(POST, count, is_effect=True), *traces.find_points((), log(*WORK * count), 1)]
     return Model(
         fails,
         services=fields.pop("services", ("db", "redis", "worker")),
@@ -107,7 +109,7 @@ def test_what_a_client_did_next(action, point, later, expected):
 
 def test_a_trace_shows_the_struck_request_once():
     records = log(POLL, POP, INSERT, POLL, POST, COMMIT)
-    strike = Record("strike", records[2].time_ns + 1, records[2].time_ns + 1, "worker", "db", 0, INSERT, 0)
+    strike = Record("strike", records[2].time_ns + 1, records[2].time_ns + 1, "worker", "db", 2, INSERT, 0)
     trace = traces.excerpt_trace([*records[:3], strike, *records[3:]], strike, "worker", {POLL})
     assert [(each.label, each.is_focus) for each in trace] == [
         ("RPOP jobs", False),
@@ -177,7 +179,7 @@ def test_points_replace_the_timed_faults_that_they_cover():
         timed
     )
     assert not {"kill:worker", "cut:worker:db", "lose-responses:worker:db", "delay:worker:redis"} & set(timed)
-    assert sum(row.point == POP.name for row in summary.scenarios) == 5
+    assert sum(row.point == POP.name for row in summary.scenarios) == 6
     assert sum(row.point == POST.name for row in summary.scenarios) == 4
     assert any(
         "the tests to `db` keeps its timed faults" in note and "encrypted" in note for note in summary.notes
@@ -234,7 +236,7 @@ def test_a_point_between_peers_is_repeated_between_the_others():
 
 def test_the_limit_says_what_it_left_out():
     summary = run_checklist(make_model(), max_points=4)
-    assert "1 point beyond --max-points 4 got only timed faults: `GET rate`" in summary.notes
+    assert f"1 point beyond --max-points 4 got only timed faults: {READ.name}" in summary.notes
 
 
 @pytest.mark.parametrize(
@@ -244,7 +246,7 @@ def test_the_limit_says_what_it_left_out():
         ({"only": ("kill:worker:RPOP*",)}, [kill_at(POP)]),
         ({"only": ("kill:worker",)}, ["kill:worker"]),
         ({"only": ("cut:worker:db",)}, ["cut:worker:db"]),
-        ({"only": (POP.name,), "skip": ("kill:worker", "redis")}, None),
+        ({"only": (POP.name,), "skip": ("kill:worker", "pause:worker", "redis")}, None),
     ],
 )
 def test_names_select_points_and_timed_scenarios(options, expected):
@@ -264,8 +266,7 @@ def test_neighbouring_points_are_one_finding_with_a_window(tmp_path):
     )
     [group] = summary.findings
     assert (group.window.points, group.window.end) == ([POP.name, INSERT.name], COMMIT.name)
-    assert (group.suspect, str(group.with_fault), str(group.control)) == ("worker", "1 of 1", "0 of 2")
-    assert [order.retry_s for order in model.orders if order.retry_s] == [5]
+    assert (group.suspect, str(group.with_fault), str(group.control)) == ("worker", "1 of 1", "0 of 3")
 
     write_compose_page(tmp_path / "report.html", summary)
     page = (tmp_path / "report.html").read_text()
@@ -297,17 +298,17 @@ def test_a_point_is_accepted_by_its_signature_or_by_that_of_its_timed_scenario(a
 def test_points_share_slow_tests_and_a_failure_is_reduced_to_one(chain_length):
     model = make_model(fail_at(kill_at(INSERT)), count=9, test_seconds=9, chain_length=chain_length)
     summary = run_checklist(model, only=("kill:worker:*",))
-    assert model.runs[0][0] == [kill_at(POP), kill_at(COMMIT), f"{kill_at(INSERT)}+{kill_at(READ)}"]
+    assert model.runs[0][0] == [f"{kill_at(POP)}+{kill_at(COMMIT)}", f"{kill_at(INSERT)}+{kill_at(READ)}"]
     assert {row.name: row.status for row in summary.scenarios} == {
         kill_at(point): "failed" if point == INSERT else "passed" for point in WORK
     }
     assert [group.scenarios for group in summary.findings] == [[kill_at(INSERT)]]
 
 
-def test_a_round_has_no_more_points_than_have_passed():
+def test_points_share_a_round_only_within_their_rank():
     model = make_model(count=9, test_seconds=9)
     run_checklist(model, only=("delay",))
-    assert [len(name.split("+")) for name in model.runs[0][0]] == [1, 1, 2, 1]
+    assert [len(name.split("+")) for name in model.runs[0][0]] == [3, 2]
 
 
 def plan_at(action, point, *, is_frequent=True):
@@ -373,22 +374,24 @@ def test_a_fault_that_never_struck_is_not_blamed():
     assert (summary.verdict, summary.findings[0].with_fault.failed) == (Verdict.UNKNOWN, 0)
 
 
-def test_a_failure_that_does_not_recur_alone_is_repeated_after_only_a_few_points():
+def test_a_failure_that_does_not_recur_alone_is_repeated_after_all_that_preceded_it():
     def fails(names, is_control):
         return [fail_check()] if names[-1] == kill_at(READ) and len(names) > 1 and not is_control else []
 
     model = make_model(fails)
     summary = run_checklist(model, skip=("restart", "pause", "reset", "kill:db", "kill:redis"))
     assert summary.verdict is Verdict.INVALID
-    assert len(model.runs[0][0]) > 6
-    assert "(following 5 other scenarios)" in summary.headline
+    assert [names for names, _ in model.runs[1:5]] == [[kill_at(READ)]] * 3 + [model.runs[0][0]]
+    assert f"(following {len(model.runs[0][0]) - 1} other scenarios)" in summary.headline
 
 
-def test_the_shards_together_test_the_same_scenarios_as_the_whole():
+def test_the_shards_together_test_each_scenario_of_the_whole_once():
     def list_passed(**options):
         model = make_model(reveals={kill_at(POP): [SeenPoint(REQUEUE, 1)]})
         return [row.name for row in run_checklist(model, **options).scenarios if row.status == "passed"]
 
     shards = [list_passed(shard=f"{number}/3") for number in (1, 2, 3)]
     assert all(shards)
-    assert sorted(itertools.chain(*shards)) == sorted(list_passed())
+    together = list(itertools.chain(*shards))
+    assert len(together) == len(set(together))
+    assert set(together) >= set(list_passed())

@@ -18,7 +18,7 @@ import pytest
 from chaos_harness.harness.adapters.single_file.compose_command import find_compose_command
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from chaos_harness.harness.clusters.run_id import LABEL
-from chaos_harness.harness.compose.checklist import backlog, confirmation, state
+from chaos_harness.harness.compose.checklist import confirmation, state, table
 from chaos_harness.harness.compose.cluster.workspace import explain_missing_power
 from tests.command_line import CHAOS, invoke
 
@@ -86,7 +86,7 @@ def get_statuses(summary):
 
 
 def test_a_correct_project_survives_each_kind_of_fault(ledger):
-    names = ["kill:store", "lose-responses:api:store", "cut:tests:api", "restart:api", "reset:api:store"]
+    names = ["kill:store", "lose-responses:api:store", "reset:api:store", "cut:tests:api", "restart:api"]
     names.append("pause:store")
     only = [word for name in names for word in ("--only", name)]
     code, summary = ledger.run(*only, *ledger.check, "--junit", "results.xml")
@@ -200,7 +200,7 @@ class TestSlowly:
 
     def test_a_hung_test_is_stopped_inside_its_containers(self, ledger):
         Path("hang-once.sh").write_text(
-            "echo >> runs; test $(wc -l < runs) = 2 || exit 0\n"
+            "echo >> runs; test $(wc -l < runs) = 3 || exit 0\n"
             "docker compose exec -T api sh -c 'sleep 601; true' &\n"
             "docker compose run --rm --no-deps -T tester sleep 601\n"
         )
@@ -425,7 +425,7 @@ def test_two_jobs_test_a_project_with_a_published_port(ledger, has_variable):
 
 @pytest.mark.campaign
 def test_a_round_that_fails_is_traced_to_one_link(ledger, monkeypatch):
-    monkeypatch.setattr(backlog, "MIN_ROUND_S", 0)
+    monkeypatch.setattr(table, "MIN_ROUND_S", 0)
     monkeypatch.setenv("VARIANT", "no-reconnect")
     code, summary = ledger.run("--only", "reset", "--recovery-timeout", "3s")
 

@@ -86,7 +86,7 @@ def test_the_finding_names_the_request_whose_lost_response_causes_a_duplicate(ru
 
     history = Path(summary["runs"][0]["run"], "history.jsonl").read_text().splitlines()
     invoked = [op["f"] for op in map(json.loads, history) if op.get("type") == "invoke"]
-    assert invoked[: invoked.index("at-request")] == ["setup", "test", "check", "baseline"]
+    assert invoked[: invoked.index("at-request")] == ["setup", "test", "test", "check", "baseline"]
 
 
 @pytest.mark.campaign

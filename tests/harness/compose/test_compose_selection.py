@@ -94,7 +94,7 @@ def test_the_plugin_records_the_tests_and_runs_a_selection(tmp_path):
     assert (selector.is_learning, selector.selections) == (False, {})
 
 
-@pytest.mark.parametrize(("selection_s", "longest"), [(0, 1), (1, 8)])
+@pytest.mark.parametrize(("selection_s", "longest"), [(0, 1), (1, 16)])
 def test_rare_points_share_a_round_if_their_tests_can_be_selected(selection_s, longest):
     model = Model(
         lambda names, is_control: [],
@@ -209,7 +209,7 @@ class TestOnAnEngine:
         assert (summary["verdict"], len(summary["scenarios"])) == ("valid", 6)
         assert {row["reaction"] for row in summary["scenarios"]} == {"retried"}
         tests = self.list_tests(summary)
-        assert (tests.count("all"), tests[-1]) == (5, "all")
+        assert (tests.count("all"), tests[-1]) == (3, "all")
         assert tests.count("selected") >= 6
 
     def test_a_check_finds_the_damage_of_a_selection(self, run):

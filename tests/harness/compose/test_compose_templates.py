@@ -80,7 +80,8 @@ def test_template_runs_under_faults_and_an_assertion_fails(project):
     assert summary["headline"] in [
         f"the assertion '{RESTARTED}' failed {when} `server` was killed" for when in ("while", "after")
     ]
-    assert [(row["name"], row["status"]) for row in summary["scenarios"]] == [("kill:server", "failed")]
+    assert [(row["name"], row["status"]) for row in summary["scenarios"]] == [("timeline 1", "failed")]
+    assert list(summary["faults"]) == ["kill:server"]
     assert {message: row["status"] for message, row in rows.items()} == {
         RESTARTED: "failed",
         "main/first_prepare": "passed",
@@ -92,7 +93,7 @@ def test_template_runs_under_faults_and_an_assertion_fails(project):
     page = Path(summary["report"]).read_text()
     assert "the server &lt;b&gt;starts" in page and "<b>starts" not in page and 'class="fault"' in page
     failed = [case.get("name") for case in ElementTree.parse("results.xml").iterfind(".//failure/..")]
-    assert failed == ["verdict", "kill:server", f"Always: {RESTARTED}"]
+    assert failed == ["verdict", "timeline 1", f"Always: {RESTARTED}"]
 
 
 @pytest.mark.campaign

@@ -56,7 +56,8 @@ def test_valid_needs_every_run_to_be_valid_or_accepted(
 
     verdicts = {result.verdict for result in model.results}
     if summary.verdict is Verdict.VALID:
-        assert verdicts == {Verdict.VALID}
+        assert {each.verdict for each in summary.runs if not each.is_explained} == {Verdict.VALID}
+        assert all(group.is_accepted for group in summary.findings)
     if summary.verdict is Verdict.INVALID:
         assert Verdict.INVALID in verdicts
     assert [each.verdict for each in summary.runs] == [result.verdict for result in model.results]

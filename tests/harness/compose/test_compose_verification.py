@@ -59,8 +59,8 @@ def test_a_factor_of_1_keeps_the_timeout_on_an_overloaded_machine(set_load):
 @pytest.mark.parametrize(
     ("results", "recovers"),
     [
-        ([HANGS, PASSES], True),
-        ([FAILS, FAILS, PASSES], True),
+        ([HANGS, PASSES, PASSES], True),
+        ([FAILS, FAILS, PASSES, PASSES], True),
         ([HANGS, HANGS], False),
         ([FAILS, FAILS, FAILS], False),
     ],

@@ -1,0 +1,85 @@
+"""Finds the effects in a log of requests.
+
+An *effect* is a request that changes something for good: the commit of a transaction that may have written,
+or a write outside one. Killing a client anywhere between two effects leaves the same data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from ..cluster.tap import Record
+from ..requests.points import Point
+
+_SQL_CHANGE = re.compile(r"INSERT INTO |UPDATE |DELETE FROM ")
+_SQL_ROUTINE = re.compile(r"CALL |EXECUTE$|DO$|SELECT (?!FROM ).")
+_GRPC_CALL = re.compile(r"(send )?\w+/(?!(Batch)?Get|List|Search|Watch|Check)\w+$")
+"""A gRPC method may write, unless it has a conventional name for a read (https://google.aip.dev/130)."""
+_HARMLESS_FUNCTION = re.compile(
+    r"SELECT (FROM )?(pg_catalog\.)?"
+    r"(set_config|current_\w+|version|now|nextval|last_insert_id|database|unnest|pg_advisory_unlock_all)\b",
+    re.IGNORECASE,
+)
+"""Built-in functions with which drivers set up a session or draw a number."""
+
+
+def find_effects(log: Sequence[Record]) -> list[Record]:
+    """Return the effects among some exchanges, in their order."""
+    connections: dict[int, list[Record]] = {}
+    for record in log:
+        connections.setdefault(record.connection, []).append(record)
+    effects = {id(each) for records in connections.values() for each in _find_on_connection(records)}
+    return [each for each in log if id(each) in effects]
+
+
+def find_pairs(log: Sequence[Record], effects: Sequence[Record]) -> set[Point]:
+    """Return the effects after which the same piece of work has an effect on another server."""
+    chosen = set(map(id, effects))
+    latest: dict[str, Point] = {}
+    pairs = set()
+    for record in log:
+        # A service's piece of work ends when it responds.
+        latest.pop(record.server, None)
+        if id(record) in chosen:
+            previous = latest.get(record.client)
+            if previous and previous.server != record.point.server:
+                pairs.add(previous)
+            latest[record.client] = record.point
+    return pairs
+
+
+def _find_on_connection(records: Sequence[Record]) -> Iterator[Record]:
+    has_written = False
+    for record, following in zip(records, [*records[1:], None], strict=True):
+        shape = record.point.shape
+        has_written = has_written and bool(shape.transaction)
+        if shape.label == "COMMIT":
+            is_effect = has_written
+        elif shape.is_commit:
+            is_effect = shape.is_write
+        else:
+            may_write = _may_write(record.point)
+            has_written |= may_write
+            is_effect = may_write and not (shape.transaction or _opens_transaction(record, following))
+        if is_effect and record.point.result != "error":
+            yield record
+
+
+def _opens_transaction(record: Record, following: Record | None) -> bool:
+    """Return True for the first statement of a transaction, which only the next one shows."""
+    # Redis reports only the `EXEC` of its transactions.
+    if following is None or following.point.shape.label == "EXEC":
+        return False
+    return following.point.shape.transaction[:1] == (record.point.shape.label,)
+
+
+def _may_write(point: Point) -> bool:
+    shape = point.shape
+    if shape.is_write:
+        return not (point.result == "empty" and _SQL_CHANGE.match(shape.statement))
+    if _HARMLESS_FUNCTION.match(shape.label):
+        return False
+    if shape.label.startswith("SELECT FROM "):
+        return f"{shape.label.removeprefix('SELECT ')} (" in shape.statement
+    return bool(_SQL_ROUTINE.match(shape.label) or _GRPC_CALL.match(shape.label))

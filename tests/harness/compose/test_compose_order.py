@@ -1,0 +1,167 @@
+"""Which requests are effects, what the core contains, and the order of the checklist."""
+
+import itertools
+import re
+from pathlib import Path
+
+import pytest
+from compose_model import Model, fail_check, run_checklist
+from test_compose_checklist import connect, fail_after
+from test_compose_points import COMMIT, INSERT, POP, POST, READ, REQUEUE, kill_at, make_model
+
+from chaos_harness.harness.compose.checklist.order import Rank
+from chaos_harness.harness.compose.cluster.tap import Record
+from chaos_harness.harness.compose.point_faults import name_point_scenario
+from chaos_harness.harness.compose.requests.decoders.sql import POSTGRES, Transaction, parse_statements
+from chaos_harness.harness.compose.requests.points import Point
+from chaos_harness.harness.compose.requests.shapes import Shape
+from chaos_harness.harness.compose.summary import NO_CHECK
+from chaos_harness.harness.compose.testing.records import DecodedLink, SeenPoint
+from chaos_harness.harness.compose.testing.traces import find_points
+
+REFERENCE = Path(__file__).parents[3] / "docs/reference/compose-scenarios.md"
+
+
+def to_log(*points):
+    return [
+        Record("exchange", n + 1, n, each.client, each.server, (each.client, each.server), each)
+        for n, each in enumerate(points)
+    ]
+
+
+def list_effects(script, result="data"):
+    transaction = Transaction()
+    shapes = filter(None, map(transaction.run, parse_statements(script.encode(), POSTGRES[False], 3)))
+    log = to_log(*(Point("api", "db", shape, result) for shape in shapes))
+    return [each.point.shape.label for each in find_points((), log, 1) if each.is_effect]
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ("UPDATE a SET x = 1", ["UPDATE a"]),
+        ("SELECT count(*) FROM a", []),
+        ("BEGIN; UPDATE a SET x = 1; DELETE FROM b; COMMIT", ["COMMIT"]),
+        ("BEGIN; UPDATE a SET x = 1; ROLLBACK", []),
+        ("BEGIN; SELECT x FROM a; COMMIT", []),
+        ("BEGIN; UPDATE a SET x = 1; COMMIT; BEGIN; SELECT x FROM a; COMMIT", ["COMMIT"]),
+        ("BEGIN; UPDATE a SET x = 1; COMMIT; UPDATE a SET y = 1", ["COMMIT", "UPDATE a"]),
+        ("SELECT finish_job(1)", ["SELECT finish_job()"]),
+        ("SELECT id FROM fetch_job(1)", ["SELECT FROM fetch_job"]),
+        ("BEGIN; SELECT id FROM fetch_job(1); COMMIT", ["COMMIT"]),
+        ("CALL charge(1)", ["CALL charge"]),
+        ("SELECT set_config('a', 'b', false); SELECT pg_advisory_unlock_all(); SELECT 1", []),
+    ],
+)
+def test_the_effects_of_sql(script, expected):
+    assert list_effects(script) == expected
+
+
+def test_an_empty_result_rules_out_only_a_plain_change():
+    assert list_effects("DELETE FROM a; BEGIN; DELETE FROM b; COMMIT; SELECT f(1)", "empty") == ["SELECT f()"]
+    assert list_effects("UPDATE a SET x = 1", "error") == []
+
+
+@pytest.mark.parametrize(
+    ("label", "is_write", "expected"),
+    [("DELETE /orders/*", True, True), ("Orders/Cancel", False, True), ("Orders/GetOrder", False, False)],
+)
+def test_the_effects_of_calls_without_a_body(label, is_write, expected):
+    [seen] = find_points((), to_log(Point("a", "b", Shape(label, label, (), is_write), "empty")), 1)
+    assert seen.is_effect is expected
+
+
+def test_an_effect_is_paired_with_the_next_one_of_the_same_work():
+    call = Point("tests", "worker", POST.shape, "data")
+    points = find_points((), to_log(POP, INSERT, COMMIT, READ, call, POP), 1)
+    assert [each.point for each in points if each.is_paired] == [POP]
+
+
+def test_only_core_runs_nothing_else():
+    model = make_model(reveals={kill_at(POP): [SeenPoint(REQUEUE, 1, is_effect=True)]}, scenario_seconds=1)
+    summary = run_checklist(model, only=("core",), budget="1h")
+    actions = ("kill-client", "lose-response", "freeze")
+    assert model.runs[0][0] == [
+        *(name_point_scenario(action, point) for action in actions for point in (POP, COMMIT)),
+        *("kill:db", "kill:redis", "reset:tests:db", "reset:worker:db", "reset:worker:redis"),
+        *("outage:db", "outage:redis"),
+    ]
+    assert (summary.verdict, len(model.runs)) == ("valid", 1)
+    rest = run_checklist(make_model(), skip=("core",)).scenarios
+    whole = run_checklist(make_model()).scenarios
+    assert [row.name for row in whole] == [row.name for row in (*summary.scenarios, *rest)]
+
+
+@pytest.mark.parametrize(("pattern", "expected"), [("core", "pause:core"), ("@core", "kill:db")])
+def test_a_service_named_core_keeps_its_name(pattern, expected):
+    model = Model(fail_after(), services=("core", "db"), links=connect("tests:core", "core:db"))
+    names = {row.name for row in run_checklist(model, only=(pattern,)).scenarios}
+    assert names & {"pause:core", "kill:db"} == {expected}
+
+
+def test_the_result_of_the_core_is_announced_before_the_rest():
+    model = make_model(fail_after("kill:db"))
+    run_checklist(model)
+    [line] = [each for each in model.announcements if each.startswith("the core")]
+    assert line.startswith("the core is complete: 12 passed, 1 failed; the other ")
+
+
+@pytest.mark.parametrize("checks", [(), ("true",)])
+def test_a_missing_check_is_mentioned(checks):
+    assert (NO_CHECK in run_checklist(Model(fail_after()), checks=checks).coverage) is not bool(checks)
+
+
+def test_a_request_is_not_blamed_for_what_a_fault_does_at_any_time():
+    def fails(names, is_control):
+        return [fail_check()] if names[-1].startswith("kill:db") and not is_control else []
+
+    summary = run_checklist(make_model(fails))
+    assert [group.scenario for group in summary.findings] == ["kill:db"]
+
+
+def read_order():
+    """Return the rank of each row of the reference's table, whether it is of the core, and its faults."""
+    section = REFERENCE.read_text().partition("## Order\n")[2].partition("\n## ")[0]
+    rows = [line.split("|")[1:-1] for line in section.splitlines() if line.startswith("| ")][1:]
+    return [
+        (rank.strip(), core.strip() == "Yes", re.findall("`(.+?)`", faults)) for rank, core, _, faults in rows
+    ]
+
+
+def test_the_reference_states_the_order():
+    table = read_order()
+    assert [(rank, is_core) for rank, is_core, _ in table] == [
+        (each.name.lower(), each.is_core) for each in Rank
+    ]
+
+    peers = list("abcd")
+    links = connect("tests:a", "a:b", "tests:db", "worker:db", "worker:redis", "worker:mail")
+    volume = {"volumes": [{"type": "volume", "source": "data"}]}
+    services = {node: {"volumes": [{"type": "volume", "source": node}]} for node in peers}
+    points = [
+        SeenPoint(POST, 1, is_effect=True),
+        SeenPoint(READ, 1),
+        SeenPoint(COMMIT, 1, is_effect=True),
+        SeenPoint(POP, 1, is_effect=True, is_paired=True),
+    ]
+    model = Model(
+        fail_after(),
+        services=services | {"db": volume, "mail": {}, "redis": {}, "worker": {}},
+        links=links,
+        peers=[peers],
+        points=points,
+        decoded=[DecodedLink(each.point.client, each.point.server, ("Redis",), ()) for each in points],
+        can_delay=True,
+    )
+    rows = {row.name: row for row in run_checklist(model, isolate=True).scenarios}
+
+    def generalize(row):
+        if not row.point:
+            return row.fault_type
+        ends = {"kill-client": "CLIENT", "freeze": "CLIENT", "kill-server": "SERVER"}
+        return f"{row.fault_type}:{ends.get(row.action, 'CLIENT:SERVER')}:POINT"
+
+    tried = [rows[name] for names, _ in model.runs for name in names]
+    kinds = [kind for kind, _ in itertools.groupby((generalize(row), row.is_core) for row in tried)]
+    assert kinds == [(fault, is_core) for _, is_core, faults in table for fault in faults]
+    assert tried[0].point == POP.name

@@ -1,0 +1,255 @@
+"""No option and no shortcut of the checklist changes its verdict, and none outlasts the budget."""
+
+import itertools
+import signal
+import tempfile
+import threading
+from pathlib import Path
+
+import pytest
+from compose_model import Model, fail_check, run_checklist
+from hypothesis import given
+from hypothesis import strategies as st
+from test_compose_checklist import ROUND, SLOW_TESTS, fail_after
+from test_compose_points import LINKS, POST, WORK, make_model
+
+from chaos_harness.harness.antithesis.properties import Observations
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.compose.antithesis.results import RunProperties
+from chaos_harness.harness.compose.point_faults import split_point
+from chaos_harness.harness.compose.testing.records import ScenarioFinding
+from tests.seeds import examples
+
+EXIT = ScenarioFinding(anomaly="failed-recovery", cause="api.exited", symptom="`api` exited", service="api")
+TEMPLATES = RunProperties(observations=Observations(), timelines=1, template_nodes=["client"])
+
+
+def make_buggy_model(bug, finding, idle=(), interrupt_at=None, **fields):
+    """Return a project that fails whenever all of some faults strike at once, timed or at any request."""
+    steps = itertools.count()
+
+    def fails(names, is_control):
+        if next(steps) == interrupt_at:
+            raise KeyboardInterrupt
+        struck = [name for name in names[-1].split("+") if name not in idle]
+        # The faults at requests strike in turn.
+        at_once = [{split_point(name)[0]} for name in struck] + [set(struck)]
+        return [finding] if not is_control and any(bug <= each for each in at_once) else []
+
+    return make_model(fails, idle=idle, **fields)
+
+
+projects = st.fixed_dictionaries(
+    {
+        "test_seconds": st.sampled_from([1, 10]),
+        "count": st.sampled_from([2, 9]),
+        "chain_length": st.sampled_from([None, 2]),
+        "opaque": st.lists(st.sampled_from(LINKS), unique=True),
+    }
+)
+
+
+@pytest.mark.parametrize("change", ["jobs", "resume", "shards", "accept", "never recur"])
+@examples(25)
+@given(project=projects, only=st.sampled_from([(), ("core",)]), data=st.data())
+def test_nothing_turns_invalid_into_valid(change, project, only, data):
+    correct = make_model(**project)
+    rows = run_checklist(correct, only=only).scenarios
+    # No timed fault stands for a freeze at a request.
+    bugs = [{split_point(row.name)[0]} for row in rows if row.action != "freeze"]
+    rounds = [set(name.split("+")) for name in correct.runs[0][0] if "+" in name]
+    rounds = [each for each in rounds if not any(split_point(name)[1] for name in each)]
+    bug = data.draw(st.sampled_from(rounds) | st.sampled_from(bugs) if rounds else st.sampled_from(bugs))
+    finding = data.draw(st.sampled_from([fail_check(), EXIT]))
+
+    def run(journal=None, model=(), **options):
+        return run_checklist(
+            make_buggy_model(bug, finding, **project, **dict(model)), journal, only=only, **options
+        )
+
+    assert run().verdict is Verdict.INVALID
+    if change == "jobs":
+        verdicts = [run(jobs=data.draw(st.integers(2, 4))).verdict]
+    elif change == "resume":
+        with tempfile.TemporaryDirectory() as directory:
+            run(Path(directory), {"interrupt_at": data.draw(st.integers(0, 40))}, fail_fast=True)
+            verdicts = [run(Path(directory), resume=True).verdict]
+    elif change == "shards":
+        count = data.draw(st.integers(2, 4))
+        verdicts = [run(shard=f"{number}/{count}").verdict for number in range(1, count + 1)]
+    elif change == "accept":
+        name = data.draw(st.sampled_from(sorted(bug))).replace(":", ".")
+        accept = data.draw(st.sampled_from(["crash:nothing", f"crash:db.SIGSEGV@{name}", "failed-check:2@*"]))
+        verdicts = [run(accept=(accept,)).verdict]
+    else:
+        gone = data.draw(st.sets(st.sampled_from([each.name for each in (POST, *WORK)]), min_size=1))
+        verdicts = [run(model={"idle": [row.name for row in rows if row.point in gone]}).verdict]
+    assert Verdict.INVALID in verdicts
+
+
+def test_a_repetition_waits_as_long_as_the_first_attempt():
+    """The project recovers in 10 s, but the first time it takes 70 s."""
+    timeouts_ms = []
+
+    class Slow(Model):
+        def __call__(self, spec, *others):
+            timeouts_ms.append(spec.settings["recovery.timeout.ms"])
+            return super().__call__(spec, *others)
+
+    def fails(names, is_control):
+        needed_ms = 70_000 if len(timeouts_ms) == 1 else 10_000
+        return [fail_check()] if needed_ms > timeouts_ms[-1] else []
+
+    summary = run_checklist(Slow(fails), only=("kill:db",), recovery_timeout="60s")
+    assert (summary.verdict, set(timeouts_ms)) == (Verdict.UNKNOWN, {60_000})
+
+
+@pytest.mark.parametrize("only", [(), ("core",)])
+def test_a_timed_fault_returns_if_one_of_its_requests_does_not_recur(only):
+    first = next(row.name for row in run_checklist(make_model()).scenarios if row.action == "kill-client")
+    summary = run_checklist(make_model(fail_after("kill:worker"), idle=[first]), only=only)
+    assert (summary.verdict, summary.findings[0].scenario) == (Verdict.INVALID, "kill:worker")
+
+
+def test_resume_starts_over_after_a_finding(tmp_path):
+    def fails(names, is_control):
+        return [fail_check()] if names[-2:] == ["kill:api", "kill:db"] and not is_control else []
+
+    assert run_checklist(Model(fails), tmp_path, fail_fast=True).verdict is Verdict.INVALID
+    assert run_checklist(Model(fails), tmp_path, resume=True).verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize(
+    ("image", "has_header", "tried"), [("1", True, 12), ("2", True, 14), ("1", False, 12)]
+)
+def test_resume_starts_over_after_a_change_of_the_project(tmp_path, image, has_header, tried):
+    def make(image, **fields):
+        return Model(fail_after(), services={"api": {"image": f"api:{image}"}, "db": {}}, **fields)
+
+    run_checklist(make("1", scenario_seconds=10), tmp_path, budget="20s")
+    if not has_header:  # as release 0.7 wrote it
+        [path] = tmp_path.iterdir()
+        path.write_text("\n" + path.read_text().partition("\n")[2].replace("{", '{"wait_seconds":0.0,', 1))
+    second = make(image)
+    run_checklist(second, tmp_path, resume=True)
+    assert len(second.runs[0][0]) == tried
+
+
+def test_an_unrelated_accept_keeps_the_rounds():
+    summary = run_checklist(Model(fail_after(ROUND), **SLOW_TESTS), accept=("crash:nothing",))
+    assert (summary.verdict, summary.findings[0].scenario) == (Verdict.INVALID, ROUND)
+
+
+def test_accept_applies_to_the_scenarios_of_a_failed_round():
+    model = Model(fail_after(ROUND, "cut:api:db"), **SLOW_TESTS)
+    summary = run_checklist(model, accept=("failed-check:1@cut.api.db",))
+    assert (summary.verdict, summary.count("accepted"), summary.count("failed")) == (Verdict.VALID, 1, 0)
+
+
+def test_the_first_build_is_not_charged_to_later_starts():
+    model = Model(fail_after("kill:api"), build_seconds=290, startup_seconds=10, scenario_seconds=5)
+    summary = run_checklist(model, budget="10m")
+    assert (summary.verdict, summary.count("not-tested")) == (Verdict.INVALID, 0)
+
+
+@pytest.mark.parametrize("anomaly", ["failed-check", "failed-test"])
+def test_a_confirmation_stays_within_the_budget(anomaly):
+    failures = iter([[ScenarioFinding(anomaly=anomaly, cause="1", symptom="it failed")]])
+    model = Model(lambda *_: next(failures, []), startup_seconds=30, scenario_seconds=30)
+    summary = run_checklist(model, budget="2m")
+    assert (summary.verdict, model.now_s <= 120) == (Verdict.UNKNOWN, True)
+    assert "too little of the budget was left to confirm it" in summary.headline
+
+
+def test_a_confirmation_says_how_far_it_has_come():
+    model = Model(fail_after("kill:db"), startup_seconds=30, scenario_seconds=40)
+    run_checklist(model, only=("kill:db",))
+    assert [order.text for order in model.orders[1:]] == [
+        "confirming with repetition 1 of at most 3, about 71 s",
+        "confirming with the control without the fault, about 33 s",
+    ]
+
+
+@pytest.mark.parametrize(("may_have_finished", "runs"), [(False, 1), (True, 3)])
+def test_an_exit_with_an_error_needs_no_confirmation(may_have_finished, runs):
+    finding = ScenarioFinding(
+        anomaly=EXIT.anomaly, cause=EXIT.cause, symptom="", service="api", may_have_finished=may_have_finished
+    )
+    model = Model(lambda names, is_control: [] if is_control else [finding])
+    assert (run_checklist(model, only=("kill:db",)).verdict, len(model.runs)) == (Verdict.INVALID, runs)
+
+
+def test_an_error_keeps_the_first_finding():
+    def fails(names, is_control):
+        if len(model.runs) > 1:
+            raise UserError("a port of the project is in use")
+        return [fail_check()]
+
+    model = Model(fails)
+    summary = run_checklist(model)
+    assert (summary.verdict, summary.problems) == (Verdict.UNKNOWN, ["a port of the project is in use"])
+    assert summary.findings[0].scenario == "kill:api"
+
+
+def test_every_shard_of_a_correct_project_is_valid():
+    summaries = [run_checklist(Model(fail_after()), shard=f"{number}/16") for number in range(1, 17)]
+    assert {each.verdict for each in summaries} == {Verdict.VALID}
+    assert any("has no scenario" in each.headline for each in summaries)
+
+
+def make_templates(fails, **fields):
+    return Model(fails, services=("api", "client", "db"), properties=TEMPLATES, **fields)
+
+
+def test_templates_use_several_jobs():
+    both = threading.Barrier(2, timeout=60)
+
+    def fails(names, is_control):
+        both.wait()
+        model.now_s = 600
+        return []
+
+    model = make_templates(fails)
+    summary = run_checklist(model, command=(), checks=("true",), jobs=2)
+    assert summary.headline == "the project recovered in 2 of 2 timelines"
+
+
+@pytest.mark.parametrize(("fails_in_control", "verdict"), [(False, Verdict.INVALID), (True, Verdict.UNKNOWN)])
+def test_a_timeline_counts_its_faults_and_blames_none(fails_in_control, verdict):
+    model = make_templates(
+        lambda names, is_control: [fail_check()] * (fails_in_control or not is_control), scenario_seconds=200
+    )
+    summary = run_checklist(model, command=(), checks=("true",))
+    count = sum(summary.faults.values())
+    assert (summary.verdict, [row.name for row in summary.scenarios]) == (verdict, ["timeline 1"])
+    assert f"after {count} faults, the check failed once, and in" in summary.headline
+    assert summary.coverage[0] == f"{count} faults met traffic in 1 timeline, on 2 of 3 services"
+
+
+def test_a_second_interrupt_leaves_a_summary_that_no_job_changes():
+    may_go_on, has_ended = threading.Event(), threading.Event()
+    interrupts = []
+
+    class Stuck(Model):
+        def __call__(self, spec, order, guide, interrupt):
+            interrupts.append(interrupt)
+            try:
+                return super().__call__(spec, order, guide, interrupt)
+            finally:
+                has_ended.set()
+
+    def fails(names, is_control):
+        if len(names) == 2:
+            interrupts[0].requested = True  # as the first Ctrl-C does
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+            assert may_go_on.wait(60)
+        return []
+
+    summary = run_checklist(Stuck(fails, startup_seconds=1000, can_delay=True), jobs=2)
+    statuses = [row.status for row in summary.scenarios]
+    may_go_on.set()
+    assert has_ended.wait(60)
+    assert (summary.interrupted, set(statuses)) == (True, {"not-tested"})
+    assert [row.status for row in summary.scenarios] == statuses
+    assert any("doctor --clean" in note for note in summary.notes)
