@@ -100,7 +100,7 @@ class Project:
     async def end(self, position):
         fault = self._faults.pop(position)
         self.events.append(f"end {fault.kind}")
-        self._log_fault(position, fault, "info", felt=fault.kind != KIND or position in self._hits)
+        self._log_fault(position, fault, "info", felt=fault.kind == "partition" or position in self._hits)
 
     def _log_fault(self, position, fault, kind, **value):
         value["fault"] = position
