@@ -24,6 +24,7 @@ from .compose_text import (
     is_suspect,
     list_facts,
     list_remarks,
+    omit_untried_points,
     sort_logs,
     strip_control,
 )
@@ -71,7 +72,8 @@ def write_compose_page(path: Path, summary: Summary) -> None:
     template = get_jinja_environment().get_template("compose.html.j2")
     page = template.render(
         summary=summary,
-        matrices=build_matrices(summary),
+        matrices=build_matrices(omit_untried_points(summary)),
+        tried={row.point for row in summary.scenarios if row.is_tested},
         legend=explain_cells(summary.scenarios),
         diagram=lay_out_diagram(summary),
         remarks=list_remarks(summary),

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
+import operator
 import re
 import shlex
+import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -11,6 +14,7 @@ import click
 import msgspec
 
 from ..harness.api.formatting import format_count, shorten_path
+from ..harness.api.masking import MASK
 from ..harness.compose.point_faults import ACTIONS, label_request
 from ..harness.compose.scenarios import FAULT_TYPES, Target
 from ..harness.compose.summary import FindingGroup, PointRow, ScenarioRow, Summary, list_names
@@ -20,6 +24,7 @@ from .compose_properties import format_failures, format_overview
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 OUTPUT_LINES = 15
 LOG_LINES = 5
+HINT_CHARS = 40
 _RESULTS = {"data": "", "none": "", "empty": "empty", "error": "failed"}
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 """Escape sequences and control characters, with which a program's output could rewrite the terminal."""
@@ -52,7 +57,7 @@ def format_plan(summary: Summary) -> str:
     planned = [row for row in summary.scenarios if row.status == "planned"]
     faults: dict[Target | None, list[str]] = {}
     for row in planned:
-        faults.setdefault(row.target, []).append(row.fault_type)
+        faults.setdefault(row.target, []).append(row.fault_type + "*" * row.is_core)
     rows = [[str(target), ", ".join(faults[target])] for target in _sort_targets(planned)]
     lines = [
         f"project {summary.project}",
@@ -60,6 +65,7 @@ def format_plan(summary: Summary) -> str:
         "",
         f"{format_count(len(planned), 'scenario')}, if the tests use the links that the files suggest",
         *_align([["target", "faults"], *rows]),
+        "  The core runs first. It has the faults with *, and three at each request that changes data.",
         "",
         "note  a run observes the real links and peers, treats a service that exits with 0 as one-shot, and "
         "replaces timed faults with faults at the single requests that it can decode",
@@ -123,7 +129,7 @@ def _build_point_matrices(summary: Summary) -> list[Matrix]:
         rows = [cells.get((each.name, action)) for action in ACTIONS]
         if any(rows):
             table = links.setdefault(str(Target(each.point.server, each.point.client)), {})
-            label = label_point(each)
+            label = _label_among(each, summary.points)
             table[f"{label} [{each.name.rpartition('-')[2]}]" if label in table else label] = rows
     columns = [action.column for action in ACTIONS.values()]
     return [Matrix(link, columns, links[link]) for link in sorted(links)]
@@ -134,15 +140,37 @@ def label_point(row: PointRow) -> str:
     return label_request(row.point) + (f" ({', '.join(filter(None, remarks))})" if any(remarks) else "")
 
 
-def _omit_untried_points(summary: Summary) -> Summary:
-    """Leave the rows without any result to the report, because an early end can leave dozens."""
+def _label_among(row: PointRow, points: Sequence[PointRow]) -> str:
+    """Return the label of a point, and the first words that tell it from the others with that label."""
+
+    def list_words(other: PointRow) -> list[str]:
+        shape = other.point.shape
+        return [*shape.statement.split(), *(word for each in shape.transaction for word in ("after", each))]
+
+    label, words = label_point(row), list_words(row)
+    link = (row.point.client, row.point.server)
+    twins = [
+        list_words(each)
+        for each in points
+        if each is not row and (each.point.client, each.point.server) == link and label_point(each) == label
+    ]
+    if not twins:
+        return label
+    # The twin with the longest common start is the hardest to tell apart.
+    start = max(sum(itertools.takewhile(bool, map(operator.eq, words, each))) for each in twins)
+    hint = textwrap.shorten(" ".join(words[max(0, start - 1) :]), HINT_CHARS, placeholder=" …")
+    return f"{label} [{hint}]"
+
+
+def omit_untried_points(summary: Summary) -> Summary:
+    """Leave out the requests without any result, because an early end can leave dozens."""
     tried = {row.point for row in summary.scenarios if row.is_tested}
     return msgspec.structs.replace(summary, points=[each for each in summary.points if each.name in tried])
 
 
 def _format_matrices(summary: Summary) -> Iterator[str]:
     rows = summary.scenarios
-    for matrix in build_matrices(_omit_untried_points(summary)):
+    for matrix in build_matrices(omit_untried_points(summary)):
         table = [
             [name, *(format_cell(row) if row else "" for row in cells)] for name, cells in matrix.rows.items()
         ]
@@ -233,7 +261,9 @@ def list_remarks(summary: Summary) -> list[str]:
         for each in summary.services
         if each.role == "one-shot"
     ]
-    if values := [f"{name}={value}" for name, value in summary.variables.items() if value is not None]:
+    if values := [
+        f"{name}={value}" for name, value in summary.variables.items() if value not in (None, MASK)
+    ]:
         remarks.append(f"variables: {', '.join(values)}")
     return [*remarks, *summary.notes]
 

@@ -99,7 +99,7 @@ def label_request(point: Point) -> str:
     """Return a name that tells a request from its neighbours, such as `COMMIT of INSERT INTO charges`."""
     shape = point.shape
     return (
-        f"{shape.label} of {shape.transaction[-1]}" if shape.is_commit and shape.transaction else shape.label
+        f"{shape.label} of {shape.transaction[-1]}" if shape.is_commit and shape.transaction else shape.title
     )
 
 
@@ -107,7 +107,7 @@ def quote_request(point: Point) -> str:
     shape = point.shape
     if shape.is_commit and shape.transaction:
         return f"the `{shape.label}` of `{shape.transaction[-1]}`"
-    return f"`{shape.label}`"
+    return f"`{shape.title}`"
 
 
 def describe_point_fault(action: str, point: Point, *, is_past: bool = True) -> str:
@@ -129,7 +129,7 @@ def describe_upcoming(point: Point) -> str:
     shape = point.shape
     if shape.is_commit and shape.transaction:
         return f"`{shape.transaction[-1]}` is committed"
-    return f"`{shape.label}` is sent"
+    return f"`{shape.title}` is sent"
 
 
 def _describe_progress(point: Point, has: str) -> str:

@@ -6,8 +6,12 @@ import shlex
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import msgspec
+
+from ..api.errors import UserError
 from ..api.settings import Scope
 from .requests.shapes import MAX_NAMES
+from .requests.values import Masks
 
 NAME = "compose"
 """The name of the backend, the system, the workload and the checker."""
@@ -48,7 +52,7 @@ POWER = _project("compose.power", False, "Keep named volumes on disk images, so 
 MAX_SLOWDOWN = _project(
     "compose.overload.factor",
     4,
-    "How many times the recovery timeout a project may get on an overloaded machine",
+    "How many times the start and recovery timeouts a project may get on an overloaded machine",
     minimum=1,
 )
 HELPER_IMAGE = _project(
@@ -80,6 +84,9 @@ REQUEST_NAMES = _project(
     "How many segments of each path, key, queue or topic the shape of a request keeps",
     minimum=0,
 )
+REQUEST_MASKS = _project(
+    "compose.requests.masks", "", "The further values to mask in the shapes, as JSON. A checklist learns them"
+)
 PROJECT_SETTINGS = (
     PEERS,
     LEADER,
@@ -107,6 +114,7 @@ PROJECT_SETTINGS = (
     SDK_LIBRARY,
     REQUESTS,
     REQUEST_NAMES,
+    REQUEST_MASKS,
 )
 
 _tests = Scope("workload")
@@ -179,6 +187,15 @@ def has_tests(config: Mapping[str, Any]) -> bool:
 
 def read_peers(config: Mapping[str, Any]) -> list[list[str]]:
     return [group.split(",") for group in config[PEERS.name].split() if group != NO_PEERS]
+
+
+def read_masks(setting: str | None) -> Masks:
+    try:
+        return msgspec.json.decode(setting or "[]", type=Masks)
+    except msgspec.MsgspecError as error:
+        raise UserError(
+            f'{REQUEST_MASKS.name}: {error}: expected templates and exceptions, such as [["GET /a/*"], []]'
+        ) from None
 
 
 def read_words(config: Mapping[str, Any], name: str) -> list[str]:

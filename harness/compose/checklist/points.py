@@ -20,6 +20,8 @@ from ..point_faults import (
 )
 from ..project.model import TESTS
 from ..request import Subject
+from ..requests.decoders.routes import is_shared_route
+from ..requests.decoders.streams import ENCRYPTED
 from ..requests.points import Point
 from ..scenarios import Scenario, Target
 from ..summary import PointRow, ScenarioRow, Summary, list_names
@@ -30,6 +32,10 @@ from .table import Entry
 
 MIN_CHAIN_COUNT = 4
 """A point must occur this often in a run of the tests for another fault to follow it in the same run."""
+MYSQL_TLS = (
+    "MySQL and MariaDB offer TLS by default: to get faults at their requests, turn it off in the client, "
+    "or start MySQL with `--tls-version=` or MariaDB with `--skip-ssl`"
+)
 
 
 class PointPlan:
@@ -53,6 +59,12 @@ class PointPlan:
         self._peer_requests: set[tuple[object, ...]] = set()
         self._shapes: set[tuple[object, ...]] = set()
         self._omitted: list[Point] = []
+        self._shared = {
+            (each.point.client, each.point.server): each.point
+            for each in baseline.points
+            if is_shared_route(each.point.shape)
+        }
+        """A point of each link whose operations could not be told apart."""
 
     def plan(self) -> list[Entry]:
         """Return the scenarios of the points that the tests cause, by action. The limit spares effects."""
@@ -135,6 +147,9 @@ class PointPlan:
                 continue
             if reasons := obstacles.get((client, server)):
                 why = f"a connection was not understood: {' or '.join(reasons)}"
+                why += f"; {MYSQL_TLS}" if ENCRYPTED in reasons and "3306/tcp" in link.ports else ""
+            elif shared := self._shared.get((client, server)):
+                why = f"`{shared.shape.title}` may stand for several operations"
             elif (client, server) in obstacles and all(port.endswith("/tcp") for port in link.ports):
                 continue
             else:
@@ -161,7 +176,7 @@ class PointPlan:
     def _is_understood(self, link: tuple[str, str]) -> bool:
         decoded = [each for each in self._baseline.decoded if (each.client, each.server) == link]
         # A write that did not recur may have a value in its name, and then recurs under other names.
-        missing = (*self._omitted, *self._baseline.first_effects)
+        missing = (*self._omitted, *self._baseline.first_effects, *self._shared.values())
         is_complete = not self._baseline.tap_obstacle and all((p.client, p.server) != link for p in missing)
         has_only_tcp = all(port.endswith("/tcp") for port in self._links[link].ports)
         # Which requests one peer sends to another changes with the leader.
@@ -177,7 +192,11 @@ class PointPlan:
         actions = [
             action
             for action, rank in ranks.items()
-            if self._subject.selects(name_point_scenario(action, point), is_core=rank.is_core)
+            if self._subject.selects(
+                name_point_scenario(action, point),
+                is_core=rank.is_core,
+                former=name_point_scenario(action, point.former),
+            )
         ]
         if actions and len(self._summary.points) >= self._subject.request.max_points:
             self._omitted.append(point)

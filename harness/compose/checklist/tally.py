@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import shlex
 from collections import deque
@@ -72,6 +73,9 @@ class Tally:
         changes = self.ledger.build_settings()
         if self.baseline and self.baseline.workloads:
             changes[settings.WORKLOADS.name] = shlex.join(self.baseline.workloads)
+        if self.baseline and self.baseline.masks.templates:
+            given = settings.read_masks(self.subject.request.settings.get(settings.REQUEST_MASKS.name))
+            changes[settings.REQUEST_MASKS.name] = json.dumps(given.extend(self.baseline.masks))
         return {**changes, **order.changes}
 
     def add_baseline(self, baseline: Baseline) -> None:

@@ -77,6 +77,17 @@ class Isolator:
         document = {**project.document, "services": {"": {"volumes": [mount]}}, "volumes": volumes}
         require_permissions(replace(project, document=document, left_out=[""]), [""], self._permissions)
 
+    def has_image(self, project: Project, service: str) -> bool:
+        """Return True if the image of a service exists, or is built by the project."""
+        from docker.errors import NotFound
+
+        definition = project.document["services"][service]
+        if "image" not in definition or service in assign_images(project, self._isolation.run, ()):
+            return True
+        with convert_docker_errors("inspect an image"), contextlib.suppress(NotFound):
+            return bool(self._api.inspect_image(definition["image"]))
+        return False
+
     def _borrow_image(self, reference: str) -> None:
         """Give the user's image a second name, so that it is built only if Docker Compose would build it."""
         from docker.errors import NotFound

@@ -6,6 +6,7 @@ import os
 import tempfile
 import threading
 from collections.abc import Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ...api.errors import UserError
-from ..project.command_line import ON_CONTAINERS, STARTING_NOTHING, CommandLine, protect_images
+from ..project.command_line import ON_CONTAINERS, STARTING_NOTHING, CommandLine, protect_images, restrict_pull
 from ..project.invocation import Invocation
 from ..project.model import Project, find_default_files, list_service_names, resolve_project
 from ..project.override import write_override
@@ -58,6 +59,8 @@ class Redirection:
             overrides = [self._isolator.isolate(project, started)]
             if invocation.name == self._project.invocation.name:
                 overrides += [_restrict(each, project) for each in self.additions]
+            if line.subcommand == "pull":
+                line = restrict_pull(line, project, partial(self._isolator.has_image, project))
             files = [write_override(self._scratch, each) for each in overrides]
             invocation = replace(invocation, files=(*invocation.files, *files))
             self._isolator.remember_providers(project, started, invocation)

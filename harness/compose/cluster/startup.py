@@ -10,6 +10,7 @@ from ...api.errors import UserError
 from .. import settings
 from ..project.invocation import extract_error
 from .instance import Instance
+from .overload import measure_slowdown
 from .ports import require_free_ports
 from .processes import CommandResult
 
@@ -39,6 +40,8 @@ async def start_project(cluster: Instance) -> None:
             await _run_compose(cluster, "build", project.test_service)
 
     timeout_s = config["ready.timeout.ms"] / 1000
+    # A starved service is not broken.
+    timeout_s = round(timeout_s * max(1, min(measure_slowdown(), config[settings.MAX_SLOWDOWN.name])), 1)
     deadline_s = time.monotonic() + timeout_s
     command = project.invocation.build_command("up", "--detach", "--no-recreate", "--no-build", *selection)
     started = await cluster.processes.run(command, timeout_s)

@@ -16,8 +16,9 @@ import msgspec
 from .. import settings
 from ..project.model import TESTS
 from ..requests.bundle import LOADER, build_bundle
-from ..requests.points import Point
+from ..requests.points import ANY_DETAIL, Point
 from ..requests.shapes import Shape
+from ..requests.values import Masks
 from .helper import Helper
 from .network import OPTIONS, STOP_TIMEOUT_S, ClientLink
 
@@ -86,6 +87,7 @@ class Tap:
         self._command = helper.build_command(run, OPTIONS, LOADER)
         self._is_enabled = config.get(settings.REQUESTS.name, True)
         self._options = {"max_names": config.get(settings.REQUEST_NAMES.name, settings.REQUEST_NAMES.default)}
+        self._masks = settings.read_masks(config.get(settings.REQUEST_MASKS.name))
         self._now_ns = now_ns
         self._find_new_containers = find_new_containers
         self._process: asyncio.subprocess.Process | None = None
@@ -119,6 +121,7 @@ class Tap:
         self.obstacle = ""
         try:
             await self._call("configure", options=self._options)
+            await self.mask(self._masks)
             self._offset_ns = await self._measure_offset_ns()
         except OSError as error:
             self.obstacle = self.obstacle or f"the kernel of the Docker engine cannot queue packets ({error})"
@@ -162,6 +165,22 @@ class Tap:
         """Wait until everything that has been seen so far has arrived."""
         await self._tell("sync")
 
+    async def mask(self, masks: Masks) -> None:
+        """Mask further values from now on, and in the requests so far."""
+        if not masks.templates:
+            return
+        await self._tell("mask", templates=masks.templates, names=masks.names)
+        masked = {each: msgspec.structs.replace(each, shape=masks.mask(each.shape)) for each in self._points}
+        self._points = [masked[each] for each in self._points]
+        self.log[:] = [
+            msgspec.structs.replace(each, point=masked.get(each.point, each.point)) for each in self.log
+        ]
+        for point in [each for each in self.counts if masked[each] != each]:
+            old = self.counts.pop(point)
+            new = self.counts.setdefault(masked[point], Count(0, old.first_ns, old.last_ns))
+            new.count += old.count
+            new.last_ns = max(new.last_ns, old.last_ns)
+
     async def arm(self, key: int, params: Mapping[str, Any], on_hit: Callable[[str, str], None]) -> None:
         """Arm a fault of the kind `at-request`. `on_hit` gets the client and the server. Raises `OSError`."""
         point = Point.from_params(params)
@@ -176,6 +195,7 @@ class Tap:
             action=params["action"],
             hold_ms=params["hold_ms"],
             skip=params["skip"],
+            is_any_detail=params.get("detail", ANY_DETAIL) == ANY_DETAIL,
         )
 
     async def disarm(self, key: int) -> None:

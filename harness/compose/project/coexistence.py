@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterator
 from typing import Any
 
@@ -10,17 +11,25 @@ import msgspec
 from .model import Project
 
 
-def list_conflicts(project: Project) -> Iterator[str]:
-    """Yield a clause for each resource that the instances would share, apart from the published ports."""
+def list_conflicts(project: Project, own: Collection[str] = ()) -> Iterator[str]:
+    """Yield a clause for each resource that the services of the instances would share.
+
+    `own` are the ports that each instance has for itself.
+    """
+    fixed = list_fixed_ports(project, own)
     for service in project.started:
         definition = service.definition
         if definition.get("network_mode") == "host":
             yield f"`{service.name}` uses the host's network"
         if name := definition.get("container_name"):
             yield f"`{service.name}` has the container name {name}"
+        text = json.dumps([definition.get(key) for key in ("environment", "command", "entrypoint")])
+        if "host.docker.internal" in text or "host-gateway" in json.dumps(definition.get("extra_hosts")):
+            yield from (f"`{service.name}` may reach the port {port} through the host" for _, port in fixed)
     for section in ("networks", "volumes"):
         for name, definition in project.document[section].items():
-            if definition.get("external") or "device" in (definition.get("driver_opts") or {}):
+            options = definition.get("driver_opts") or {}
+            if definition.get("external") or ("device" in options and options.get("type") != "tmpfs"):
                 yield f"the {section[:-1]} `{name}` exists outside the project"
             if (definition.get("ipam") or {}).get("config"):
                 yield f"the network `{name}` has fixed addresses"

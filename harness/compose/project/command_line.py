@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 
 import msgspec
 
 from ...api.errors import UserError
+from .model import Project
 
 WITHOUT_PROJECT = frozenset({"", "help", "ls", "version"})
 ON_CONTAINERS = frozenset(
@@ -119,9 +120,21 @@ def protect_images(line: CommandLine) -> CommandLine:
         for name, value in line.options
         if name not in dropped
     ]
-    if line.subcommand == "pull":
-        options += [("--policy", "missing"), ("--ignore-buildable", None)]
     return msgspec.structs.replace(line, options=options)
+
+
+def restrict_pull(line: CommandLine, project: Project, has_image: Callable[[str], bool]) -> CommandLine:
+    """Return a `pull` for only the services whose image is missing. `--policy missing` updates `latest`."""
+    definitions = project.document["services"]
+    names = line.services or list(project.services)
+    if ("--include-deps", None) in line.options:
+        names = list(dict.fromkeys([*names, *project.add_dependencies(definitions.keys() & set(names))]))
+    # Docker Compose reports an unknown service.
+    missing = [name for name in names if name not in definitions or not has_image(name)]
+    if not missing:
+        return msgspec.structs.replace(line, subcommand="config", options=[("--quiet", None)], operands=[])
+    options = [each for each in line.options if each[0] != "--include-deps"]
+    return msgspec.structs.replace(line, options=options, operands=missing)
 
 
 def _split_options(

@@ -71,6 +71,7 @@ class Trigger(NamedTuple):
     result: Result
     action: str
     hold_ms: float = 0
+    is_any_detail: bool = False
 
     def matches(self, route: Route, shape: Shape, result: Result | None, *, from_client: bool) -> bool:
         is_due = from_client if self.action in ("reset", "freeze") else result == self.result
@@ -78,6 +79,7 @@ class Trigger(NamedTuple):
             is_due
             and (shape.statement, shape.label) == (self.shape.statement, self.shape.label)
             and shape.transaction == self.shape.transaction
+            and (self.is_any_detail or shape.detail == self.shape.detail)
             and (route.client_service, route.server_service) == (self.client, self.server)
         )
 

@@ -14,6 +14,8 @@ from .shapes import Result, Shape
 
 MAX_SLUG_LENGTH = 40
 DIGEST_LENGTH = 6
+ANY_DETAIL = "*"
+"""The detail of a fault that names none, and therefore strikes all operations of its shape."""
 
 
 class Point(msgspec.Struct, frozen=True):
@@ -30,10 +32,16 @@ class Point(msgspec.Struct, frozen=True):
         """A name such as `RPOP-jobs-3f2a1c`, which is the same in every run."""
         shape = self.shape
         fields = [self.client, self.server, shape.statement, shape.label, shape.transaction, self.result]
+        fields += [shape.detail] if shape.detail else []
         digest = hashlib.sha256(json.dumps(fields).encode()).hexdigest()[:DIGEST_LENGTH]
-        labels = [shape.label, *shape.transaction[-1:]] if shape.is_commit else [shape.label]
+        labels = [shape.label, *shape.transaction[-1:]] if shape.is_commit else [shape.title]
         slug = "-".join(re.findall(r"[A-Za-z0-9_]+", " ".join(labels)))[:MAX_SLUG_LENGTH].rstrip("-")
         return f"{slug or 'request'}-{digest}"
+
+    @property
+    def former(self) -> Point:
+        """The point of which this one was a part in release 0.7, whose name still selects it."""
+        return msgspec.structs.replace(self, shape=self.shape._replace(detail=""))
 
     def to_params(self) -> dict[str, Any]:
         """Return the parameters that select this point in a fault of the kind `at-request`."""
@@ -45,6 +53,7 @@ class Point(msgspec.Struct, frozen=True):
             "transaction": json.dumps(self.shape.transaction, ensure_ascii=False),
             "is_write": self.shape.is_write,
             "is_commit": self.shape.is_commit,
+            "detail": self.shape.detail,
             "result": self.result,
         }
 
@@ -57,5 +66,6 @@ class Point(msgspec.Struct, frozen=True):
             transaction=tuple(json.loads(params.get("transaction", "[]"))),
             is_write=params.get("is_write", False),
             is_commit=params.get("is_commit", False),
+            detail="" if params.get("detail", ANY_DETAIL) == ANY_DETAIL else params["detail"],
         )
         return cls(params["client"], params["server"], shape, params.get("result", "data"))

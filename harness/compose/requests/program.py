@@ -22,6 +22,7 @@ from .interceptor import Delay, Interceptor, Packet, Trigger
 from .journal import Journal
 from .netfilter import Queue, find_program
 from .shapes import Result, Shape
+from .values import Masker, MaskingDecoder, Masks
 
 REPORT_INTERVAL_NS = 50_000_000
 MAX_MEMORY_BYTES = 1 << 30
@@ -36,8 +37,11 @@ class Program:
     def __init__(self) -> None:
         self._journal = Journal()
         self._options: dict[str, Any] = {}
+        self._masker = Masker()
         self._interceptor = Interceptor(
-            self._journal, lambda: create_decoder(**self._options), time.monotonic_ns
+            self._journal,
+            lambda: MaskingDecoder(create_decoder(**self._options), self._masker),
+            time.monotonic_ns,
         )
         self._hosts: dict[str, ContainerHost] = {}
         self._by_descriptor: dict[int, ContainerHost] = {}
@@ -93,10 +97,16 @@ class Program:
         action: str,
         hold_ms: float,
         skip: int,
+        is_any_detail: bool,
     ) -> None:
-        statement, label, transaction, *_ = shape
-        wanted = Shape(statement, label, tuple(transaction))
-        self._interceptor.arm(key, Trigger(link[0], link[1], wanted, result, action, hold_ms), skip)
+        statement, label, transaction, *others = shape
+        wanted = Shape(statement, label, tuple(transaction), *others)
+        self._interceptor.arm(
+            key, Trigger(link[0], link[1], wanted, result, action, hold_ms, is_any_detail), skip
+        )
+
+    def mask(self, templates: list[str], names: list[str]) -> None:
+        self._masker.add(Masks(templates, names))
 
     def disarm(self, key: int) -> None:
         self._interceptor.disarm(key)

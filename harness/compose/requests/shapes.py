@@ -24,6 +24,15 @@ class Shape(NamedTuple):
     """True if it is known to change data. This only orders the scenarios, because any request may write."""
     is_commit: bool = False
     """True if it ends its transaction successfully, as `COMMIT` and `EXEC` do."""
+    detail: str = ""
+    """A more exact label, if `label` would merge different operations, as `POST /` does.
+
+    The other fields stay as in release 0.7, because stored runs and the former names of points refer to them.
+    """
+
+    @property
+    def title(self) -> str:
+        return self.detail or self.label
 
 
 class Exchange(NamedTuple):

@@ -16,7 +16,7 @@ from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.instance import LogLine
 from ..point_faults import KIND, get_suspect
-from ..scenarios import describe_faults, name_cause
+from ..scenarios import describe_faults
 from . import records
 from .baseline import run_setup
 from .commands import Commands
@@ -175,7 +175,7 @@ class ComposePacer(RunPacer):
         """
         if finding.anomaly != FAILED_RECOVERY:
             return False
-        signature = f"{finding.anomaly}:{name_cause(finding.cause, record.name)}"
+        signature = f"{finding.anomaly}:{record.name_cause(finding, self._run.accepted)}"
         return not (finding.is_cured and is_accepted(signature, self._run.accepted))
 
     async def _describe(self, current: Round, baseline: Baseline) -> None:
@@ -215,7 +215,13 @@ class ComposePacer(RunPacer):
             finding = self._add_hint(finding, current)
             now_ns = self._cluster.now_ns()
             self._run.failures.append(
-                record.report(finding, now_ns, is_control=self._faults.is_control, ops=self._run.ops)
+                record.report(
+                    finding,
+                    now_ns,
+                    is_control=self._faults.is_control,
+                    ops=self._run.ops,
+                    accepted=self._run.accepted,
+                )
             )
         if findings:
             record.recovery_seconds = None

@@ -7,13 +7,14 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from ...api.failures import CHECKERS, CRASH, FAILED_RECOVERY, Failure
+from ...api.failures import CHECKERS, CRASH, FAILED_RECOVERY, Failure, is_accepted
 from ...api.history.history import History
 from ...api.history.ops import Op
 from ...api.results import Blame
 from ...api.scenarios import Execution
 from .. import settings
 from ..requests.points import Point
+from ..requests.values import Masks
 from ..scenarios import describe_failure, name_cause
 
 T = TypeVar("T")
@@ -103,6 +104,8 @@ class Baseline(msgspec.Struct, kw_only=True):
     """The groups of nodes that talk to each other on the same port, or that the user has named."""
     points: list[SeenPoint] = []
     """The requests that the tests cause."""
+    masks: Masks = Masks()
+    """The values that differed between the first two runs of the tests."""
     first_effects: list[Point] = []
     """The effects that only the first run of the tests caused."""
     known_points: list[str] = []
@@ -180,6 +183,8 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     number: int
     description: str
     """The faults, as a clause such as "`worker` was killed"."""
+    former_name: str = ""
+    """Its name in release 0.7, if that was another."""
     faults: list[int] = []
     """The schedule positions of the faults that were injected."""
     effective: int = 0
@@ -224,8 +229,21 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
     def describe(self, finding: ScenarioFinding) -> str:
         return describe_failure(self.description, finding.symptom, is_exact=bool(self.suspect))
 
+    def name_cause(self, finding: ScenarioFinding, accepted: Sequence[str]) -> str:
+        """Return the cause in a finding's signature, with the former name if `--accept` has that one."""
+        causes = [name_cause(finding.cause, name) for name in (self.name, self.former_name) if name]
+        return next(
+            (each for each in causes if is_accepted(f"{finding.anomaly}:{each}", accepted)), causes[0]
+        )
+
     def report(
-        self, finding: ScenarioFinding, time_ns: int, *, is_control: bool, ops: Sequence[Op] = ()
+        self,
+        finding: ScenarioFinding,
+        time_ns: int,
+        *,
+        is_control: bool,
+        ops: Sequence[Op] = (),
+        accepted: Sequence[str] = (),
     ) -> Failure:
         """Add a finding with its signature, and return the failure that decides the run's verdict."""
         is_of_history = not finding.can_be_accepted
@@ -237,7 +255,7 @@ class ScenarioRecord(msgspec.Struct, kw_only=True):
             time=time_ns,
             summary=f"without any fault, {finding.symptom}" if is_control else self.describe(finding),
             error=finding.detail,
-            cause=name_cause(finding.cause, self.name),
+            cause=self.name_cause(finding, accepted),
             ended_run=True,
             scenario=self.name,
             checker=settings.NAME,

@@ -10,9 +10,12 @@ from ..cluster.network import ClientLink
 from ..cluster.tap import Record
 from ..point_faults import name_services
 from ..requests.points import Point
+from ..requests.values import find_masks, list_texts
 from . import traces
 from .records import Baseline, ScenarioRecord, SeenPoint
 
+WITH_SCHEMA = frozenset({"PostgreSQL", "MySQL", "gRPC"})
+"""The protocols whose names are never values."""
 IDLE_S = 1.5
 """How long the project is observed before the tests start, to recognize its idle polls."""
 
@@ -36,6 +39,9 @@ class Survey:
         """Add to `baseline` the points of the run of the tests in a span of time. `first` is their first."""
         tap = self._tap
         await tap.sync()
+        if span != first:
+            baseline.masks = find_masks(self._list_texts(*first), self._list_texts(*span))
+            await tap.mask(baseline.masks)
         idle = traces.select(tap.log, self._idle_ns, self._idle_ns + int(IDLE_S * 1e9))
 
         def find_points(began_ns: int, ended_ns: int) -> list[SeenPoint]:
@@ -53,6 +59,12 @@ class Survey:
         if tap.omitted:
             baseline.tap_obstacle = "the tests made more requests, or more kinds of them, than chaos can keep"
         self._polls = {each.point for each in idle} - {each.point for each in baseline.points}
+
+    def _list_texts(self, began_ns: int, ended_ns: int) -> set[str]:
+        """Return the texts of the requests between two times that may contain values."""
+        fixed = {link for link, each in self._tap.opaque.items() if each.protocols & WITH_SCHEMA}
+        points = {each.point for each in traces.select(self._tap.log, began_ns, ended_ns)}
+        return list_texts(each.shape for each in points if (each.client, each.server) not in fixed)
 
     async def observe_checks(self, baseline: Baseline) -> None:
         """Note every request so far as one that needs no fault."""

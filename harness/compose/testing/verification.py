@@ -96,14 +96,16 @@ class Verifier:
             name = "the check" if len(checks) == 1 else f"check {number}"
             self.activity = f"{name} to pass"
             run = partial(self._commands.run_script, records.CHECK, script)
+            began_ns = self._cluster.now_ns()
             *_, last = await self._retry(run, (deadline_ns - self._cluster.now_ns()) / 1e9, MIN_ATTEMPTS)
             if not last.passed:
+                waited_s = (self._cluster.now_ns() - began_ns) / 1e9
                 finding = ScenarioFinding(
                     anomaly=FAILED_CHECK,
                     cause=str(number),
                     symptom=f"{name} failed",
                     consequence=f"{name} fails",
-                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {self.timeout_s:g} s "
+                    detail=f"`{mask_secrets_in_text(script)}` did not pass within {waited_s:.0f} s "
                     f"({last.describe()})",
                     output=last.output,
                 )

@@ -55,6 +55,7 @@ class AtRequest(FaultKind):
         Parameter("server", "", "The service that receives it, on any replica.", required=True),
         Parameter("statement", "", "Its statement, command or route, without values.", required=True),
         Parameter("label", "", "Its short name.", required=True, label="at {}"),
+        Parameter("detail", "*", "Its operation, if several share that statement. `*` means any."),
         Parameter("transaction", "[]", "The labels that precede it in its transaction, as a JSON list."),
         Parameter("is_write", False, "Whether it is known to change data."),
         Parameter("is_commit", False, "Whether it commits its transaction."),

@@ -5,12 +5,14 @@ import threading
 from xml.etree import ElementTree
 
 import pytest
+from compose_fakes import make_project
 from compose_model import LINKS, Model, build_history, fail_check, run_checklist
 
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.compose.antithesis.results import RunProperties
+from chaos_harness.harness.compose.project.coexistence import list_conflicts
 from chaos_harness.harness.compose.scenarios import Target, generate_extras, plan_scenario
 from chaos_harness.harness.compose.testing.checker import ComposeChecker
 from chaos_harness.harness.compose.testing.reach import UNREACHED
@@ -430,6 +432,23 @@ def test_jobs_move_the_ports_that_no_command_on_the_host_can_need():
     assert [note for note in summary.notes if "--jobs" in note] == [
         "no command runs on the host, so --jobs replaces these ports with free ones: 80"
     ]
+
+
+@pytest.mark.parametrize(
+    ("api", "volume", "expected"),
+    [
+        ({}, {"type": "tmpfs", "device": "tmpfs"}, []),
+        ({}, {"type": "none", "device": "/data"}, ["the volume `data` exists outside the project"]),
+        (
+            {"environment": {"A": "host.docker.internal:80"}},
+            {},
+            ["`api` may reach the port 80 through the host"],
+        ),
+    ],
+)
+def test_what_instances_would_share(api, volume, expected):
+    services = {"api": api, "auth": {"ports": [{"published": "80", "target": 80}]}}
+    assert list(list_conflicts(make_project(services, volumes={"data": {"driver_opts": volume}}))) == expected
 
 
 def test_a_port_from_a_variable_is_no_conflict():

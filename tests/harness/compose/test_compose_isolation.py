@@ -16,7 +16,11 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.cli.compose_operands import split_operands
 from chaos_harness.harness.compose.cluster import agent, ports
 from chaos_harness.harness.compose.cluster.processes import MAX_OUTPUT_BYTES, Processes
-from chaos_harness.harness.compose.project.command_line import parse_command_line, protect_images
+from chaos_harness.harness.compose.project.command_line import (
+    parse_command_line,
+    protect_images,
+    restrict_pull,
+)
 from chaos_harness.harness.compose.project.images import assign_images, name_image
 from chaos_harness.harness.compose.project.mounts import (
     MountCopies,
@@ -192,7 +196,7 @@ def parse(text):
         ("docker compose --profile p up db --pull always -dV", "--profile p", "up --pull=missing -d -V db"),
         ("docker compose run -it -eA=b api ls --pull always", "", "run -i -t -e=A=b api ls --pull always"),
         ("docker compose build --pull api", "", "build api"),
-        ("docker compose pull --policy always", "", "pull --policy=missing --ignore-buildable"),
+        ("docker compose pull --policy always", "", "pull"),
     ],
 )
 def test_a_command_line_is_split_and_keeps_the_images(command, selection, rest):
@@ -205,6 +209,16 @@ def test_a_command_line_is_split_and_keeps_the_images(command, selection, rest):
 )
 def test_a_command_without_a_project_is_left_alone(command):
     assert parse(command) is None
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [("-q", "pull -q db"), ("api", "config --quiet"), ("--include-deps api", "pull db"), ("bd", "pull bd")],
+)
+def test_a_pull_names_only_the_services_without_an_image(words, expected):
+    project = make_project({"api": {"depends_on": {"db": {}}}, "db": {}})
+    line = restrict_pull(parse(f"docker compose pull {words}"), project, lambda service: service == "api")
+    assert shlex.join(line.list_words()) == expected
 
 
 @pytest.mark.parametrize("command", ["push", "commit api shop:dev", "build --push"])

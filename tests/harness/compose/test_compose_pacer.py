@@ -148,7 +148,14 @@ class Project:
             traffic={}, can_delay=True, count_hits=AsyncMock(return_value=1), **common
         )
         cluster.tap = SimpleNamespace(
-            obstacle="", log=[], counts={}, opaque={}, omitted={}, hit=self._hits.get, **common
+            obstacle="",
+            log=[],
+            counts={},
+            opaque={},
+            omitted={},
+            hit=self._hits.get,
+            mask=AsyncMock(),
+            **common,
         )
         for name in ("find_illnesses", "read_log_since", "last_lines"):
             setattr(cluster, name, AsyncMock(return_value=""))

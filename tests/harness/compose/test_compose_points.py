@@ -1,6 +1,7 @@
 """The faults at single requests: how they are found, planned, traced and explained."""
 
 import itertools
+import re
 
 import pytest
 from compose_model import Model, fail_check, run_checklist
@@ -274,6 +275,19 @@ def test_neighbouring_points_are_one_finding_with_a_window(tmp_path):
     assert "POST /&lt;b&gt;jobs" in page
     assert "<b>jobs" not in page
     assert "retried" in format_summary(summary)
+
+
+def test_the_report_shows_only_tested_requests_and_tells_them_apart(tmp_path):
+    shapes = [Shape(f"SELECT a FROM t WHERE {column} = ?", "SELECT FROM t") for column in ("id", "slug")]
+    model = make_model()
+    model.baseline["points"] = [SeenPoint(Point("worker", "db", each, "data"), 1) for each in shapes]
+    model.baseline["points"].append(SeenPoint(READ, 1))
+    model.idle = [kill_at(READ)]
+    write_compose_page(tmp_path / "report.html", run_checklist(model, only=("kill:worker:*",)))
+    assert re.findall('<th scope="row">(.*?)</th>', (tmp_path / "report.html").read_text()) == [
+        "SELECT FROM t [WHERE id = ?]",
+        "SELECT FROM t [WHERE slug = ?]",
+    ]
 
 
 def test_a_window_ends_only_at_a_request_that_was_tested():

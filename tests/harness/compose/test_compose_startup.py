@@ -32,7 +32,7 @@ def test_a_failed_start_without_an_unhealthy_service_has_a_reason(monkeypatch, c
     cluster = SimpleNamespace(
         workspace=SimpleNamespace(
             project=make_project({"db": {}}),
-            config={settings.BUILD.name: False, "ready.timeout.ms": 30_000},
+            config={settings.BUILD.name: False, settings.MAX_SLOWDOWN.name: 1, "ready.timeout.ms": 30_000},
             expect_providers=lambda: None,
         ),
         sidecars=[],

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..shapes import Exchange, Result, Shape, Undecodable
-from .names import MAX_LABEL_CHARS, add_label, mask_name, shorten
+from .names import MAX_LABEL_CHARS, add_label, mask_topic, shorten, topic_shape
 from .streams import MALFORMED, MAX_REMEMBERED, Parser, StreamDecoder, check_pending, read_start, remember
 
 _FRAME = struct.Struct("!BHI")
@@ -119,15 +119,17 @@ class AmqpDecoder(StreamDecoder):
             channel.publishing = self._label("basic.publish", *_read_strings(body, 2, 2)[0])
         elif method in _SETTLEMENTS:
             queue = self._deliveries.pop((number, body[:8]), "")
-            self._requests.append((_write_shape(f"{_SETTLEMENTS[method]} {queue}".rstrip(), channel), False))
+            self._requests.append(
+                (self._write_shape(f"{_SETTLEMENTS[method]} {queue}".rstrip(), channel), False)
+            )
         elif call := _CALLS.get(method):
             strings, end = _read_strings(body, 2, call.strings)
             queue = self._mask(strings[0]) or "*"
-            label = f"{call.name} {queue}"
+            shape = topic_shape(f"{call.name} {queue}", self._max_names)
             if not body[end] & call.no_wait_flag:
-                self._call(channel, Shape(label, label), queue)
+                self._call(channel, shape, queue)
                 return
-            self._requests.append((Shape(label, label), False))
+            self._requests.append((shape, False))
             if method == _CONSUME:
                 remember(self._consumers, (number, strings[1]), queue)
         elif method in (_TX_COMMIT, _TX_ROLLBACK):
@@ -146,7 +148,7 @@ class AmqpDecoder(StreamDecoder):
         self._pending += 1
 
     def _on_published(self, channel: _Channel) -> None:
-        shape = _write_shape(channel.publishing, channel)
+        shape = self._write_shape(channel.publishing, channel)
         channel.publishing = ""
         self._requests.append((shape, channel.next_confirm > 0))
         if channel.next_confirm:
@@ -209,21 +211,22 @@ class AmqpDecoder(StreamDecoder):
         return [Exchange(shape, "error") for shape in shapes]
 
     def _push(self, label: str) -> None:
-        self._exchanges.append(Exchange(Shape(label, label), "data"))
+        self._exchanges.append(Exchange(topic_shape(label, self._max_names), "data"))
 
     def _label(self, method: str, exchange: bytes, routing_key: bytes) -> str:
         names = [self._mask(name) for name in (exchange, routing_key) if name]
         return shorten(" ".join([method, *dict.fromkeys(names)]), MAX_LABEL_CHARS)
 
     def _mask(self, name: bytes) -> str:
-        return "*" if name.startswith(_GENERATED_NAMES) else mask_name(name, self._max_names)
+        return "*" if name.startswith(_GENERATED_NAMES) else mask_topic(name, self._max_names)
 
-
-def _write_shape(label: str, channel: _Channel) -> Shape:
-    shape = Shape(label, label, channel.transaction or (), True)
-    if channel.transaction is not None:
-        channel.transaction = add_label(channel.transaction, label)
-    return shape
+    def _write_shape(self, text: str, channel: _Channel) -> Shape:
+        shape = topic_shape(text, self._max_names)._replace(
+            transaction=channel.transaction or (), is_write=True
+        )
+        if channel.transaction is not None:
+            channel.transaction = add_label(channel.transaction, shape.label)
+        return shape
 
 
 def _read_frame() -> Parser[tuple[int, int, int, bytes]]:

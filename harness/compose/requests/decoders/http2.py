@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 import hpack
 
 from ..shapes import Exchange, Result, Shape, Undecodable
-from .http1 import route_shape, status_result
 from .names import MAX_LABEL_CHARS, shorten
+from .routes import route_shape, status_result
 from .streams import MALFORMED, MAX_READ_BYTES, OVERSIZE, Parser, StreamDecoder, check_pending
 
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -53,7 +53,24 @@ class Http2Decoder(StreamDecoder):
 
     def __init__(self, max_names: int) -> None:
         self._calls: dict[int, _Call] = {}
+        self._answering: _Call | None = None
+        """The latest call whose result is known, until its response has ended."""
         super().__init__(max_names)
+
+    def take_over(
+        self, shape: Shape, requests: list[tuple[Shape, bool]], exchanges: list[Exchange]
+    ) -> Parser[None]:
+        """Parse the responses after an upgrade from HTTP/1.1, whose request is stream 1, into its lists."""
+        self._requests, self._exchanges = requests, exchanges
+        self._calls[1] = _Call(shape, is_grpc=False)
+        yield from self._parse_responses()
+
+    def continue_requests(self, head: bytes) -> Parser[None]:
+        """Parse the requests after an upgrade. `head` is the preface up to its first empty line."""
+        rest = _PREFACE.removeprefix(head + b"\r\n\r\n")
+        if (yield len(rest)) != rest:
+            raise Undecodable(MALFORMED)
+        yield from self._read_frames(self._on_request_headers, is_client=True)
 
     def _parse_requests(self) -> Parser[None]:
         if (yield len(_PREFACE)) != _PREFACE:
@@ -88,8 +105,10 @@ class Http2Decoder(StreamDecoder):
             else:
                 yield -size - padding
             has_ended = not is_client and kind in (_DATA, _HEADERS) and flags & _END_STREAM
-            if (kind == _RESET or has_ended) and (call := self._calls.pop(stream, None)) and not is_client:
-                self._answer(call, "error")
+            if (kind == _RESET or has_ended) and (call := self._calls.pop(stream, None)):
+                if not is_client:
+                    self._answer(call, "error")
+                self._end_response(call)
 
     def _on_request_headers(self, stream: int, headers: Headers) -> None:
         if b":method" not in headers:  # trailers
@@ -104,7 +123,7 @@ class Http2Decoder(StreamDecoder):
             name = grpc[1].decode()
             shape = Shape(shorten(name), shorten(name.rpartition(".")[2], MAX_LABEL_CHARS - 10))
         else:
-            shape = route_shape(headers[b":method"], path, self._max_names)
+            shape = route_shape(headers[b":method"], path, headers, self._max_names)
         self._requests.append((shape, True))
         self._calls[stream] = _Call(shape, bool(grpc))
         check_pending(len(self._calls))
@@ -144,6 +163,7 @@ class Http2Decoder(StreamDecoder):
                 self._requests.append((shape, False))
             else:
                 self._exchanges.append(Exchange(shape, result))
+                self._end_response(call)  # In a stream, each message counts as a response.
         elif not is_client:
             self._answer(call, result)
 
@@ -151,6 +171,11 @@ class Http2Decoder(StreamDecoder):
         if not call.is_answered:
             call.is_answered = True
             self._exchanges.append(Exchange(call.shape, result))
+            self._answering, self.is_responding = call, True
+
+    def _end_response(self, call: _Call) -> None:
+        if call is self._answering:
+            self._answering, self.is_responding = None, False
 
 
 def _read_headers(table: hpack.Decoder, start: bytes, flags: int) -> Parser[Headers]:

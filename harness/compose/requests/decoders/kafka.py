@@ -18,7 +18,7 @@ from .kafka_layouts import (
     Layout,
     find_layout,
 )
-from .names import MAX_NAME_BYTES, add_label, mask_name
+from .names import MAX_NAME_BYTES, add_label, mask_topic, topic_shape
 from .streams import MALFORMED, MAX_REMEMBERED, OVERSIZE, Parser, StreamDecoder, check_pending, remember
 
 # A client learns a topic's ID on one connection and uses it on another. It also sends the records and the end
@@ -91,12 +91,14 @@ class KafkaDecoder(StreamDecoder):
             self._fetched = topics
         shapes = {}
         for topic in topics or ("",):
-            label = f"{layout.name} {topic}".rstrip()
-            shapes[topic] = Shape(label, label, (), layout.is_write)
+            shape = topic_shape(f"{layout.name} {topic}".rstrip(), self._max_names)
+            shapes[topic] = shape._replace(is_write=layout.is_write)
             if message.transactional_id and key != INIT_PRODUCER_ID:
                 labels, has_ended = TRANSACTIONS.get(transaction, _Transaction())
                 remember(
-                    TRANSACTIONS, transaction, _Transaction(add_label(() if has_ended else labels, label))
+                    TRANSACTIONS,
+                    transaction,
+                    _Transaction(add_label(() if has_ended else labels, shape.label)),
                 )
         if key == INIT_PRODUCER_ID:
             TRANSACTIONS.pop(transaction, None)
@@ -188,7 +190,7 @@ class _Message:
                 self.topics[self._topic] = "error"
 
     def _on_topic(self, name: bytes) -> None:
-        self._topic = mask_name(name, self._max_names)
+        self._topic = mask_topic(name, self._max_names)
         self.topics.setdefault(self._topic, "empty")
         if len(self.topics) > MAX_REMEMBERED:
             raise Undecodable(OVERSIZE)

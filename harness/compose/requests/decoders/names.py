@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import lru_cache
+
+from ..shapes import Shape
 
 MAX_NAME_BYTES = 256
 """How much of a path, key, queue or topic is examined."""
@@ -20,6 +22,14 @@ _NOT_HEX = r"(?![a-f]{6,}(?![a-z]))"
 _WORD = _NOT_HEX + r"(?:v\d{1,2}|[A-Za-z][a-z]{0,14}|[A-Za-z][a-z]{1,14}(?:[A-Z][a-z]{2,14}){1,5})"
 _NUMBER = r"[0-9a-fA-F]+(?:[-_.][0-9a-fA-F]+)*"
 _NAME = re.compile(rf"([_.$]{{0,2}}{_WORD}(?:[-_.]{{1,2}}{_WORD})*_{{0,2}})(?:([-_.]){_NUMBER})?", re.ASCII)
+_PREFIX = re.compile(rb"(?:/(?:api|v\d{1,2})(?=/)){0,2}")
+_ACRONYM_NAME = re.compile(r"[a-z]{2,14}(?:[A-Z][a-z]{1,14}){0,4}[A-Z]{2,4}(?:[A-Z][a-z]{2,14}){0,4}")
+"""A name in camel case with an acronym, such as `sendSMS`."""
+_UUID = re.compile(r"[0-9a-fA-F]{8}(?:[-_][0-9a-fA-F]{4}){3}[-_][0-9a-fA-F]{12}")
+_TOPIC_WORD = re.compile(
+    rf"(?![0-9a-fA-F]{{4,}}$)(?:[A-Z]{{2,15}}|[a-z]{{1,15}}\d{{1,2}}[a-z]?)|{_WORD}", re.ASCII
+)
+"""Also a word in capitals, or one with a small number, such as `b2b` or `dbserver1`."""
 _REPEATED_VALUES = re.compile(r"\*(?:[/:|]+\*)+")
 _ONE_DIGIT = bytes.maketrans(b"123456789", b"000000000")
 
@@ -31,6 +41,41 @@ def mask_name(text: bytes, max_names: int) -> str:
         # Keys that differ only in their digits share an entry of the cache. Only `v1` keeps a digit.
         text = text.translate(_ONE_DIGIT)
     return _mask_segments(text, max_names)
+
+
+def mask_path(path: bytes, max_names: int) -> str:
+    """Like `mask_name`, but a prefix such as `/api/v1` is not counted, and a name may have an acronym."""
+    prefix = _PREFIX.match(path)
+    start = prefix.end() if prefix and max_names else 0
+    if not start and path.islower():
+        return mask_name(path, max_names)
+    return _mask_segments(path[:MAX_NAME_BYTES], max_names + path.count(b"/", 0, start), _keep_acronym)
+
+
+def mask_topic(text: bytes, max_names: int) -> str:
+    """Like `mask_name`, but word by word, as in `order.*.paid`. Topics and queues are rarely values."""
+    return _mask_segments(text[:MAX_NAME_BYTES], max_names, mask_words)
+
+
+def mask_words(segment: str) -> str:
+    """Return a segment with `*` for its numbers, or nothing unless all its other words look like names."""
+    segment = _UUID.sub("0", segment)
+    parts = re.split(r"([-_.])", segment)
+    words = [word for word in parts[::2] if not word.isdigit()]
+    if len(segment) > _MAX_SEGMENT_CHARS or not (words and all(map(_TOPIC_WORD.fullmatch, words))):
+        return ""
+    return "".join("*" if each.isdigit() else each for each in parts)
+
+
+@lru_cache(maxsize=4096)
+def topic_shape(text: str, max_names: int) -> Shape:
+    """Return the shape for a verb that is followed by results of `mask_topic`."""
+    verb, *topics = text.split(" ")
+    names = (
+        each if "…" in text else mask_name(each.replace("*", "0").encode(), max_names) for each in topics
+    )
+    label = " ".join([verb, *dict.fromkeys(names)])
+    return Shape(label, label, detail=text if text != label else "")
 
 
 def join_names(names: Iterable[str]) -> str:
@@ -52,8 +97,13 @@ def add_label(transaction: tuple[str, ...], label: str) -> tuple[str, ...]:
     return (*transaction, label)
 
 
+def _keep_acronym(segment: str) -> str:
+    return segment if len(segment) <= _MAX_SEGMENT_CHARS and _ACRONYM_NAME.fullmatch(segment) else ""
+
+
 @lru_cache(maxsize=4096)
-def _mask_segments(text: bytes, max_names: int) -> str:
+def _mask_segments(text: bytes, max_names: int, rescue: Callable[[str], str] | None = None) -> str:
+    """`rescue` returns what to keep of a segment that is no plain name."""
     parts = _SEPARATORS.split(text.decode("latin-1"))
     last = len(parts) - 1
     for index in range(0, len(parts), 2):
@@ -63,6 +113,9 @@ def _mask_segments(text: bytes, max_names: int) -> str:
         match = _NAME.fullmatch(parts[index]) if max_names > 0 and not is_cut else None
         if match and len(match[1]) <= _MAX_SEGMENT_CHARS:
             parts[index] = f"{match[1]}{match[2]}*" if match[2] else match[1]
+            max_names -= 1
+        elif rescue and max_names > 0 and not is_cut and (kept := rescue(parts[index])):
+            parts[index] = kept
             max_names -= 1
         else:
             parts[index] = "*"

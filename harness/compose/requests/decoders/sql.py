@@ -7,11 +7,12 @@ values, so it is the key of a cache for the slower second step, which works on t
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from ..shapes import Exchange, Result, Shape
-from .names import MAX_LABEL_CHARS, add_label, mask_name, shorten
+from .names import MAX_LABEL_CHARS, add_label, mask_name, mask_words, shorten
 
 Dialect = re.Pattern[str]
 """Matches a stretch of code (group 1), and then the start of a comment (group 2) or a literal."""
@@ -55,7 +56,7 @@ class Transaction:
         # Anything but a query of a table may write, such as the call of a stored routine.
         has_only_read = bool(labels) and all(each.startswith("SELECT FROM ") for each in labels)
         is_write = shape.is_write and not (shape.is_commit and has_only_read)
-        return Shape(shape.statement, shape.label, labels, is_write, shape.is_commit)
+        return shape._replace(transaction=labels, is_write=is_write)
 
     def finish(self, shape: Shape, result: Result) -> Exchange:
         """Return the exchange of the next statement that the server has answered.
@@ -253,13 +254,16 @@ def _command_shape(verb: str, tokens: list[str], words: list[str]) -> Shape:
 
 
 def _query_shape(tokens: list[str]) -> Shape:
-    tokens = _normalize(tokens)
+    original, tokens = tokens, _normalize(tokens)
     text = _SPACE.sub(lambda match: match[1] or "", " ".join(_collapse_lists(tokens)))
     label, is_write = _query_label(tokens)
-    return Shape(shorten(_REPEATED_CASE.sub(r"\1", text)), shorten(label, MAX_LABEL_CHARS), (), is_write)
+    exact = _query_label(_normalize(original, _mask_table))[0] if "*" in label else label
+    detail = shorten(exact, MAX_LABEL_CHARS) if exact != label else ""
+    statement = shorten(_REPEATED_CASE.sub(r"\1", text))
+    return Shape(statement, shorten(label, MAX_LABEL_CHARS), (), is_write, detail=detail)
 
 
-def _normalize(tokens: list[str]) -> list[str]:
+def _normalize(tokens: list[str], mask: Callable[[re.Match[str]], str] | None = None) -> list[str]:
     """Return the tokens with keywords in upper case, identifiers masked, and one `?` for each value."""
     result = [""]
     for token in tokens:
@@ -272,7 +276,7 @@ def _normalize(tokens: list[str]) -> list[str]:
         elif word in _KEYWORDS or word in _CONSTANTS:
             result.append(word)
         else:
-            result.append(_IDENTIFIER_PART.sub(_mask_identifier, token))
+            result.append(_IDENTIFIER_PART.sub(mask or _mask_identifier, token))
     return result[1:]
 
 
@@ -284,6 +288,12 @@ def _mask_identifier(match: re.Match[str]) -> str:
             # What follows a generated word is usually generated too, as in a UUID.
             return "_".join([*words[:index], "*"])
     return "_".join(words)
+
+
+def _mask_table(match: re.Match[str]) -> str:
+    """Like `_mask_identifier`, but keep a name such as `b2b_orders` or `order-items` if it has no number."""
+    kept = mask_words(match[1] or match[2] or match[3] or "")
+    return kept if kept and "*" not in kept else _mask_identifier(match)
 
 
 def _is_identifier(token: str) -> bool:

@@ -55,12 +55,14 @@ class StreamDecoder(ABC):
 
     def on_request(self, data: bytes) -> list[tuple[Shape, bool]]:
         self._from_client.feed(data)
-        requests, self._requests = self._requests, []
+        requests = self._requests.copy()
+        self._requests.clear()
         return requests
 
     def on_response(self, data: bytes) -> list[Exchange]:
         self._from_server.feed(data)
-        exchanges, self._exchanges = self._exchanges, []
+        exchanges = self._exchanges.copy()
+        self._exchanges.clear()
         return exchanges
 
     @abstractmethod

@@ -10,7 +10,7 @@ for method, target, body in [
     ("HEAD", "/orders/4711", None),
     ("GET", "/users/planted@example.com/orders;session=planted", None),
     ("GET", "/export", None),
-    ("DELETE", "/api/v1/orders/planted", None),
+    ("DELETE", "/api/v1/orders/open/items/planted", None),
     ("GET", "http://planted:planted@127.0.0.1/missing", None),
 ]:
     connection.request(method, target, body, {"Authorization": "Bearer planted", "Host": "planted"})
