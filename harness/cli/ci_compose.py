@@ -98,7 +98,7 @@ def _run_series(
         for nemesis in series.nemeses or [""]
         for test in [series.build(start, nemesis)]
     ] or [series.build(start)]
-    with ProcessPool(1, of_command=True) as pool:
+    with ProcessPool(subject.jobs, of_command=True) as pool:
         own = Engine(
             pool, root=root, after=write_unless_valid, budget=engine.budget, fail_fast=engine.fail_fast
         )

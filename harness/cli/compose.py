@@ -36,8 +36,8 @@ from ..run.stored import store
 from . import options
 from .compose_operands import ComposeCommand, may_name_services, split_operands
 from .compose_progress import ChecklistProgress
-from .output_files import prepare_output_files
 from .progress import Progress
+from .series_options import SeriesOptions, with_series_options, write_junit
 
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
 SUMMARY_FILE = "summary.json"
@@ -201,13 +201,6 @@ SUMMARY_FILE = "summary.json"
 )
 @click.option("--skip", multiple=True, metavar="PATTERN", help="Leave these scenarios out.")
 @click.option(
-    "--budget",
-    default="",
-    metavar="TIME",
-    help="Start no scenario and no confirmation after this time. The verdict is unknown if the core is not "
-    "complete by then. Time that remains is spent on combined and longer faults.",
-)
-@click.option(
     "--outage",
     default="",
     metavar="TIME",
@@ -235,14 +228,6 @@ SUMMARY_FILE = "summary.json"
     "other tests. All tests still verify the recovery.",
 )
 @click.option(
-    "--jobs",
-    type=int,
-    default=1,
-    show_default=True,
-    metavar="N",
-    help="Test this many instances of the project at once, if they can coexist.",
-)
-@click.option(
     "--port-variable",
     "port_variables",
     multiple=True,
@@ -250,17 +235,7 @@ SUMMARY_FILE = "summary.json"
     help="Give each instance a free port in this variable, which the Compose files publish and the tests "
     "read. Can be repeated.",
 )
-@click.option("--shard", default="", metavar="I/N", help="Try only the Ith of N parts of the scenarios.")
-@click.option(
-    "--resume",
-    is_flag=True,
-    help="Leave out the scenarios that passed before the same command was interrupted.",
-)
 @click.option("--isolate", is_flag=True, help="Never let several scenarios share a run of the tests.")
-@click.option("--fail-fast", is_flag=True, help="Stop at the first confirmed finding.")
-@click.option(
-    "--seed", type=int, default=0, show_default=True, metavar="N", help="Seed of the faults' timing."
-)
 @click.option("--dry-run", is_flag=True, help="Print the services, their roles and the planned scenarios.")
 @click.option(
     "--start-timeout",
@@ -290,18 +265,19 @@ SUMMARY_FILE = "summary.json"
 @click.option(
     "--strict", is_flag=True, help="Make the verdict unknown if a scenario or a property was not tested."
 )
-@click.option(
-    "--junit",
-    type=click.Path(path_type=Path),
-    metavar="FILE",
-    help="Write JUnit XML, with a test for each scenario.",
+@with_series_options(
+    "compose",
+    notes={
+        "--jobs": "Each is an instance of the project, so they must be able to coexist.",
+        "--budget": "The verdict is unknown if the core is not complete by then. Time that remains after the "
+        "checklist is spent on combined and longer faults.",
+        "--fail-fast": "In the checklist, that is the first confirmed finding.",
+        "--junit": "The verdict and each scenario are test cases.",
+    },
+    defaults={"--jobs": "1"},
 )
-@options.with_out_option("Parent directory for run directories.")
-@options.add_json_option
 @options.add_debug_option
-def command(
-    settings: tuple[str, ...], dry_run: bool, junit: Path | None, out: Path, as_json: bool, **given: Any
-) -> int:
+def command(settings: tuple[str, ...], dry_run: bool, series: SeriesOptions, **given: Any) -> int:
     """Test a Docker Compose project under faults, with the tests that it already has.
 
     chaos starts its own copy of the project, runs the tests twice without faults, and observes which requests
@@ -320,21 +296,26 @@ def command(
 
     Example: chaos compose --only core --check ./every-order-is-charged-once.sh -- pytest tests/e2e
     """
-    request = Request(settings=parse_key_value_settings(settings), **given)
-    subject = Subject(_separate_services(request), Path())
+    request = Request(
+        settings=parse_key_value_settings(settings), jobs=series.jobs or 1, seed=series.seed or 0, **given
+    )
     if request.is_series:
-        return _run_series(subject, out, dry_run=dry_run, junit=junit, as_json=as_json)
+        return _run_series(Subject(_separate_services(request), Path()), series, dry_run=dry_run)
+    request = msgspec.structs.replace(
+        request,
+        budget="" if series.budget_s is None else f"{series.budget_s * 1000:.0f}ms",
+        shard=str(series.shard or ""),
+        fail_fast=series.fail_fast,
+        resume=bool(series.resume),
+    )
+    subject = Subject(_separate_services(request), Path())
     if dry_run:
-        return _print_plan(subject, as_json=as_json)
+        return _print_plan(subject, as_json=series.as_json)
     subject.validate()
-    prepare_output_files(junit)
-    summary = run_checklist(subject, out, quiet=as_json, command=_get_command_line())
-    click.echo(msgspec.json.encode(summary) if as_json else compose_text.format_summary(summary))
-    if junit is not None:
-        try:
-            junit.write_bytes(render_compose_junit(summary))
-        except OSError as error:
-            raise UserError(f"cannot write {junit}: {error.strerror}") from None
+    summary = run_checklist(subject, series.out, quiet=series.as_json, command=_get_command_line())
+    click.echo(msgspec.json.encode(summary) if series.as_json else compose_text.format_summary(summary))
+    if series.junit is not None:
+        write_junit(series.junit, render_compose_junit(summary))
     return INTERRUPTED if summary.interrupted else EXIT_CODES[summary.verdict]
 
 
@@ -347,18 +328,16 @@ def _separate_services(request: Request) -> Request:
     return msgspec.structs.replace(request, services=services, command=command)
 
 
-def _run_series(subject: Subject, out: Path, *, dry_run: bool, junit: Path | None, as_json: bool) -> int:
+def _run_series(subject: Subject, shared: SeriesOptions, *, dry_run: bool) -> int:
     # Imported here, because the checklist needs no worker processes and starts faster without them.
     from ..compose.series import Series
     from .compose_series import print_schedule, run_series
 
-    if junit is not None:
-        raise UserError("--junit reports a checklist: run a nemesis from chaos.toml with `chaos ci --junit`")
     series = Series(subject)
     if dry_run:
         return print_schedule(series)
     subject.validate()
-    return run_series(series, out, as_json=as_json)
+    return run_series(series, shared)
 
 
 def run_checklist(

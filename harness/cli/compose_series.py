@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from pathlib import Path
 
 import click
@@ -12,11 +13,9 @@ from ...reports.hooks import write_unless_valid
 from ..api.errors import UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
-from ..campaign.engine import Engine
 from ..campaign.executors import LOCAL
 from ..campaign.exit_codes import VALID
 from ..campaign.process_pool import ProcessPool
-from ..campaign.sweep.folder import create_sweep_directory
 from ..campaign.sweep.matrix import Matrix, Row
 from ..compose.checklist.execution import find_obstacles
 from ..compose.checklist.runs import read_run
@@ -26,24 +25,25 @@ from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from .progress import Progress
 from .series_options import SeriesOptions
-from .sweep import run_and_print_sweep
+from .sweep import run_matrices
 from .test import run_many_seeds, run_single_seed
 
 
-def run_series(series: Series, out: Path, *, as_json: bool) -> int:
+def run_series(series: Series, shared: SeriesOptions) -> int:
     """Observe the project, run every seed and variant, print the result and return the exit code."""
-    observe_project(series, out, quiet=as_json)
+    shared = dataclasses.replace(shared, jobs=series.subject.jobs)
+    observe_project(series, shared.out, quiet=shared.as_json)
     seeds = series.subject.request.seeds
     if series.variants:
         rows = tuple(Row(name=name, settings=dict(changes)) for name, changes in series.variants.items())
         start = Matrix(name="compose", nemeses=series.nemeses or ("schedule",), rows=rows, seeds=seeds)
-        folder = create_sweep_directory(out.resolve(), series.build(start, Spec().nemesis))
-        return run_and_print_sweep(folder, LOCAL, SeriesOptions(jobs=1, as_json=as_json))
+        return run_matrices([series.build(start, Spec().nemesis)], LOCAL, shared)
     spec = series.build(Spec())
-    if seeds == 1:
-        return run_single_seed(spec, out, (), (), as_json)
-    engine = Engine(ProcessPool(1, of_command=True), root=out, after=write_unless_valid)
-    return run_many_seeds(spec, seeds, engine, (), (), as_json)
+    if seeds == 1 and not (shared.resume or shared.shard):
+        return run_single_seed(spec, shared.out, (), (), shared.as_json, series=shared)
+    pool = ProcessPool(shared.jobs, of_command=True)
+    engine = shared.create_engine(pool, root=shared.out, after=write_unless_valid)
+    return run_many_seeds(spec, seeds, engine, (), (), shared.as_json, series=shared)
 
 
 def observe_project(series: Series, out: Path, *, quiet: bool) -> None:

@@ -53,7 +53,6 @@ _OF_CHECKLIST = (
     "outage",
     "hold",
     "max_points",
-    "jobs",
     "shard",
     "resume",
     "isolate",

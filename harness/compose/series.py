@@ -22,6 +22,7 @@ from ..run.planning.nemesis_selection import parse_nemesis_names
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from . import settings
+from .checklist.outline import list_job_notes
 from .checklist.runs import Run
 from .cluster.capabilities import CAPABILITIES
 from .request import CHECKLIST, Subject, get_time_limit_ms, list_values
@@ -103,6 +104,7 @@ class Series:
             settings.SPARED.name: shlex.join(spared),
         }
         return [
+            *list_job_notes(self.subject),
             *(f"peers, which --peers can change: {', '.join(group)}" for group in baseline.peers),
             *(f"`{node}` makes the load, so no nemesis kills or pauses it" for node in spared),
             *(f"`{node}` is one-shot and gets no faults: it exited with 0" for node in baseline.one_shot),

@@ -10,6 +10,7 @@ from typing import Any, Literal
 import msgspec
 
 from ..api.formatting import format_count
+from ..api.hit_rate import HitRate
 from ..api.results import Verdict
 from .antithesis.results import PropertyRow, RunTimeline
 from .point_faults import ACTIONS
@@ -121,14 +122,6 @@ class Window(msgspec.Struct, kw_only=True):
     """The next request, if the fault was tested there and did no harm."""
     description: str
     """The fault and its window, as a clause in the present tense."""
-
-
-class HitRate(msgspec.Struct):
-    failed: int = 0
-    runs: int = 0
-
-    def __str__(self) -> str:
-        return f"{self.failed} of {self.runs}"
 
 
 class FindingGroup(msgspec.Struct, kw_only=True):

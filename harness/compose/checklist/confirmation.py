@@ -8,9 +8,10 @@ from typing import Any
 
 from ...api.failures import FAILED_RECOVERY
 from ...api.formatting import format_count
+from ...api.hit_rate import HitRate
 from .. import settings
 from ..scenarios import LONG_FAULT_MS, Scenario, split_name
-from ..summary import FindingGroup, HitRate
+from ..summary import FindingGroup
 from ..testing.records import ScenarioFinding
 from .runs import Order, Purpose, Run
 
@@ -135,18 +136,15 @@ class Confirmation:
         peers = {each.target.node for each in self._suspects if each.target}
         others = record.findings if record else []
         for group in self.groups:
-            rate = self._rates[id(group)]
-            rate.runs += 1
-            if not group.with_fault.failed:
-                group.with_fault = rate
             same = (each for each in others if is_same_failure(each, group.finding, peers))
             finding = next((each for each in same if each.signature not in run.accepted_signatures), None)
+            rate = self._rates[id(group)] = self._rates[id(group)].add(has_failed=bool(finding and is_hit))
+            if rate.failed or not group.with_fault.failed:
+                group.with_fault = rate
             if not (record and finding and is_hit):
                 continue
             others.remove(finding)
-            rate.failed += 1
             self._reached = max(self._reached, len(run.records))
-            group.with_fault = rate
             group.control = HitRate()
             group.cite(finding, record, run.folder)
             if (earlier := len(run.records) - 1) and self.step is Step.IN_SEQUENCE:

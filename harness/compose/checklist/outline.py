@@ -36,12 +36,7 @@ def outline_project(subject: Subject) -> Summary:
     notes = list(list_project_notes(project, subject.permissions, has_command=bool(request.command)))
     if request.tolerant and not request.has_tests:
         notes.append(TOLERANT_NOTE)
-    if subject.conflicts:
-        notes.append(f"--jobs tests only one instance at a time, because {list_names(subject.conflicts)}")
-        notes += [PORT_VARIABLE_NOTE] if subject.needs_ports else []
-    if subject.moves_ports:
-        ports = list_names([port for _, port in subject.fixed_ports])
-        notes.append(f"no command runs on the host, so --jobs replaces these ports with free ones: {ports}")
+    notes += list_job_notes(subject)
     return Summary(
         project=str(project.document.get("name", "")),
         seed=subject.request.seed,
@@ -51,6 +46,18 @@ def outline_project(subject: Subject) -> Summary:
         shard=request.shard,
         has_checks=bool(request.checks or request.model),
     )
+
+
+def list_job_notes(subject: Subject) -> list[str]:
+    """Return how the project limits `--jobs`, or what that changes in it."""
+    notes = []
+    if subject.conflicts:
+        notes.append(f"--jobs tests only one instance at a time, because {list_names(subject.conflicts)}")
+        notes += [PORT_VARIABLE_NOTE] if subject.needs_ports else []
+    if subject.moves_ports:
+        ports = list_names([port for _, port in subject.fixed_ports])
+        notes.append(f"no command runs on the host, so --jobs replaces these ports with free ones: {ports}")
+    return notes
 
 
 def _describe_service(service: Service, placeholders: Mapping[str, str]) -> str:

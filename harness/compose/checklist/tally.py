@@ -12,11 +12,12 @@ from typing import Any, NamedTuple
 
 from ...api.errors import UserError
 from ...api.failures import is_accepted
+from ...api.hit_rate import HitRate
 from ...api.results import Verdict
 from .. import settings
 from ..point_faults import split_point
 from ..request import Subject
-from ..summary import FindingGroup, HitRate, RunRow, ScenarioRow, Summary, list_names
+from ..summary import FindingGroup, RunRow, ScenarioRow, Summary, list_names
 from ..testing.records import Baseline, ScenarioFinding, ScenarioRecord
 from .ledger import Ledger
 from .outline import outline_project
@@ -150,8 +151,7 @@ class Tally:
         return summary
 
     def _count_repeats(self, *, failed: int, runs: int) -> None:
-        self.repeats.failed += failed
-        self.repeats.runs += runs
+        self.repeats = HitRate(self.repeats.failed + failed, self.repeats.runs + runs)
         self.summary.flaky = self.repeats if self.repeats.failed else None
 
     def _add_finding(self, finding: ScenarioFinding, record: ScenarioRecord, run: Run) -> FindingGroup:

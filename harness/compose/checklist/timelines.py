@@ -10,12 +10,13 @@ from pathlib import Path
 import msgspec
 
 from ...api.formatting import format_count
+from ...api.hit_rate import HitRate
 from ...api.results import Verdict
 from ...api.schedule import Fault
 from .. import settings
 from ..request import Subject
 from ..scenarios import CATCH_UP, CPU, FAULT_TYPES, Scenario, Target, is_selected, name_scenario
-from ..summary import FindingGroup, HitRate, ScenarioRow
+from ..summary import FindingGroup, ScenarioRow
 from ..testing.records import ScenarioRecord
 from ..testing.timed import NAME
 from . import confirmation
@@ -195,7 +196,7 @@ class Timelines(Planner):
             if is_control:
                 group.control = HitRate(int(has_recurred), 1)
             else:
-                group.with_fault = HitRate(group.with_fault.failed + has_recurred, group.with_fault.runs + 1)
+                group.with_fault = group.with_fault.add(has_failed=has_recurred)
 
 
 def _drop_kills(scenario: Scenario) -> Scenario:

@@ -32,7 +32,7 @@ def test_every_command_is_classified():
     assert sorted([*OMITTED, *ONE_RUN_OR_NONE]) == sorted(COMMANDS)
 
 
-@pytest.mark.parametrize("name", [name for name in OMITTED if name != "compose"])
+@pytest.mark.parametrize("name", OMITTED)
 def test_a_command_has_each_shared_option_once_or_a_reason(name):
     for flag, meaning in MEANINGS.items():
         found = [option for option in list_options(name) if flag in option.opts]
