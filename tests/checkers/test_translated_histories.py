@@ -89,6 +89,7 @@ def check_file(path, checker):
 @pytest.mark.parametrize("seed", seeds(2))
 @pytest.mark.parametrize("format", ["edn", "csv"])
 @pytest.mark.parametrize("checker", ["linearizable", "set-full", "counter", "total-queue", "bank"])
+@pytest.mark.sample(10)
 def test_the_translation_does_not_change_a_result(checker, format, seed, tmp_path, monkeypatch):
     rng, path, translated = random.Random(seed), tmp_path / f"history.{format}", set()
     monkeypatch.setattr(translation, "CHUNK_BYTES", 300)
@@ -213,6 +214,7 @@ def encode_with_unused_fields(events, format):
 @pytest.mark.parametrize("seed", seeds(2, at_once=1))
 @pytest.mark.parametrize("format", ["jsonl", "edn", "csv"])
 @pytest.mark.parametrize("checker", ["linearizable", "counter", "bank"])
+@pytest.mark.sample(9)
 def test_unused_fields_keep_a_file_on_the_fast_path(checker, format, seed, tmp_path, monkeypatch):
     rng = random.Random(seed)
     path = tmp_path / f"history.{format}"

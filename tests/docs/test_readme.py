@@ -65,6 +65,7 @@ def test_command_prints_the_shown_lines(command, tmp_path):
 
 @pytest.mark.real
 @pytest.mark.parametrize("command", [each for each in EXAMPLES if not each.startswith(NEED_A_SERVER)])
+@pytest.mark.sample(3)
 def test_example_runs(command, tmp_path):
     if command.startswith("chaos explore") and not os.access("/dev/fuse", os.W_OK):
         pytest.skip("needs /dev/fuse")

@@ -118,6 +118,7 @@ resume = "kill -CONT {pid}"
             assert Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "T"
 
 
+@pytest.mark.campaign
 def test_links_between_own_servers_are_cut_by_their_commands(tmp_path: Path) -> None:
     """That it stopped anything is seen by who takes whom for gone."""
     folder = tmp_path / "theirs"
@@ -162,6 +163,7 @@ heal = "{shlex.join([*switch, "heal", name])} {others[0]} \
 
 
 @pytest.mark.heavy
+@pytest.mark.campaign
 def test_apache_kafka_is_started_for_it(tmp_path: Path) -> None:
     kill = {"at_ms": 3_000, "kind": "kill", "selector": "programs", "duration_ms": 500}
     alone = ("--nodes", "1", "--set", "replication.factor=1", "--set", "min.insync.replicas=1")

@@ -16,7 +16,7 @@ import pytest
 from tests.workloads.kafka.test_sink_in_postgres import url  # noqa: F401
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
-pytestmark = [pytest.mark.real, pytest.mark.campaign]
+pytestmark = pytest.mark.real
 
 
 def run_app(directory: Path, *arguments: str) -> dict[str, Any]:
@@ -37,6 +37,7 @@ def list_violations(result: dict[str, Any]) -> list[str]:
     ("mode", "verdict", "violations"),
     [("publish-first", "valid", []), ("delete-first", "invalid", ["lost-output"])],
 )
+@pytest.mark.campaign
 def test_outbox_on_postgres(
     url: str,  # noqa: F811
     tmp_path: Path,
@@ -81,6 +82,7 @@ CMD ["sh", "-c", "id -un >> $STATE_DIR/$NAME && exec python3 at_least_once.py"]
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.heavy
 def test_a_compose_service_is_killed_and_keeps_its_state(tmp_path: Path) -> None:
     if (
         not shutil.which("docker")

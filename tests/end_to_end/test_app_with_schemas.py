@@ -13,7 +13,7 @@ import pytest
 
 import chaos_harness as chaos
 
-pytestmark = [pytest.mark.campaign, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
 SPRING = Path(__file__).parents[2] / "examples" / "spring-avro"
 
 
@@ -60,6 +60,7 @@ def run_spring_example(command: list[str], out: Path, **options: str) -> chaos.R
     )
 
 
+@pytest.mark.campaign
 def test_the_spring_example_is_right_under_the_whole_checklist(
     java_command: list[str], tmp_path: Path
 ) -> None:
@@ -67,6 +68,7 @@ def test_the_spring_example_is_right_under_the_whole_checklist(
     assert result.verdict == "valid", (result.reason, result.anomalies)
 
 
+@pytest.mark.campaign
 def test_the_wrong_spring_example_fails_early_in_the_checklist(
     java_command: list[str], tmp_path: Path
 ) -> None:

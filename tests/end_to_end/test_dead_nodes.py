@@ -143,6 +143,7 @@ def test_schedule_does_not_wait_for_a_node_whose_failure_is_accepted(chaos):
 
 
 @pytest.mark.parametrize("lost", [["n2"], ["n2", "n3"]])
+@pytest.mark.sample(1)
 def test_healing_does_not_wait_for_the_health_of_a_cluster_with_a_lost_node(chaos, toy, monkeypatch, lost):
     import toy_bag
 

@@ -31,6 +31,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("backend", ["sim", "local"])
+@pytest.mark.sample(1)
 def test_a_full_disk_ends_the_run_and_keeps_what_was_recorded(small_disk: Path, backend: str) -> None:
     words = ("test", "--system", "toy-bag", "--workload", "bag", "--on", backend, "--out", str(small_disk))
     told = chaos(*words, "--time-limit", "60")

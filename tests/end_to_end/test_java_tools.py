@@ -173,6 +173,7 @@ def test_a_users_quota_is_kept_beside_the_one_of_his_client(tools: Tools) -> Non
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.campaign
 def test_compression_interoperates_with_java(cluster: Up, tools: Tools, codec: str) -> None:
     topic = tools.topic(f"java-{codec}")
     lines = [f"{codec} {number} " + "x" * 50 for number in range(100)]
@@ -210,6 +211,7 @@ def test_groups_are_listed_described_reset_and_deleted(tools: Tools) -> None:
 
 
 @pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.campaign), "consumer"])
+@pytest.mark.campaign
 def test_verifiable_clients_verify(tools: Tools, protocol: str) -> None:
     topic = tools.topic(f"verified-{protocol}", partitions=2)
     sent = tools.run("VerifiableProducer", "--topic", topic, "--max-messages", "50", "--acks", "-1")

@@ -12,7 +12,7 @@ import pytest
 
 from chaos_harness.harness.self_test.kafka_suite import GUARANTEES
 
-pytestmark = [pytest.mark.real, pytest.mark.campaign]
+pytestmark = pytest.mark.real
 AFFECTED_BY = {
     "acks": {"recovery"},
     "fencing": {"atomicity"},
@@ -25,10 +25,17 @@ AFFECTED_BY = {
 """The bugs of other guarantees that a run can meet. The guide says why."""
 
 
-@pytest.mark.parametrize("broken", [True, False])
-@pytest.mark.parametrize("guarantee", GUARANTEES)
+@pytest.mark.parametrize(
+    ("guarantee", "broken"),
+    [
+        pytest.param(
+            name, broken, marks=() if (name, broken) == ("read-committed", True) else pytest.mark.campaign
+        )
+        for name in GUARANTEES
+        for broken in (True, False)
+    ],
+)
 def test_guarantee(tmp_path, guarantee, broken):
-    pytest.importorskip("confluent_kafka")
     file = Path(__file__).with_name("broken_kafka_driver.py")
     others = sorted(GUARANTEES.keys() - {guarantee, *AFFECTED_BY.get(guarantee, ())})
     driver = shlex.join([sys.executable, str(file), *([guarantee] if broken else others)])

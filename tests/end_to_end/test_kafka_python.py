@@ -92,6 +92,7 @@ def test_a_topic_is_created_grown_configured_and_deleted(cluster: Up, admin: Any
 
 
 @pytest.mark.parametrize("codec", CODECS)
+@pytest.mark.sample(2)
 def test_compression_interoperates(cluster: Up, admin: Any, codec: str) -> None:
     topic = create(admin, f"python-{codec}")
     lines = [f"{codec} {number} " + "x" * 50 for number in range(100)]

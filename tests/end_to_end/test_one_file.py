@@ -50,6 +50,7 @@ def test_responding_minority_is_not_a_majority(tmp_path: Path) -> None:
         ("messages", "no", ["lost-write"]),
     ],
 )
+@pytest.mark.sample(1)
 def test_queues_and_leases(tmp_path: Path, workload: str, journal: str, found: list[str]) -> None:
     """Of one server that is killed: without a journal it has forgotten everything."""
     dead = Fault(at_ms=2_000, kind="kill", selector="n1", duration_ms=1_000)
@@ -61,6 +62,7 @@ def test_queues_and_leases(tmp_path: Path, workload: str, journal: str, found: l
 
 
 @pytest.mark.parametrize("apart", [True, False])
+@pytest.mark.sample(1)
 def test_self_discovering_nodes_are_partitioned_or_reported(tmp_path: Path, apart: bool) -> None:
     """By the ports that they really have.
 

@@ -66,6 +66,7 @@ def _read(place: Path) -> bytes:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", ["write-once", "register"])
+@pytest.mark.campaign
 def test_nothing_is_lost_when_real_nodes_come_and_go(tmp_path: Path, workload: str) -> None:
     spec = Spec(
         system="quorum",

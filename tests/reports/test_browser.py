@@ -111,6 +111,7 @@ def painted(browser: webdriver.Chrome, selector: str) -> int:
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("size", SIZES)
+@pytest.mark.sample(2)
 def test_verdict_timeline_and_witness_are_there_and_fit(
     opened: Opened, report: Path, size: str, scheme: str
 ) -> None:

@@ -74,6 +74,7 @@ async def check_nats(node):
         pytest.param("nats", 3, check_nats, marks=pytest.mark.campaign),  # compiles the server
     ],
 )
+@pytest.mark.sample(3)
 def test_login_required(system, nodes, check):
     if system != "nats" and (missing := check_required_executables(registry.load("systems", system))):
         pytest.skip(str(missing))

@@ -137,15 +137,8 @@ def test_an_entry_is_complete_and_measured(bug):
 
 @pytest.mark.real
 @pytest.mark.timeout(1_200)
-@pytest.mark.parametrize(
-    "name",
-    [
-        # The other systems have real tests of their own.
-        pytest.param(bug.name, marks=() if bug.name.startswith("nats") else pytest.mark.campaign)
-        for bug in RECORD.bugs
-        if bug.quick
-    ],
-)
+@pytest.mark.campaign
+@pytest.mark.parametrize("name", [bug.name for bug in RECORD.bugs if bug.quick])
 def test_a_quick_pair_is_reproduced(name):
     # Servers that run as another user cannot enter pytest's private temporary directories.
     with tempfile.TemporaryDirectory() as out:

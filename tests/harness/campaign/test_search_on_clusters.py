@@ -55,6 +55,7 @@ def test_clusters_are_added_one_at_a_time_while_the_machine_has_room(
 
 @pytest.mark.real
 @pytest.mark.timeout(400)
+@pytest.mark.campaign
 def test_two_dask_workers_share_one_search(tmp_path, monkeypatch):
     import distributed
 

@@ -128,6 +128,7 @@ def test_a_client_process_that_crashes_makes_the_verdict_unknown(tmp_path: Path)
 @pytest.mark.real
 @pytest.mark.skipif(not shutil.which("redis-sentinel"), reason="needs Redis")
 @pytest.mark.parametrize("processes", [0, 2])
+@pytest.mark.sample(1)
 def test_redis_is_linearizable_at_full_speed_while_a_client_is_killed(tmp_path: Path, processes: int) -> None:
     kill = Fault(at_ms=300, kind="kill", selector="client-1", duration_ms=1)
     outcome = run_unthrottled(tmp_path, "redis", kill, **{"client.processes": processes})

@@ -308,6 +308,7 @@ def test_a_provider_needs_permission_and_is_released(name, tmp_path, monkeypatch
 
 
 @pytest.mark.parametrize("words", ["run seed", "--profile tools up -d --scale seed=1", "scale seed=1"])
+@pytest.mark.sample(1)
 def test_a_command_that_starts_a_service_that_was_left_out_needs_the_permission(
     engine, name, tmp_path, words
 ):

@@ -259,6 +259,7 @@ ATTEMPTS = 3
 
 
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.sample(5)
 def test_real_ext4_loses_what_the_model_loses(image, case):
     for attempt in range(ATTEMPTS):
         program = Program(image, f"{case.__name__}-{attempt}")

@@ -259,6 +259,7 @@ def test_an_adapters_connection_that_stays_broken_is_blamed_on_the_client(run):
 
 
 @pytest.mark.parametrize("reconnect", [False, True])
+@pytest.mark.sample(1)
 def test_a_driver_is_tested_although_it_was_replaced(run, toml, reconnect):
     result = run(RESTART, system=toml, reconnect=reconnect)
     if reconnect:

@@ -18,6 +18,7 @@ pytestmark = [
 
 
 @pytest.mark.parametrize(("down", "code"), [("wait", 0), ("store", 1)])
+@pytest.mark.sample(1)
 def test_a_node_that_returns_with_what_it_had(tmp_path: Path, down: str, code: int) -> None:
     fault = Fault(at_ms=3_000, kind="pause", selector="caches", duration_ms=3_000)
     ended, output = run(tmp_path, "memcached", "register", fault, settings=f"memcached.down={down}")

@@ -31,6 +31,7 @@ def stop(selector: str, kind: str = "kill") -> Fault:
 
 @needs_mariadb
 @pytest.mark.real
+@pytest.mark.campaign
 def test_a_galera_node_rejoins_after_a_kill(directory: Path) -> None:
     code, output = run(directory, "mariadb", "set", stop("m1"), settings=f"{SAFE} wsrep_sync_wait=1", nodes=3)
     assert (code, anomalies(directory)) == (0, []), output

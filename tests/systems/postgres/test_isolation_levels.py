@@ -58,6 +58,7 @@ def test_serializable_is_valid_under_faults(open_folder: Path, nemesis: str) -> 
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("synchronous_commit", "code"), [("off", 1), ("on", 0)])
+@pytest.mark.campaign
 def test_a_kill_loses_what_did_not_wait_for_the_disk(
     open_folder: Path, synchronous_commit: str, code: int
 ) -> None:
@@ -73,6 +74,7 @@ def test_a_kill_loses_what_did_not_wait_for_the_disk(
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.campaign
 def test_a_bank_keeps_its_money_through_kills(open_folder: Path) -> None:
     """This is also the test of a release that is fetched from conda-forge."""
     release = ("--set", "postgres.version=13.2") if shutil.which("micromamba") else ()

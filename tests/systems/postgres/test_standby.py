@@ -62,6 +62,7 @@ def test_a_failover_loses_what_the_standby_had_not_received(open_folder: Path) -
 
 
 @pytest.mark.real
+@pytest.mark.campaign
 def test_a_failover_loses_nothing_that_waited_for_the_standby(open_folder: Path) -> None:
     faults = scheduled(open_folder, FAILOVER)
     code, output, results = run(

@@ -27,6 +27,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Pa
     assert "1 of 1 situations reached" in output
 
 
+@pytest.mark.campaign
 def test_quorum_reads_are_linearizable_after_the_leader_is_paused(tmp_path: Path) -> None:
     pause = Fault(at_ms=2_000, kind="pause", selector="leader(zookeeper)", duration_ms=4_000)
     code, output = run(tmp_path, "zookeeper", "register", pause, settings="zookeeper.reads=quorum")

@@ -45,6 +45,7 @@ def test_a_log_stays_valid_during_an_admin_action_and_a_join(tmp_path: Path) -> 
     ]
 
 
+@pytest.mark.campaign
 def test_a_complete_change_feed_is_valid(tmp_path: Path) -> None:
     result = run_journal(tmp_path, "watch")
     assert result.verdict == "valid", result

@@ -67,6 +67,7 @@ def list_flaws(result):
     ],
     ids=["safe", "global-sync", "file", "directory", "both", "not-atomic", "early-output"],
 )
+@pytest.mark.sample(3)
 def test_each_flaw_is_one_finding(search, tmp_path, script, flaws):
     result = search(script)
     assert list_flaws(result) == flaws
