@@ -2,6 +2,8 @@
 
 `chaos_harness.start` calls it from Python 3.15 on, and `chaos_harness.pth` before that. It is outside the
 package, because other programs of the environment must not pay for importing chaos.
+
+PYTEST_DONT_REWRITE keeps pytest from warning that this module was imported before it.
 """
 
 import sys
