@@ -9,7 +9,9 @@ PAGE = (ROOT / "ARCHITECTURE.md").read_text()
 
 
 def test_every_path_exists():
-    paths = re.findall(r"`((?:harness|systems|checkers|workloads|nemeses|reports|src|tests)/[\w/.]*)`", PAGE)
+    names = ("runner", "series", "compose", "histories", "broker", "backends", "quorum-store")
+    text = PAGE + "".join((ROOT / "docs/developers" / f"{name}.md").read_text() for name in names)
+    paths = re.findall(r"`((?:harness|systems|checkers|workloads|nemeses|reports|src|tests)/[\w/.]*)`", text)
     assert len(paths) > 50
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
