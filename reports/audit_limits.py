@@ -92,7 +92,8 @@ def choose_heading(limits: Iterable[LimitResult]) -> str:
 
 def list_columns(limit: Limit) -> tuple[str, str, str, str]:
     caveat = describe_caveat(limit) if isinstance(limit, LimitResult) else ""
-    consequence = describe_consequence(limit) + (f" ({caveat})" if caveat else "")
+    notes = "; ".join(filter(None, (caveat, "value unresolved" * bool(limit.unresolved))))
+    consequence = describe_consequence(limit) + (f" ({notes})" if notes else "")
     return limit.name, format_value(limit), format_setting(limit), consequence.strip()
 
 
@@ -123,9 +124,9 @@ def describe_conditions(limits: Iterable[Limit]) -> str:
 
 def describe_shortfall(limit: LimitResult) -> str:
     """Return a clause that says why a limit does not allow what is needed, or may not."""
-    stated = f"{limit.name} is limited to {format_value(limit)} by {format_setting(limit)}"
+    stated = f"the limit {limit.name} is {format_value(limit)} ({format_setting(limit)})"
     if limit.is_endless:
-        stated = f"{limit.name} seems to have no limit"
+        stated = f"no setting limits {limit.name}"
     if limit.outcome == "unmet":
         return f"{stated}, but must allow {format_need(limit)}: after that, {limit.consequence}"
     if limit.unresolved:

@@ -45,6 +45,7 @@ LEGEND = (
     "Each table cell shows how many runs had the problem named in its column, out of the runs that tested "
     "for that problem. Faults are timed for the worst moment, so these counts are not probabilities."
 )
+IN_THE_LOG = "Even without duplicates in the log, a consumer may process a record twice."
 RISK_STATES = {
     "found": "data was lost",
     "inconclusive": "inconclusive",
@@ -228,6 +229,9 @@ def _format_table(result: AuditResult, *, brief: bool = False) -> list[str]:
     has_optional = any(row.failure not in result.tolerated for row in result.rows)
     heading = "scenario (* optional)" if has_optional else "scenario"
     table = _align_table_columns([(heading, *map(HEADINGS.__getitem__, columns)), *rows]) if rows else []
+    # A side effect that no run has shown may still be outside what the runs look at.
+    if any(cell.scope for row in result.rows for cell in row.cells.values()) and not result.side_effects:
+        table += _wrap_text(IN_THE_LOG)
     return table + (
         _wrap_text(f"No data was lost under {_join_failure_scenario_names(safe)}.") if safe else []
     )
@@ -300,7 +304,7 @@ def format_cell(cell: Cell) -> str:
     counts = f"{cell.found}/{cell.runs}"
     return {
         "found": f"YES {counts}",
-        "not-found": f"no  {counts}",
+        "not-found": f"no  {counts} {cell.scope}".rstrip(),
         "inconclusive": "inconclusive",
         "not-tested": "not tested",
     }[cell.state]

@@ -291,6 +291,13 @@ BROKER: tuple[Setting, ...] = (
         minimum=0.001,
     ),
     broker(
+        "offsets.retention.start",
+        "empty",
+        "When the retention of committed offsets starts. empty: when the group loses its last member. "
+        "commit: at the commit, even while the group runs, as before Kafka 2.1.",
+        choices=("empty", "commit"),
+    ),
+    broker(
         "offsets.retention.check.interval.ms",
         600_000,
         "How often a coordinator looks for offsets that have expired.",
@@ -390,6 +397,7 @@ AS_KAFKA: Mapping[str, Value] = {
     "unclean.recovery.strategy": "balanced",
     "controller.quorum.append.max.entries": 64,
     "controller.quorum.snapshot.entries": 1000,
+    "offsets.retention.start": "empty",
     "producer.epoch.first": 0,
     "fetch.sendfile.min.bytes": 1,
     "quota.producer.default": MAX_LONG,

@@ -20,6 +20,8 @@ Harm = Literal["lost", "resurrected", "duplicated", "reordered", "stale", "stopp
 """
 LOSSES: tuple[Harm, ...] = ("lost", "resurrected")
 """The harms that undo an acknowledged write, which a delete is too."""
+FAILED_WRITE = "failed-write"
+"""A key of `Scenario.harms` that is no anomaly: a write was not acknowledged."""
 SINGLE_NODE = "single-node"
 ALL = "all"
 MAX_REPLICAS = 9
@@ -90,6 +92,8 @@ class ScenarioGroup(msgspec.Struct, frozen=True):
     """What the scenarios do not cover for this configuration."""
     doubts: Mapping[Harm, str] = {}
     """Why runs without a harm prove nothing for this configuration."""
+    scopes: Mapping[Harm, str] = {}
+    """Where the runs look for a harm, such as "in the log", if it can also happen elsewhere."""
 
     def build_run_spec_for_scenario(self, scenario: Scenario, seed: int) -> Spec:
         return msgspec.structs.replace(

@@ -18,7 +18,7 @@ from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
 from ...run.stored import store
-from .failures import LOSSES, PARTITION, Harm, Scenario
+from .failures import FAILED_WRITE, LOSSES, PARTITION, Harm, Scenario
 
 WRITES = frozenset({"send", "add", "write", "put", "delete", "txn"})
 PROBED_FRACTION = 0.4
@@ -81,6 +81,9 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
     writes = [
         operation for operation in history.operations if operation.f in WRITES and operation.outcome == "ok"
     ]
+    failed = (each for each in history.operations if each.f in WRITES and each.outcome != "ok")
+    if FAILED_WRITE in scenario.harms and (write := next(failed, None)):
+        harms.setdefault(scenario.harms[FAILED_WRITE], f"a {write.f} was not acknowledged")
     outages = [window for window in windows if window.fault == scenario.outage]
     # A fault at the very start only prepares the scenario.
     first_fault_ns = min(

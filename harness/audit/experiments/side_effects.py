@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from ...api.errors import UserError
 from .failures import Explanation, Harm
 from .runner import Runner, Trial
 from .subject import Subject
@@ -58,9 +59,13 @@ def _is_cured(
     if not explanation.change:
         return False
     runner.step = f"verifying the remedy for {harm} data"
+    try:
+        failures = subject.list_failures(explanation.change, simulated=True)
+    except UserError:
+        return False
     trials = [
         Trial(failure, scenario)
-        for failure in subject.list_failures(explanation.change, simulated=True)
+        for failure in failures
         for scenario in failure.scenarios
         if (failure.name, scenario.description) == (row.failure, row.cells[harm].scenario)
     ]

@@ -35,6 +35,8 @@ class Cell(msgspec.Struct, frozen=True):
     """How the failure happened in that run."""
     detail: str = ""
     """The anomaly that was found, or why the cell is inconclusive."""
+    scope: str = ""
+    """Where the runs looked for the harm, if it can also happen elsewhere."""
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
@@ -103,6 +105,8 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
     }
     cells["unavailable"] = _summarize_availability(runs)
     cells["resurrected"] = _summarize_anomalies("resurrected", runs, failure.doubts.get("resurrected", ""))
+    for harm, scope in failure.scopes.items():
+        cells[harm] = msgspec.structs.replace(cells[harm], scope=scope)
     every = [run for _, observed in runs for run in observed]
     latencies = [run.latency_ms for run in every if run.latency_ms is not None]
     return Row(

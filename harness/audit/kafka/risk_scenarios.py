@@ -10,20 +10,17 @@ from ...api.schedule import Fault
 from ..experiments.failures import Scenario
 from ..model import RiskName
 from .config import Configuration
-from .config.defaults import MAX_INT
-from .scenarios import GROUP_HARMS, GROUP_SETTINGS, LOG_HARMS, PRODUCE_SETTINGS, START_MS
+from .scenarios import (
+    GROUP_HARMS,
+    GROUP_SETTINGS,
+    JOIN_MS,
+    LOG_HARMS,
+    PRODUCE_SETTINGS,
+    START_MS,
+    STUCK_TIMEOUTS,
+    choose_safe_settings,
+)
 
-STUCK_TIMEOUTS = {"recovery.timeout.ms": 10_000, "final.timeout.ms": 10_000}
-"""A healthy cluster recovers within a few seconds, and one that has lost its metadata never does."""
-SAFE_SETTINGS = {
-    "acks": "all",
-    "enable.idempotence": True,
-    "retries": int(MAX_INT),
-    "max.in.flight.requests.per.connection": 5,
-    "unclean.leader.election.enable": False,
-    "eligible.leader.replicas.version": 1,
-}
-JOIN_MS = 3_000
 DOWN_MS = 1_000
 
 
@@ -46,8 +43,7 @@ def list_risk_scenarios(configuration: Configuration, policy: str) -> Iterator[t
         ("consumer-crash", _start_without_offsets(group)),
     )
     # With a safe topic and producer, a loss can only come from the risk, and all topics share the runs.
-    replicas = min(3, configuration.brokers)
-    safe = {**SAFE_SETTINGS, "replication.factor": replicas, "min.insync.replicas": min(2, replicas)}
+    safe = choose_safe_settings(configuration.brokers)
     for failure, scenario in scenarios:
         losses = {anomaly: harm for anomaly, harm in scenario.harms.items() if harm == "lost"}
         yield failure, replace(scenario, harms=losses, settings={**safe, **scenario.settings})
@@ -57,7 +53,7 @@ def _start_without_offsets(group: dict[str, object]) -> Scenario:
     return Scenario(
         description=(
             "records arrive in a partition for which the group has not committed an offset yet, "
-            "as before the first commit or in a new partition"
+            "as before its first commit"
         ),
         workload="group",
         time_limit_ms=8_000,

@@ -13,9 +13,11 @@ from typing import Any
 
 import msgspec
 
+from ...api.expiry import AWAY
 from ...api.schedule import Fault
 from ..experiments.failures import PARTITION, Harm, Scenario, ScenarioGroup
-from .config.defaults import GROUP_TIMEOUTS_MS
+from ..model import RiskName
+from .config.defaults import GROUP_TIMEOUTS_MS, MAX_INT
 
 LEADER = f"leader({PARTITION})"
 FOLLOWER = f"one-of(followers({PARTITION}))"
@@ -69,6 +71,33 @@ GROUP_SETTINGS = {
     "auto.offset.reset": "earliest",
     **GROUP_TIMEOUTS_MS,
 }
+GROUP_FAILURES = ("consumer-crash", "added-partitions")
+"""The failures whose runs have a consumer group. The others check only the log."""
+JOIN_MS = 3_000
+STUCK_TIMEOUTS = {"recovery.timeout.ms": 10_000, "final.timeout.ms": 10_000}
+"""A healthy cluster recovers within a few seconds, and one that has lost its metadata never does."""
+SAFE_SETTINGS = {
+    "acks": "all",
+    "enable.idempotence": True,
+    "retries": int(MAX_INT),
+    "max.in.flight.requests.per.connection": 5,
+    "unclean.leader.election.enable": False,
+    "eligible.leader.replicas.version": 1,
+}
+TABLE_SETTINGS = {
+    "compacted-kv.partitions": 1,
+    "compacted-kv.keys": 20,
+    "compacted-kv.uses": 3,
+    "compacted-kv.delete.share": 0.5,
+    "compacted-kv.transaction.share": 0,
+}
+"""A key is written only a few times, so that many keys end with a delete."""
+TABLE_HARMS: Mapping[str, Harm] = {"compaction-resurrected-key": "resurrected", "compaction-lost-key": "lost"}
+
+
+def choose_safe_settings(brokers: int) -> dict[str, Any]:
+    replicas = min(3, brokers)
+    return {**SAFE_SETTINGS, "replication.factor": replicas, "min.insync.replicas": min(2, replicas)}
 
 
 class KafkaScenarios(msgspec.Struct, frozen=True):
@@ -81,6 +110,10 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
     brokers: int
     policy: str
     simulated: bool
+    offset_reset: str = "earliest"
+    is_compacted: bool = False
+    rack_replicas: int | None = None
+    """The most replicas of one partition that share a rack, or None if the inputs name no racks."""
 
     def list_failures(self) -> tuple[ScenarioGroup, ...]:
         isolation = {"shape": "isolate"}
@@ -89,7 +122,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
                 "broker-crash",
                 "A broker crashes",
                 True,
-                self._build_leader_failure_scenarios("kill", "crashes"),
+                (*self._list_delete_scenarios(), *self._build_leader_failure_scenarios("kill", "crashes")),
             ),
             ScenarioGroup(
                 "isolated-leader",
@@ -119,6 +152,15 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
                 self._two_broker_scenarios(),
                 "" if self.brokers > 1 else "there is only one broker",
             ),
+            *(
+                [
+                    ScenarioGroup(
+                        "lost-rack", "A rack or zone is lost", False, self._list_rack_scenarios(shared)
+                    )
+                ]
+                if (shared := self.rack_replicas)
+                else []
+            ),
             ScenarioGroup(
                 "power-loss-everywhere",
                 "All brokers lose power",
@@ -128,6 +170,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             ScenarioGroup(
                 "consumer-crash", "A consumer crashes", True, (self._build_consumer_crash_scenario(),)
             ),
+            ScenarioGroup("added-partitions", "Partitions are added", True, (self._build_growth_scenario(),)),
         )
 
     @property
@@ -296,6 +339,92 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
                 )
             )
         return tuple(scenarios)
+
+    def _list_rack_scenarios(self, shared: int) -> tuple[Scenario, ...]:
+        replicas = self._replication_factor
+        if shared == 1:
+            return self._build_leader_failure_scenarios("wipe", "loses its disk")
+        start = self._fault_start_ms
+        lost_ms = start + (self._isr_shrink_duration_ms if shared < replicas else 0)
+        # The stalled followers stand for those in the other racks.
+        stalls = [
+            Fault(
+                at_ms=start + 50 * number,
+                kind="pause",
+                selector=f"one-of(followers({PARTITION})-faulty)",
+                duration_ms=self._isr_shrink_duration_ms + 300,
+            )
+            for number in range(replicas - shared)
+        ]
+        wipe = Fault(
+            at_ms=lost_ms, kind="wipe", selector=f"isr({PARTITION})", duration_ms=self._outage_duration_ms
+        )
+        lagging = "the other racks fall behind, and then " if stalls else ""
+        scenario = self._producer_scenario(
+            f"{lagging}the rack with {shared} of the {replicas} replicas is destroyed",
+            *stalls,
+            wipe,
+            victims=replicas,
+            in_sync=(len(stalls), shared),
+            outage=len(stalls),
+            erases_only_copy=not stalls,
+        )
+        return (msgspec.structs.replace(scenario, settings={**scenario.settings, **OFFLINE_TIMEOUTS}),)
+
+    def _list_delete_scenarios(self) -> tuple[Scenario, ...]:
+        if not (self.is_compacted and self.simulated):
+            return ()
+        leader = "leader(table/0)"
+        end = START_MS + UNREPLICATED_MS
+        lag = Fault(
+            at_ms=START_MS,
+            kind="partition",
+            selector=leader,
+            duration_ms=UNREPLICATED_MS + 100,
+            params={"shape": "peers"},
+        )
+        kill = Fault(at_ms=end, kind="kill", selector=leader, duration_ms=self._leader_election_duration_ms)
+        scenario = Scenario(
+            description="the leader of a compacted topic crashes while its latest deletes are not replicated",
+            workload="compacted-kv",
+            time_limit_ms=end + self._leader_election_duration_ms,
+            rate=40,
+            clients=3,
+            harms=TABLE_HARMS,
+            faults=(lag, kill) if self._replication_factor > 1 else (kill,),
+            settings=TABLE_SETTINGS,
+            victims=1,
+        )
+        return (scenario,)
+
+    def _build_growth_scenario(self) -> Scenario:
+        join_ms = JOIN_MS // 2 + 2 * self._extra_time_for_real_brokers_ms
+        # The producer waits until the members have joined, so that only a new partition lacks an offset.
+        wait = Fault(
+            at_ms=0, kind=AWAY, selector="client-0", duration_ms=join_ms, params={"party": "producer"}
+        )
+        return Scenario(
+            description="the topic of a running group gains a partition, which soon gets records",
+            workload="group",
+            time_limit_ms=join_ms + 3_000,
+            rate=60,
+            clients=3,
+            harms=GROUP_HARMS,
+            faults=(wait,),
+            settings={
+                # With a safe topic and producer, all topics and all candidate fixes share the runs.
+                **(choose_safe_settings(self.brokers) if self.simulated else {}),
+                **GROUP_SETTINGS,
+                "group.policy": self.policy,
+                "group.partitions": 1,
+                "group.grow.to": 2,
+                "group.crash.probability": 0,
+                "group.record.ms": 0,
+                "metadata.max.age.ms": 5_000,
+                "auto.offset.reset": self.offset_reset,
+            },
+            risk=RiskName.OFFSET_RESET if self.offset_reset == "latest" else "",
+        )
 
     def _build_power_outage_scenario(self) -> Scenario:
         end = self._fault_start_ms + UNANSWERED_MS

@@ -5,7 +5,8 @@ safer.
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Mapping
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -15,7 +16,9 @@ from ...api.errors import UserError
 from ...api.fault_kind import get_fault_kind
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
-from ..experiments.failures import MAX_REPLICAS, PARTITION, Harm, Scenario, ScenarioGroup
+from ..experiments.failures import MAX_REPLICAS, PARTITION, Explanation, Harm, Scenario, ScenarioGroup
+from ..experiments.limits import LimitTest
+from ..experiments.needs import falls_short, find_need
 from ..experiments.subject import Subject
 from ..files.source import Source
 from ..model import Change, Patch, ReadOptions, RiskName
@@ -30,12 +33,25 @@ from .config.defaults import (
     OFFSET_RESET,
     OFFSET_STORE,
     OFFSETS_REPLICATION,
+    RETENTION_BYTES,
+    RETENTION_MS,
+    UNIT_ALIASES,
 )
 from .config.diffs import format_changed_files_as_diffs
+from .config.expiry import Expiry, read_expiry
 from .config.files import read_and_parse_config_files
+from .config.racks import Racks, read_racks
 from .config.reading import build_configuration
+from .explanations import UNTESTED_OPERATIONS, explain_harm
+from .limits import is_compacted, list_limits, list_topic_limits
 from .risk_scenarios import list_risk_scenarios
-from .scenarios import GROUP_SETTINGS, MAX_SHRINKABLE_REPLICAS, PRODUCE_SETTINGS, KafkaScenarios
+from .scenarios import (
+    GROUP_FAILURES,
+    GROUP_SETTINGS,
+    MAX_SHRINKABLE_REPLICAS,
+    PRODUCE_SETTINGS,
+    KafkaScenarios,
+)
 
 BUNDLED = "broker"
 APACHE = "kafka"
@@ -54,6 +70,10 @@ REQUIREMENTS = {
         "so set it there or on the topic first."
     ),
     "auto.offset.reset": "A new consumer group then starts with the oldest retained record.",
+    **dict.fromkeys(
+        (RETENTION_MS, RETENTION_BYTES, *UNIT_ALIASES, "retention.ms", "retention.bytes"),
+        "The brokers need the disk space for the records that they then keep.",
+    ),
     AUTO_COMMIT: "The application must then commit each offset after it has processed the record.",
     OFFSET_STORE: "The application must then store each offset after it has processed the record.",
 }
@@ -87,6 +107,10 @@ class KafkaSubject(Subject):
                 f"an audit tests at most {MAX_REPLICAS} replicas, not {replicas}: "
                 f"pass --set replication.factor={MAX_REPLICAS}"
             )
+        self._expiry = read_expiry(self._files)
+        self._racks = read_racks(self._files, self.configuration.brokers, self._expiry.facts.racks)
+        groups = _split_groups(self.configuration.topic_groups, self._expiry, self._racks, options)
+        self.configuration = msgspec.structs.replace(self.configuration, topic_groups=groups)
         self.topics = next(iter(self.configuration.topic_groups), ())
         """The audited topic, and the others that have the same safety settings."""
         self._risks = {risk.name for risk in self.configuration.risks if not risk.accepted}
@@ -104,6 +128,7 @@ class KafkaSubject(Subject):
                 KafkaSubject(options, self._system, self._backend, self._extra, self._files.sources)
             )
             subjects[-1].topics = topics
+            subjects[-1]._expiry = self._expiry
         return subjects
 
     def without_risks(self, *, keep_fixable: bool = False) -> KafkaSubject:
@@ -138,7 +163,11 @@ class KafkaSubject(Subject):
             *configuration.assumptions,
             (
                 f"The test runs write to one partition, which they call {PARTITION}, "
-                "with one record per batch and without retention or compaction."
+                "with one record per batch."
+            ),
+            (
+                "The runs that test a limit are simulated, with safe replication. Segments close and "
+                "periodic checks run at once, so Kafka can keep data for longer than the limit says."
             ),
             (
                 "In the test runs, automatic commits happen every "
@@ -150,6 +179,13 @@ class KafkaSubject(Subject):
             assumptions.append(
                 f"The runs use {nodes} of the {configuration.brokers} brokers, "
                 "because the others hold no replica of that partition."
+            )
+        if self._racks:
+            shared = self._racks.count_shared(self.topics, configuration.replication_factor)
+            assumptions.append(
+                f"The brokers are in {self._racks.number} rack{'s' * (self._racks.number != 1)} "
+                f"({self._racks.evidence}), and a rack holds up to {shared} of a partition's "
+                f"{configuration.replication_factor} replicas (--assume racks=N)."
             )
         return tuple(assumptions)
 
@@ -184,11 +220,11 @@ class KafkaSubject(Subject):
         """
         current = self.configuration.chaos_settings
         names = []
-        if {*failures} - {"consumer-crash"}:
+        if {*failures} - {*GROUP_FAILURES}:
             names += ["acks", "replication.factor", "min.insync.replicas", "unclean.leader.election.enable"]
         if "power-loss-everywhere" in failures:
             names.append(FLUSH)
-        if "consumer-crash" in failures:
+        if {*failures} & {*GROUP_FAILURES}:
             names += [AUTO_COMMIT, OFFSET_STORE]
         edits = self.list_edits()
         defaults = {FLUSH: MAX_LONG, AUTO_COMMIT: "true", OFFSET_STORE: "true"}
@@ -198,14 +234,10 @@ class KafkaSubject(Subject):
         key = msgspec.json.encode(change, order="sorted"), simulated
         if key not in self._failures:
             configuration = build_configuration(self._apply(change).after) if change else self.configuration
-            failures = self._add_risks(
-                _build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration
-            )
+            failures = self._build_failures(configuration, BUNDLED, "sim", {})
             if not simulated and not registry.is_simulated(self._backend):
-                real = _build_failures_to_test(configuration, self._system, self._backend, self._extra)
-                failures = tuple(
-                    map(_fall_back_to_simulation, self._add_risks(real, configuration), failures)
-                )
+                real = self._build_failures(configuration, self._system, self._backend, self._extra)
+                failures = tuple(map(_fall_back_to_simulation, real, failures))
             self._failures[key] = failures
         return self._failures[key]
 
@@ -219,7 +251,17 @@ class KafkaSubject(Subject):
     def list_bound_failures(self, bound: dict[str, str]) -> tuple[ScenarioGroup, ...]:
         """Return the simulated failures with the unresolved settings at the values in `bound`."""
         configuration = apply_bound(self.configuration, bound)
-        return self._add_risks(_build_failures_to_test(configuration, BUNDLED, "sim", {}), configuration)
+        return self._build_failures(configuration, BUNDLED, "sim", {})
+
+    def list_limits(self, change: Change) -> list[LimitTest]:
+        expiry = self._expiry.select(self.topics)
+        return list_limits(expiry.apply(change, self._apply(change).after) if change else expiry)
+
+    def explain_harm(self, harm: Harm, failure: str) -> Explanation:
+        return explain_harm(self.configuration, harm, failure)
+
+    def list_untested(self) -> tuple[str, ...]:
+        return (*UNTESTED_OPERATIONS, *(() if self._racks else ("the loss of a rack (--assume racks=N)",)))
 
     def build_patches(self, change: Change) -> tuple[Patch, ...]:
         return format_changed_files_as_diffs(self._apply(change))
@@ -239,7 +281,7 @@ class KafkaSubject(Subject):
             if item.weaker
         )
         return (
-            *(text for key, text in REQUIREMENTS.items() if key in self._complete(change)),
+            *dict.fromkeys(text for key, text in REQUIREMENTS.items() if key in self._complete(change)),
             *remaining,
             *unresolved,
         )
@@ -254,18 +296,52 @@ class KafkaSubject(Subject):
         is_first = change.keys() & {AUTO_COMMIT, OFFSET_STORE} and not self._files.has_consumer()
         return {**change, OFFSET_RESET: "earliest"} if is_first else change
 
+    def _build_failures(
+        self, configuration: Configuration, system: str, backend: str, extra: Mapping[str, str]
+    ) -> tuple[ScenarioGroup, ...]:
+        resolved = _resolve_test_cluster_spec(configuration, system, backend, extra)
+        cluster = Spec(system=system, backend=backend, nodes=resolved.nodes, settings=resolved.settings)
+        can_skip = any(risk.name == RiskName.OFFSET_RESET for risk in configuration.risks)
+        scenarios = KafkaScenarios(
+            resolved.config,
+            resolved.nodes,
+            _choose_commit_policy(configuration),
+            registry.is_simulated(backend),
+            configuration.chaos_settings[OFFSET_RESET] if can_skip else "earliest",
+            any(map(is_compacted, self._expiry.select(self.topics).topics.values())),
+            self._racks.count_shared(self.topics, configuration.replication_factor) if self._racks else None,
+        )
+        doubts: dict[Harm, str] = {
+            "lost": _explain_retention_risk(configuration),
+            **_explain_retry_risks(resolved.config),
+        }
+        failures = tuple(
+            msgspec.structs.replace(
+                failure,
+                cluster=cluster,
+                # Without a fault, no producer retries.
+                doubts={"lost": doubts["lost"]} if failure.name == "added-partitions" else doubts,
+                caveats=_list_untested_risks(failure.name, configuration, resolved.config),
+                scopes={} if failure.name in GROUP_FAILURES else {"duplicated": "in the log"},
+            )
+            for failure in scenarios.list_failures()
+        )
+        return self._add_risks(failures, configuration)
+
     def _add_risks(
         self, failures: tuple[ScenarioGroup, ...], configuration: Configuration
     ) -> tuple[ScenarioGroup, ...]:
         """Add the scenarios of the risks that are tested, and remove those of the others."""
         settings = configuration.chaos_settings
         is_at_limit = settings[ELR] == "0" and int(settings["min.insync.replicas"]) > 1
+        # A failure of several brokers loses data with eligible leader replicas too.
+        single = ("power-loss-one-node", "lost-disk", "lost-rack")
         extra = list(list_risk_scenarios(configuration, _choose_commit_policy(configuration)))
 
         def list_scenarios(failure: ScenarioGroup) -> tuple[Scenario, ...]:
             scenarios = [
                 msgspec.structs.replace(scenario, risk=RiskName.LAST_REPLICA)
-                if is_at_limit and scenario.in_sync and failure.name in ("power-loss-one-node", "lost-disk")
+                if is_at_limit and scenario.in_sync and scenario.victims == 1 and failure.name in single
                 else scenario
                 for scenario in failure.scenarios
             ]
@@ -278,6 +354,25 @@ class KafkaSubject(Subject):
         return tuple(
             msgspec.structs.replace(failure, scenarios=list_scenarios(failure)) for failure in failures
         )
+
+
+def _split_groups(
+    groups: Iterable[Sequence[str]], expiry: Expiry, racks: Racks | None, options: ReadOptions
+) -> tuple[tuple[str, ...], ...]:
+    """Split groups of topics by their racks and by the limits that are too short, so that one verdict and
+    one fix suit a whole group.
+    """
+    parts: dict[tuple[object, ...], list[str]] = defaultdict(list)
+    for number, group in enumerate(groups):
+        for topic in group:
+            limits = (test.limit for test in list_topic_limits(expiry, topic))
+            short = [
+                (limit.name, limit.setting, limit.origin.file is None)
+                for limit in limits
+                if falls_short(limit, find_need(limit, options.needs, options.accepted)[0])
+            ]
+            parts[number, racks.placed.get(topic) if racks else None, *short].append(topic)
+    return tuple(map(tuple, parts.values()))
 
 
 def _choose_commit_policy(configuration: Configuration) -> str:
@@ -331,30 +426,6 @@ def _resolve_test_cluster_spec(
         settings=settings | dict(extra),
     )
     return resolve_plan(asked).spec
-
-
-def _build_failures_to_test(
-    configuration: Configuration, system: str, backend: str, extra: Mapping[str, str]
-) -> tuple[ScenarioGroup, ...]:
-    resolved = _resolve_test_cluster_spec(configuration, system, backend, extra)
-    cluster = Spec(system=system, backend=backend, nodes=resolved.nodes, settings=resolved.settings)
-    policy = _choose_commit_policy(configuration)
-    failures = KafkaScenarios(
-        resolved.config, resolved.nodes, policy, registry.is_simulated(backend)
-    ).list_failures()
-    doubts: dict[Harm, str] = {
-        "lost": _explain_retention_risk(configuration),
-        **_explain_retry_risks(resolved.config),
-    }
-    return tuple(
-        msgspec.structs.replace(
-            failure,
-            cluster=cluster,
-            doubts=doubts,
-            caveats=_list_untested_risks(failure.name, configuration, resolved.config),
-        )
-        for failure in failures
-    )
 
 
 def _fall_back_to_simulation(real: ScenarioGroup, simulated: ScenarioGroup) -> ScenarioGroup:
@@ -416,6 +487,16 @@ def _list_untested_risks(
     """Return the risks that the scenarios of a failure do not cover for this configuration."""
 
     caveats = (
+        (
+            failure == "rolling-restart",
+            "Counts only duplicates in the log. A restart also moves group coordinators, so a consumer may "
+            "process a record twice, even if the producer is idempotent or transactional.",
+        ),
+        (
+            failure == "lost-rack",
+            "Assumes that most controllers, and a replica of each internal partition, are in other racks. "
+            "A topic survives if min.insync.replicas exceeds the replicas that one rack holds.",
+        ),
         (
             failure == "two-brokers-down" and config["log.flush.interval.messages"] != 1,
             "Both brokers keep their page cache. If one loses power or its disk while "

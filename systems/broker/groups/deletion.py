@@ -35,6 +35,7 @@ class GroupDeletion:
         config = broker.env.config
         minutes = float(config.get("offsets.retention.minutes", _RETENTION_MINUTES))
         self._retention_ms = minutes * MS_PER_MINUTE
+        self._from_commit = config.get("offsets.retention.start") == "commit"
         self._check_s = int(config.get("offsets.retention.check.interval.ms", _CHECK_MS)) / 1000
         self._task: asyncio.Task[None] | None = None
         self._purges: dict[asyncio.Task[None], None] = {}
@@ -126,7 +127,7 @@ class GroupDeletion:
         group = _find_group(shard, request.group_id)
         if not _group_exists(shard, request.group_id):
             raise KafkaError(ErrorCode.group_id_not_found)
-        lives = group is not None and group.state != State.EMPTY
+        lives = group is not None and group.state != State.EMPTY and not self._from_commit
         if isinstance(group, Group) and lives and group.protocol_type != "consumer":
             raise KafkaError(ErrorCode.non_empty_group)
         codes: dict[TopicPartition, ErrorCode] = {}
@@ -165,6 +166,7 @@ class GroupDeletion:
             now_ms,
             self._retention_ms,
             also_in_use="offsets-expired-early" in self._broker.env.bugs,
+            from_commit=self._from_commit,
         )
         if not partitions:
             return

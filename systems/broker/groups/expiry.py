@@ -4,6 +4,9 @@ The offsets of an empty group expire `offsets.retention.minutes` after the group
 commit if that was later. In a group with members, only offsets of topics that no member subscribes to expire,
 counted from the commit. An offset never expires while a commit for it is being written or is pending in a
 transaction.
+
+With `offsets.retention.start=commit`, every offset expires counted from its commit. That was the rule before
+Kafka 2.1, and still is for a consumer that assigns its partitions itself.
 """
 
 from __future__ import annotations
@@ -19,12 +22,18 @@ MS_PER_MINUTE = 60_000
 
 
 def find_expired_offsets(
-    state: Groups, group_id: str, now_ms: int, retention_ms: float, *, also_in_use: bool = False
+    state: Groups,
+    group_id: str,
+    now_ms: int,
+    retention_ms: float,
+    *,
+    also_in_use: bool = False,
+    from_commit: bool = False,
 ) -> list[TopicPartition]:
     """Return the partitions for which a consumer group's committed offsets have expired. If `also_in_use`
     is True (an injected bug), offsets expire even for topics that the group still subscribes to.
     """
-    group = state.groups.get(group_id) or state.consumer_groups.get(group_id)
+    group = None if from_commit else state.groups.get(group_id) or state.consumer_groups.get(group_id)
     found: list[TopicPartition] = []
     for partition, entry in sorted(state.offsets.committed.get(group_id, {}).items()):
         since_ms = entry.committed_ms

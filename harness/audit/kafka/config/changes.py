@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from math import ceil
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from .defaults import (
     MIN_ISR,
     REPLICATION,
     TRANSACTIONS_MIN_ISR,
+    UNIT_ALIASES,
     UNSUPPORTED,
     Rule,
     find_any_definition,
@@ -72,12 +74,13 @@ def apply_to_copies(files: Files, change: Change, topics: Sequence[str] = ()) ->
         client = files.clients[rule.component]
         if rule.name in UNSUPPORTED[client]:
             raise UserError(f"{name}={value}: {CLIENT_LABELS[client]} does not have this setting")
-        if parse_kafka_setting_value(rule, rule.name, value, client) is None:
+        if (parsed := parse_kafka_setting_value(rule, name, value, client)) is None:
             raise UserError(f"{name}={value}: expected {describe_valid_values(rule)}")
+        wanted = parsed if name in UNIT_ALIASES else value
         for node in Precedence(result.after).component_nodes(rule.component):
             for _ in range(MAX_EDITS):
                 if not _change_setting_in_files(
-                    result, rule, value, topic, node, topics or ([topic] if topic else [])
+                    result, rule, wanted, topic, node, topics or ([topic] if topic else [])
                 ):
                     break
     return result
@@ -109,6 +112,9 @@ def _change_setting_in_files(
     """
     files = result.after
     entry = Precedence(files).winning_assignment(rule, topic, node)
+    is_editable = entry is not None and (entry.rewrite is not None or entry.level == Level.OPTION)
+    if entry is not None and is_editable and entry.name in UNIT_ALIASES and int(value) > 0:
+        value = str(ceil(int(value) / UNIT_ALIASES[entry.name][1]))
     if entry is not None and entry.value.strip() == value:
         return False
     if entry is not None and entry.level == Level.OPTION:
@@ -169,6 +175,8 @@ def _advise_change(
         topics = [_INTERNAL[rule.name]] if _INTERNAL[rule.name] in report.partitions else []
     elif rule.name == TRANSACTIONS_MIN_ISR:
         topics = [TRANSACTIONS_TOPIC] if TRANSACTIONS_TOPIC in report.partitions else []
+    elif rule.topic_name is None:
+        topics = []
     if report.format == "log" or not topics:
         owner = (
             "every broker and controller, and restart them"

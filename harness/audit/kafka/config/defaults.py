@@ -22,10 +22,10 @@ CLIENT_LABELS: Mapping[Client, str] = {
     "kafka-python": "kafka-python",
     "aiokafka": "aiokafka",
 }
-Use = Literal["safety", "timeout", "tuning", "context"]
+Use = Literal["safety", "timeout", "tuning", "limit", "context"]
 """How an audit uses a setting. safety and tuning: runs use the value; an unresolved value is an error only
-for safety. timeout: runs use the value or a shorter one. context: only for assumptions, risks and
-contradictions.
+for safety. timeout: runs use the value or a shorter one. limit: only the runs that test a
+limit use the value. context: only for assumptions, risks and contradictions.
 """
 
 
@@ -47,7 +47,7 @@ class Rule:
 
     @property
     def setting_name_in_chaos(self) -> str | None:
-        if self.use == "context" or not self.has_chaos_setting:
+        if self.use in ("limit", "context") or not self.has_chaos_setting:
             return None
         return "replication.factor" if self.name == "default.replication.factor" else self.name
 
@@ -66,6 +66,14 @@ OFFSETS_REPLICATION = "offsets.topic.replication.factor"
 TRANSACTIONS_REPLICATION = "transaction.state.log.replication.factor"
 RETENTION_MS = "log.retention.ms"
 RETENTION_BYTES = "log.retention.bytes"
+CLEANUP_POLICY = "log.cleanup.policy"
+DELETE_RETENTION = "log.cleaner.delete.retention.ms"
+COMPACTION_LAG = "log.cleaner.min.compaction.lag.ms"
+TIMESTAMP_TYPE = "log.message.timestamp.type"
+TIERED_STORAGE = "remote.log.storage.system.enable"
+OFFSETS_RETENTION = "offsets.retention.minutes"
+PRODUCER_EXPIRY = "producer.id.expiration.ms"
+TRANSACTIONAL_ID_EXPIRY = "transactional.id.expiration.ms"
 LOG_DIRS = "log.dirs"
 METADATA_DIR = "metadata.log.dir"
 DEFAULT_LOG_DIR = "/tmp/kafka-logs"
@@ -96,9 +104,16 @@ _RULES = (
     Rule("broker", "group.min.session.timeout.ms", "6000", "context"),
     Rule("broker", "group.max.session.timeout.ms", "1800000", "context"),
     Rule("broker", "transaction.max.timeout.ms", "900000", "context"),
-    Rule("broker", "log.retention.ms", "604800000", "context", minimum=-(2**63), topic_name="retention.ms"),
-    Rule("broker", RETENTION_BYTES, "-1", "context", minimum=-(2**63), topic_name="retention.bytes"),
-    Rule("broker", "log.cleanup.policy", "delete", "context", minimum=None, topic_name="cleanup.policy"),
+    Rule("broker", "log.retention.ms", "604800000", "limit", minimum=-(2**63), topic_name="retention.ms"),
+    Rule("broker", RETENTION_BYTES, "-1", "limit", minimum=-(2**63), topic_name="retention.bytes"),
+    Rule("broker", CLEANUP_POLICY, "delete", "limit", minimum=None, topic_name="cleanup.policy"),
+    Rule("broker", DELETE_RETENTION, "86400000", "limit", topic_name="delete.retention.ms"),
+    Rule("broker", COMPACTION_LAG, "0", "limit", topic_name="min.compaction.lag.ms"),
+    Rule("broker", TIMESTAMP_TYPE, "CreateTime", "limit", minimum=None, topic_name="message.timestamp.type"),
+    Rule("broker", TIERED_STORAGE, "false", "limit", BOOLEAN, topic_name="remote.storage.enable"),
+    Rule("broker", OFFSETS_RETENTION, "10080", "limit", minimum=1),
+    Rule("broker", PRODUCER_EXPIRY, "86400000", "limit", minimum=1),
+    Rule("broker", TRANSACTIONAL_ID_EXPIRY, "604800000", "limit", minimum=1),
     Rule("broker", TRANSACTIONS_REPLICATION, "3", "context", minimum=1),
     Rule("broker", TRANSACTIONS_MIN_ISR, "2", "context", minimum=1),
     Rule("broker", LOG_DIRS, "", "context", minimum=None),

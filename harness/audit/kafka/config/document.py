@@ -32,8 +32,9 @@ BROKER_SETTINGS: Plausible = dict.fromkeys(
 CLIENT_SETTINGS: Plausible = {"acks": (), "auto.offset.reset": ()}
 BROKER_ROUTE = "pass the broker's startup log, or --bootstrap HOST:PORT"
 TRANSACTIONS_TOPIC = "__transaction_state"
+OFFSETS_TOPIC = "__consumer_offsets"
 INTERNAL_TOPICS = {
-    "__consumer_offsets": "offsets.topic.replication.factor",
+    OFFSETS_TOPIC: "offsets.topic.replication.factor",
     TRANSACTIONS_TOPIC: "transaction.state.log.replication.factor",
 }
 """Each internal topic, with the broker setting for its replication factor."""
@@ -265,6 +266,10 @@ class Document:
     has_elr: bool | None = None
     """Whether eligible leader replicas are on, if the cluster has reported it."""
     services: list[Service] = field(default_factory=list)
+    racks: dict[int, str] = field(default_factory=dict)
+    """The rack of each broker, as a cluster reports it."""
+    spreads_over_racks: bool = False
+    """Whether an operator gives the brokers racks that the file does not name."""
 
     def set_version(self, version: tuple[int, int], origin: Origin) -> None:
         """Record a version of Kafka. The oldest one decides which features the cluster has."""

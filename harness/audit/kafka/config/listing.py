@@ -14,6 +14,7 @@ from .defaults import (
     CLIENT_LABELS,
     REPLICATION,
     RULES,
+    TIERED_STORAGE,
     UNSUPPORTED,
     Rule,
     find_any_definition,
@@ -26,10 +27,6 @@ from .translation import Translation
 
 NEAR_MISS_SIMILARITY = 0.8
 _CONTEXT_NOTES = {
-    **dict.fromkeys(
-        ("log.retention.ms", "log.retention.bytes", "log.cleanup.policy"),
-        "runs are too short to reach the retention, and a very small one is the risk short-retention",
-    ),
     "log.dirs": "a temporary directory is the risk temporary-log-directory",
     "process.roles": "the audit uses this setting only to count the nodes",
     "controller.quorum.voters": "the audit uses this setting only to count the nodes",
@@ -61,7 +58,7 @@ def list_settings_for_audit_report(
             name in UNSUPPORTED[resolution.files.clients[rule.component]]
             and rule.setting_name_in_chaos is None
         )
-        if value.entry is None and rule.use != "context" and not is_missing:
+        if value.entry is None and rule.use not in ("limit", "context") and not is_missing:
             note = _join_notes(value.note, translation.notes.get(name))
             listed[name] = Setting(
                 name,
@@ -139,6 +136,11 @@ def _build_report_row_for_setting(
             False,
         )
     text = format_value_or_mask_if_secret(entry) if rule.minimum is None else value.text
+    if rule.name == TIERED_STORAGE:
+        note = "the limits count local and remote storage together"
+        return Setting(name, entry.role, text, entry.origin, "not-modelled", entry.spelling, note)
+    if rule.use == "limit":
+        return Setting(name, entry.role, text, entry.origin, "tested", entry.spelling, "see the limits")
     if rule.use == "context":
         note = _CONTEXT_NOTES.get(rule.name, "used only to find contradictions")
         return Setting(name, entry.role, text, entry.origin, "not-modelled", entry.spelling, note)
@@ -151,6 +153,8 @@ def _build_report_row_for_setting(
 def _unused_status(entry: Entry, translation: Translation) -> tuple[Status, str]:
     if entry.level == Level.OPTION and entry.name in translation.settings:
         return "tested", ""
+    if (entry.role, entry.name) == ("broker", "broker.rack") and not entry.ignored:
+        return "tested", "see the scenario lost-rack"
     is_known = entry.name in list_setting_names_for_role(entry.role)
     subject = (
         None if entry.ignored and entry.name.startswith("listener.") else explain_irrelevance(entry.name)

@@ -23,6 +23,7 @@ from .defaults import (
     OFFSET_RESET,
     OFFSET_STORE,
     OFFSETS_REPLICATION,
+    OFFSETS_RETENTION,
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
@@ -30,6 +31,7 @@ from .defaults import (
     TRANSACTIONS_MIN_ISR,
     TRANSACTIONS_REPLICATION,
     UNCLEAN,
+    UNIT_ALIASES,
     find_any_definition,
 )
 from .document import BROKER_SETTINGS, CLIENT_SETTINGS, Ambiguity, Entry
@@ -52,7 +54,10 @@ _WORDS = {
     AUTO_COMMIT: "auto commit(?: enabled?| offsets?)?",
     OFFSET_STORE: "auto offset store",
     OFFSET_RESET: r"offset reset|start offset|^\s*reset",
+    OFFSETS_RETENTION: "offsets retention minutes",
     RETENTION_MS: "retention ms",
+    "log.retention.minutes": "log retention minutes",
+    "log.retention.hours": "retention hours",
     RETENTION_BYTES: "retention bytes",
     LOG_DIRS: "log dirs",
 }
@@ -120,10 +125,13 @@ def _find_in_line(
     # Kafka ignores a setting that is misspelled or in the wrong place, so it cannot make anything safer.
     is_misplaced = any(entry.role == "broker" or find_any_definition(entry.name) for entry in entries)
     for mention in mentions:
-        name = _SETTINGS[(mention.lastindex or 1) - 1]
+        spelling = _SETTINGS[(mention.lastindex or 1) - 1]
+        name = UNIT_ALIASES[spelling][0] if spelling in UNIT_ALIASES else spelling
         value = _VALUE.match(text, mention.end())
         written = value[1] if value else ""
-        parsed = parse_kafka_setting_value(RULES[name], name, written, "java") if written.strip("$") else None
+        parsed = (
+            parse_kafka_setting_value(RULES[name], spelling, written, "java") if written.strip("$") else None
+        )
         key = _find_key(line, mention)
         is_default = name in (REPLICATION, OFFSETS_REPLICATION) and written == "-1"
         if is_default or key in variables or (parsed is None and _AMBIGUOUS.match(mention[0])):

@@ -178,7 +178,7 @@ class Precedence:
             inherited = []
 
             def resolve(name: str) -> str:
-                value = self._resolve_effective_value(RULES[name], resolution)
+                value = self.resolve_value(RULES[name], resolution)
                 inherited.append(value.entry is None or value.entry.level < Level.TOPIC)
                 return value.text
 
@@ -255,11 +255,11 @@ class Precedence:
     def resolve(self, topic: str | None) -> Resolution:
         resolution = Resolution(self.files, topic)
         for name, rule in RULES.items():
-            resolution.values[name] = self._resolve_effective_value(rule, resolution)
+            resolution.values[name] = self.resolve_value(rule, resolution)
         resolution.ambiguities += self._find_rival_assignments(resolution)
         return resolution
 
-    def _resolve_effective_value(self, rule: Rule, resolution: Resolution) -> Value:
+    def resolve_value(self, rule: Rule, resolution: Resolution) -> Value:
         nodes = self.component_nodes(rule.component)
         values = [
             self._parse_value_or_use_default(
@@ -268,7 +268,7 @@ class Precedence:
             for node in nodes
         ]
         for node, value in zip(nodes, values, strict=True):
-            if value.text != values[0].text and rule.use != "context":
+            if value.text != values[0].text and rule.use not in ("limit", "context"):
                 problem = (
                     f"{(value if value.entry else values[0]).origin}: {rule.name} is {values[0].text} for "
                     f"{nodes[0]} ({values[0].origin}) but {value.text} for {node} ({value.origin})"
@@ -276,6 +276,9 @@ class Precedence:
                 if rule.use == "safety":
                     raise UserError(f"{problem}: make them equal, or choose one with --service '{node}'")
                 resolution.warnings.append(f"{problem}; the audit uses {values[0].text}")
+        if rule.use == "limit" and rule.minimum is not None and not rule.choices:
+            # The broker that forgets first decides, and a negative value means never.
+            return min(values, key=lambda value: (value.text.startswith("-"), float(value.text)))
         return (
             min(values, key=lambda value: rank(rule.name, value.text)) if rule.name in SCALES else values[0]
         )

@@ -16,6 +16,7 @@ from .defaults import (
     OFFSET_RESET,
     OFFSET_STORE,
     OFFSETS_REPLICATION,
+    OFFSETS_RETENTION,
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
@@ -55,6 +56,7 @@ SCALES: Mapping[str, Scale] = {
     VOTERS: Scale("1@controller", "", lambda value: value.count("@") != 1),
     RETENTION_MS: Scale("0", "-1", lambda value: not 0 <= int(value) < SHORT_RETENTION_MS),
     RETENTION_BYTES: Scale("0", "-1", lambda value: not 0 <= int(value) < SMALL_RETENTION_BYTES),
+    OFFSETS_RETENTION: Scale("1", "10080", lambda value: float(value) * 60_000 >= SHORT_RETENTION_MS),
     LOG_DIRS: Scale("/tmp", "", lambda value: not _TEMPORARY.search(value)),
 }
 

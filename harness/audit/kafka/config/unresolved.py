@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from ...files.ignored import parse_ignored
@@ -12,6 +12,7 @@ from .defaults import (
     LOG_DIRS,
     OFFSET_RESET,
     OFFSETS_REPLICATION,
+    OFFSETS_RETENTION,
     RETENTION_BYTES,
     RETENTION_MS,
     RULES,
@@ -29,6 +30,7 @@ _RISKS = {
     LOG_DIRS: RiskName.TEMPORARY_LOG_DIRECTORY,
     OFFSET_RESET: RiskName.OFFSET_RESET,
     OFFSETS_REPLICATION: RiskName.OFFSETS_REPLICATION,
+    OFFSETS_RETENTION: RiskName.SHORT_RETENTION,
     RETENTION_BYTES: RiskName.SHORT_RETENTION,
     RETENTION_MS: RiskName.SHORT_RETENTION,
     TRANSACTIONS_MIN_ISR: RiskName.TRANSACTION_LOG_REPLICATION,
@@ -42,18 +44,8 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
     """Return the ambiguities that could make a setting weaker or safer than its value in `current`, and that
     no option or better source settles. Raises `UserError` if `--ignore` names no line of the files.
     """
-    files = resolution.files
-    ambiguities = [
-        *(ambiguity for document in files.documents for ambiguity in document.ambiguities),
-        *resolution.ambiguities,
-        *find_unread_mentions(files),
-        *find_missing_inputs(resolution),
-    ]
-    ignored = parse_ignored(
-        files.options.ignored, [*(each.origin.file for each in ambiguities), *files.sources]
-    )
     found: dict[tuple[Origin, str], Unresolved] = {}
-    for ambiguity in ambiguities:
+    for ambiguity in _list_ambiguities(resolution):
         weaker: dict[str, str] = {}
         safer: dict[str, str] = {}
         for name, values in ambiguity.values.items():
@@ -67,12 +59,35 @@ def list_unresolved(resolution: Resolution, current: Mapping[str, str]) -> list[
                     weaker[name] = plausible[0]
                 if rank(name, plausible[-1]) > rank(name, current[name]) and not only_weakens:
                     safer[name] = plausible[-1]
-        if (weaker or safer) and ambiguity.origin not in ignored:
+        if weaker or safer:
             ignore = f" (--ignore {ambiguity.origin} skips this line)" if ambiguity.origin.line else ""
             found[ambiguity.origin, ambiguity.problem] = Unresolved(
                 ambiguity.origin, ambiguity.problem, ambiguity.option + ignore, weaker, safer
             )
     return list(found.values())
+
+
+def list_open_ambiguities(resolution: Resolution) -> Iterator[tuple[str, Ambiguity]]:
+    """Yield each setting that may have another value, even an equally safe one, with the reason."""
+    for ambiguity in _list_ambiguities(resolution):
+        yield from (
+            (name, ambiguity) for name in ambiguity.values if not _is_settled(name, ambiguity, resolution)
+        )
+
+
+def _list_ambiguities(resolution: Resolution) -> list[Ambiguity]:
+    """Return the ambiguities that `--ignore` does not name."""
+    files = resolution.files
+    ambiguities = [
+        *(ambiguity for document in files.documents for ambiguity in document.ambiguities),
+        *resolution.ambiguities,
+        *find_unread_mentions(files),
+        *find_missing_inputs(resolution),
+    ]
+    ignored = parse_ignored(
+        files.options.ignored, [*(each.origin.file for each in ambiguities), *files.sources]
+    )
+    return [ambiguity for ambiguity in ambiguities if ambiguity.origin not in ignored]
 
 
 def _is_settled(name: str, ambiguity: Ambiguity, resolution: Resolution) -> bool:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 
-from .defaults import BOOLEAN, MAX_INT, UNIT_ALIASES, Rule
+from .defaults import BOOLEAN, MAX_INT, OFFSETS_RETENTION, UNIT_ALIASES, Rule
 from .model import Client
 
 _SYNONYMS = {"acks": {"-1": "all"}, "retries": {"inf": MAX_INT}}
@@ -39,6 +39,9 @@ def parse_kafka_setting_value(rule: Rule, name: str, text: str, client: Client) 
     value = _SYNONYMS.get(rule.name, {}).get(value, value)
     if client == "librdkafka" and rule.name == "linger.ms":
         value = re.sub(r"\.\d*$", "", value)
+    # The bundled broker takes fractions of a minute.
+    if rule.name == OFFSETS_RETENTION and re.fullmatch(r"[0-9]{1,9}\.[0-9]{1,3}", value) and float(value):
+        return value
     if not re.fullmatch(r"[+-]?[0-9]{1,19}", value) or int(value) < rule.minimum:
         return None
     number = int(value)

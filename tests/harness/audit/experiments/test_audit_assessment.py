@@ -67,6 +67,7 @@ def audit(tmp_path, monkeypatch):
             return [self._known[msgspec.json.encode(spec, order="sorted")] for _, spec in asked]
 
         monkeypatch.setattr(Runner, "_run_uncached_scenarios", run_model)
+        monkeypatch.setattr(KafkaSubject, "list_limits", lambda self, change: [])
         monkeypatch.setattr(Runner, "delete_unneeded_run_directories", lambda self, keep: None)
         for name, text in files.items():
             Path(name).write_text(text)

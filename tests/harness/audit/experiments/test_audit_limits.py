@@ -168,7 +168,7 @@ def test_one_fix_covers_the_limit_and_the_scenarios(audit):
     (fix,) = result.fixes
     assert fix.prevents == ("crash", "away") and list(fix.change) == ["safe", "keep"]
     assert int(fix.change["keep"]) > 3 * DAY_MS and fix.limits[0].outcome == "met"
-    assert "is limited to 1 day by keep, but must allow 3 days" in summarize(result)
+    assert "limit away is 1 day (keep), but must allow 3 days" in summarize(result)
     stored = msgspec.json.decode(Path(result.dir, "audit.json").read_bytes(), type=run.AuditResult)
     assert stored.limits == result.limits
 

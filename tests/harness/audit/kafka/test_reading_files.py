@@ -196,7 +196,7 @@ def test_smallest_unit_of_retention_takes_precedence(write_files):
     assert [
         (each.name, each.value, each.effective, each.status) for each in found.settings if each.spelling
     ] == [
-        ("log.retention.ms", "5400000", True, "not-modelled"),
+        ("log.retention.ms", "5400000", True, "tested"),
         ("log.retention.hours", "168", False, "irrelevant"),
         ("num.io.threads", "8", True, "irrelevant"),
     ]

@@ -12,7 +12,17 @@ import msgspec
 from .....api.errors import UserError
 from ....files.source import Edit
 from ....model import Origin, ReadOptions, Risk, RiskName
-from ..defaults import ELR, LOG_DIRS, MIN_ISR, REPLICATION, RULES, UNCLEAN, UNIT_ALIASES, VOTERS
+from ..defaults import (
+    ELR,
+    LOG_DIRS,
+    MIN_ISR,
+    OFFSETS_RETENTION,
+    REPLICATION,
+    RULES,
+    UNCLEAN,
+    UNIT_ALIASES,
+    VOTERS,
+)
 from ..document import INTERNAL_TOPICS, Ambiguity, Document, Entry, Level, NodeGroup, PartitionState, Slot
 from ..snapshot import Snapshot, SnapshotSource
 from ..strength import rank
@@ -143,7 +153,7 @@ def _add_racks(document: Document, snapshot: Snapshot, only: str | None, origin:
 
     It is a risk if all do although the cluster has other racks.
     """
-    racks = {broker.id: broker.rack for broker in snapshot.brokers if broker.rack}
+    racks = document.racks = {broker.id: broker.rack for broker in snapshot.brokers if broker.rack}
     shared: dict[bool, dict[str, str]] = {True: {}, False: {}}
     for topic in snapshot.topics:
         for part in topic.partitions if only in (None, topic.name) or topic.name in INTERNAL_TOPICS else ():
@@ -167,15 +177,14 @@ def _add_racks(document: Document, snapshot: Snapshot, only: str | None, origin:
             )
         else:
             document.warnings.append(
-                f"{origin}: {problem}: to test their joint failure, "
-                "pass --tolerate two-brokers-down,power-loss-everywhere"
+                f"{origin}: {problem}: to require that its loss is survived, pass --tolerate lost-rack"
             )
 
 
 def _merge_brokers(snapshot: Snapshot) -> dict[str, str]:
     """Return the settings of the brokers, with the weakest value where their safety settings differ."""
     merged = dict(snapshot.brokers[0].settings)
-    for name in (REPLICATION, MIN_ISR, UNCLEAN):
+    for name in (REPLICATION, MIN_ISR, UNCLEAN, OFFSETS_RETENTION):
         if values := [broker.settings[name] for broker in snapshot.brokers if name in broker.settings]:
             merged[name] = _pick_weakest(name, values)
     directories = (

@@ -65,6 +65,7 @@ def _read_kafka_resource(document: Document, name: str, spec: Tree) -> None:
         entry.node = name
         document.entries.append(entry)
     document.slots.append(Slot("broker", partial(_build_edit_adding_setting, spec), node=name))
+    document.spreads_over_racks |= spec.find_node_at_path("rack") is not None
     for key in ("version", "metadataVersion"):
         if (node := spec.find_node_at_path(key)) and (version := parse_kafka_version(node.text)):
             document.set_version(version, node.origin)

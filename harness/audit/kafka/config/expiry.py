@@ -1,0 +1,136 @@
+"""Reads the settings by which Kafka deletes records, and forgets offsets and producers, for every topic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+
+from ...model import Change, Origin
+from .client_rules import apply_implied_defaults
+from .defaults import (
+    CLEANUP_POLICY,
+    MAX_LONG,
+    OFFSET_RESET,
+    OFFSETS_RETENTION,
+    PRODUCER_EXPIRY,
+    REPLICATION,
+    RETENTION_MS,
+    RULES,
+    TRANSACTIONAL_ID_EXPIRY,
+    find_any_definition,
+)
+from .document import OFFSETS_TOPIC, Level
+from .facts import Facts, parse_facts
+from .files import Files
+from .precedence import Precedence, Resolution, Value
+from .unresolved import list_open_ambiguities
+
+Values = Mapping[str, Value]
+LONGER_OFFSETS_SINCE = (2, 0)
+"""KIP-186 raised the default retention of offsets from one day to seven."""
+EMPTY_GROUP_RULE_SINCE = (2, 1)
+"""Since KIP-211, the offsets of a group expire only after it has lost its last member."""
+PRODUCER_EXPIRY_SINCE = (3, 4)
+"""Before KIP-854, `transactional.id.expiration.ms` also expired the sequence numbers of producers."""
+_OF_TOPIC = [
+    rule for rule in RULES.values() if rule.topic_name and (rule.use == "limit" or rule.name == REPLICATION)
+]
+
+
+@dataclass(frozen=True)
+class Expiry:
+    """The effective settings on which the limits depend."""
+
+    cluster: Values
+    topics: Mapping[str | None, Values]
+    """The settings that a topic can override. The only key is None if the inputs name no topic."""
+    offsets_topic: Values | None
+    """The settings of `__consumer_offsets`, if it has a cleanup policy of its own."""
+    doubts: Mapping[str, str]
+    """Why a setting may have another value."""
+    version: tuple[int, int] | None
+    facts: Facts
+    shows_topics: bool
+    shows_consumer: bool
+
+    def select(self, topics: Iterable[str]) -> Expiry:
+        return replace(self, topics={name: self.topics[name] for name in topics} or self.topics)
+
+    def apply(self, change: Change, after: Files) -> Expiry:
+        """Return the settings after `change`, which has turned the files into `after`.
+
+        The files show the change for one topic, and the others are meant to get the same value.
+        """
+        changed = read_expiry(after)
+        names = [rule.name for key in change if (rule := find_any_definition(key))]
+        new = {name: changed.cluster[name] for name in names}
+        return replace(
+            changed,
+            topics={topic: {**values, **new} for topic, values in self.topics.items()},
+            doubts=self.doubts,
+        )
+
+
+def read_expiry(files: Files) -> Expiry:
+    """Raise `UserError` for an invalid value."""
+    precedence = Precedence(files)
+    resolution = precedence.resolve(precedence.choose_topic_to_audit())
+    apply_implied_defaults(resolution)
+    found = files.find_version()
+    version = found[0] if found else None
+    _apply_defaults(resolution, version)
+    names: list[str | None] = [resolution.topic]
+    if files.options.topic is None:
+        names += precedence.list_topics()
+
+    def resolve(topic: str | None) -> Values:
+        own = Resolution(files, topic, unusable=resolution.unusable)
+        return {rule.name: precedence.resolve_value(rule, own) for rule in _OF_TOPIC}
+
+    topics = {name: resolve(name) for name in dict.fromkeys(names)}
+    offsets = resolve(OFFSETS_TOPIC)
+    # Kafka creates that topic as a compacted one, whatever the brokers' default is.
+    policy = offsets[CLEANUP_POLICY].entry
+    return Expiry(
+        cluster=resolution.values,
+        topics=topics,
+        offsets_topic=offsets if policy and policy.topic == OFFSETS_TOPIC else None,
+        doubts=_find_doubts(precedence, resolution),
+        version=version,
+        facts=parse_facts(files.options.assumed),
+        shows_topics=any("topic" in document.roles for document in files.documents),
+        shows_consumer=files.has_consumer(),
+    )
+
+
+def _apply_defaults(resolution: Resolution, version: tuple[int, int] | None) -> None:
+    values = resolution.values
+    if version and version < LONGER_OFFSETS_SINCE and values[OFFSETS_RETENTION].entry is None:
+        origin = Origin(source=f"default of Kafka {version[0]}.{version[1]}")
+        values[OFFSETS_RETENTION] = Value("1440", origin)
+    if version and version < PRODUCER_EXPIRY_SINCE:
+        values[PRODUCER_EXPIRY] = values[TRANSACTIONAL_ID_EXPIRY]
+    if not resolution.files.has_consumer():
+        values[OFFSET_RESET] = replace(values[OFFSET_RESET], text="earliest")
+    timeout = values["delivery.timeout.ms"]
+    if resolution.files.clients["producer"] == "librdkafka" and timeout.text == "0":
+        values["delivery.timeout.ms"] = replace(timeout, text=MAX_LONG)
+
+
+def _find_doubts(precedence: Precedence, resolution: Resolution) -> dict[str, str]:
+    doubts = {}
+    snapshot = resolution.files.effective.get("topic")
+    for name, value in resolution.values.items():
+        # The snapshots of release 0.7 and earlier lack most of these settings.
+        if snapshot and RULES[name].use == "limit" and value.entry is None and name != RETENTION_MS:
+            doubts[name] = f"{snapshot.path} does not show {name}"
+    for entry, problem in resolution.unusable.items():
+        if rule := precedence.assigned_definition(entry):
+            doubts[rule.name] = f"{entry.origin}: {problem}"
+    for name, ambiguity in list_open_ambiguities(resolution):
+        if name in RULES and RULES[name].use == "limit":
+            value = resolution.values[name]
+            is_given = value.entry is not None and value.entry.level == Level.OPTION
+            if not is_given and ambiguity.values[name] != (value.text,):
+                doubts[name] = f"{ambiguity.origin}: {ambiguity.problem}"
+    return doubts

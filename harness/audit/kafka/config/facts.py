@@ -1,0 +1,55 @@
+"""The facts on which Kafka's limits depend, and that no configuration shows (`--assume`)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from ....api.errors import UserError, make_unknown_name_error
+from ...quantities import DURATION_FORM, SECOND_MS, SIZE_FORM, YEAR_MS, parse_duration, parse_size
+
+NAMES = ("write-rate", "record-age", "consumer", "racks")
+MAX_RECORD_AGE_MS = 20 * YEAR_MS
+
+
+class Facts(NamedTuple):
+    """Each field is None if the user has not stated it."""
+
+    write_rate: float | None = None
+    """The bytes per second that the busiest partition receives."""
+    record_age_ms: int | None = None
+    """How old the timestamp of a record can be when the record is sent."""
+    is_standalone: bool | None = None
+    """Whether a consumer assigns its partitions itself, and uses its group only to store offsets."""
+    racks: int | None = None
+
+
+def parse_facts(assumed: Mapping[str, str]) -> Facts:
+    """Raise `UserError` for an unknown name or an invalid value."""
+    facts = Facts()
+    for name, text in assumed.items():
+        if name == "write-rate":
+            amount, _, unit = text.partition("/")
+            size, period_ms = parse_size(amount), parse_duration(f"1{unit}") if unit.isalpha() else None
+            if not size or not period_ms:
+                raise _reject(name, text, f"{SIZE_FORM} per s, m, h or d, as in 2MB/s")
+            facts = facts._replace(write_rate=size * SECOND_MS / period_ms)
+        elif name == "record-age":
+            if (age_ms := parse_duration(text)) is None or age_ms > MAX_RECORD_AGE_MS:
+                raise _reject(name, text, f"{DURATION_FORM} of at most 20 years, as in 3d")
+            facts = facts._replace(record_age_ms=age_ms)
+        elif name == "consumer":
+            if text not in ("standalone", "subscribed"):
+                raise _reject(name, text, "standalone or subscribed")
+            facts = facts._replace(is_standalone=text == "standalone")
+        elif name == "racks":
+            if not (text.isascii() and text.isdecimal() and len(text) < 5 and int(text)):
+                raise _reject(name, text, "a number from 1 to 9999")
+            facts = facts._replace(racks=int(text))
+        else:
+            raise make_unknown_name_error("--assume fact", name, NAMES)
+    return facts
+
+
+def _reject(name: str, text: str, expected: str) -> UserError:
+    return UserError(f"--assume {name}={text}: expected {expected}")
