@@ -98,5 +98,6 @@ nav:
       - Driver protocol: reference/driver-protocol.md
       - Files and environment variables: reference/formats.md
       - Inputs and results of an audit: reference/audit-files.md
+      - The limits of a Kafka audit: reference/audit-limits.md
       - Inputs of a Cassandra audit: reference/audit-cassandra.md
       - What the simulator covers: reference/simulation.md

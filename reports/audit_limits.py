@@ -98,7 +98,7 @@ def list_columns(limit: Limit) -> tuple[str, str, str, str]:
 
 
 def select_for_summary(limits: Sequence[LimitResult]) -> list[LimitResult]:
-    """Return the limits that decide, and for each of them the next one if that loses data and it does not."""
+    """Return the limits that are reached first, and a later one if only that loses data."""
     shown: list[LimitResult] = []
     for limit in limits:
         earlier = [each for each in shown if each.name == limit.name]
@@ -107,7 +107,10 @@ def select_for_summary(limits: Sequence[LimitResult]) -> list[LimitResult]:
             and not (limit.is_endless or limit.advisory or limit.state == "not-tested")
             and not any(each.harm == "lost" and each.after_ms is not None for each in earlier)
         )
-        if limit.decides or is_worse:
+        is_tied = limit.state != "not-tested" and any(
+            each.decides and limit.after_ms and each.after_ms == limit.after_ms for each in earlier
+        )
+        if limit.decides or is_worse or is_tied:
             shown.append(limit)
     return shown
 

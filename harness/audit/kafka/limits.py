@@ -48,6 +48,7 @@ NO_LAG = Condition("no consumer lags that far")
 FRESH_RECORDS = Condition("timestamps are current", "--assume record-age=TIME")
 SUBSCRIBED = Condition("consumers subscribe", "--assume consumer=standalone")
 COMMITS_ON_RECORDS = Condition("consumers commit only after new records")
+LAST_RECORD = Condition("retention does not delete the producer's last record first")
 LATEST_VALUES = Condition("only the latest value of a compacted key is needed")
 NOT_COMPACTED = Condition("no topic is compacted", "pass their descriptions")
 REMOTE_STORAGE = Condition("the remote storage deletes nothing by itself")
@@ -196,8 +197,11 @@ def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
     )
     settings = _list_group_settings(expiry, values)
     raise_to = partial(_set_time, OFFSETS_RETENTION)
-    test = LimitTest(limit, partial(scenarios.outlast_offsets, settings, harm), raise_to)
     is_late = kept_ms is not None and kept_ms <= _get_offsets_ms(expiry)
+    if kept_ms == _get_offsets_ms(expiry) and reset != "earliest":
+        # Both limits do harm at the same time, and the run shows the one of the offsets alone.
+        settings, is_late = {**settings, RETENTION_MS: -1}, False
+    test = LimitTest(limit, partial(scenarios.outlast_offsets, settings, harm), raise_to)
     yield _skip(test, "retention deletes the records no later") if is_late else test
     if _counts_from_commit(expiry):
         idle = replace(
@@ -265,7 +269,11 @@ def _list_producer_limits(expiry: Expiry) -> Iterator[LimitTest]:
     kept_ms = int(values[PRODUCER_EXPIRY])
     if values["enable.idempotence"].text == "true" and retries and kept_ms < delivery_ms:
         limit = describe(
-            PRODUCER_EXPIRY, "a retry is written a second time", harm="duplicated", advisory=False
+            PRODUCER_EXPIRY,
+            "a retry is written a second time",
+            harm="duplicated",
+            advisory=False,
+            conditions=(LAST_RECORD,),
         )
         if expiry.version and expiry.version < PRODUCER_EXPIRY_SINCE:
             limit = replace(limit, setting=TRANSACTIONAL_ID_EXPIRY)
