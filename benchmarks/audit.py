@@ -3,8 +3,8 @@
     python benchmarks/audit.py                      # against release 0.7
     python benchmarks/audit.py --commit HEAD~1 safe
 
-Each configuration is audited with the default options on one core, first by the earlier commit and then by
-this checkout. The CPU time includes all child processes and the reports.
+Each configuration is audited with the default options on one core, by the earlier commit and by this checkout
+at the same time, so that other work on the machine slows both alike. The CPU time includes all child processes and the reports.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from functools import partial
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 import psutil
@@ -30,13 +32,13 @@ CONFIGURATIONS = {
 }
 
 
-def measure(tree: Path, files: list[Path], out: Path) -> tuple[float, int]:
+def measure(files: list[Path], out: Path, tree: Path) -> tuple[float, int]:
     """Return the CPU seconds and the number of runs of one audit by the code in `tree`."""
     environment = {**os.environ, "PYTHONPATH": str(tree / "src")}
     command = [sys.executable, "-m", "chaos_harness", "audit", *map(str, files), "--kafka-version", "4.1"]
     # Workers are not children that the command waits for, so each process is sampled while it lives.
     seconds: dict[int, float] = {}
-    with (out / "result.json").open("w+") as result:
+    with tempfile.TemporaryFile("w+") as result:
         audit = psutil.Popen([*command, "--cores", "1", "--json"], cwd=out, env=environment, stdout=result)
         while audit.poll() is None:
             try:
@@ -44,7 +46,7 @@ def measure(tree: Path, files: list[Path], out: Path) -> tuple[float, int]:
                     seconds[process.pid] = sum(process.cpu_times()[:2])
             except psutil.NoSuchProcess:
                 continue
-            time.sleep(0.05)
+            time.sleep(0.2)
         result.seek(0)
         return sum(seconds.values()), json.load(result)["runs"]
 
@@ -76,7 +78,9 @@ def main() -> None:
             files = sorted(
                 path for path in (SAMPLES / CONFIGURATIONS[name]).iterdir() if path.suffix != ".toml"
             )
-            (before, old_runs), (after, new_runs) = (measure(tree, files, out) for tree in (earlier, ROOT))
+            (before, old_runs), (after, new_runs) = ThreadPool(2).map(
+                partial(measure, files, out), (earlier, ROOT)
+            )
             print(
                 f"| {name} | {before:.0f} s, {old_runs} runs | {after:.0f} s, {new_runs} runs "
                 f"| {after / before:.2f} |",

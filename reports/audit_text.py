@@ -208,9 +208,7 @@ def _add_verdict(result: AuditResult, lines: Sequence[str], colour: bool) -> str
 
 def select_columns(result: AuditResult) -> list[str]:
     """Return the columns of the table. The one for deleted data needs a scenario that deletes."""
-    deletes = any(
-        row.cells.get("resurrected", Cell("not-tested")).state != "not-tested" for row in result.rows
-    )
+    deletes = any("resurrected" in row.cells for row in result.rows)
     return [column for column in HEADINGS if deletes or column != "resurrected"]
 
 
@@ -221,7 +219,7 @@ def _format_table(result: AuditResult, *, brief: bool = False) -> list[str]:
     rows = [
         (
             f"{row.failure}{' *' * (row.failure not in result.tolerated)}",
-            *(format_cell(row.cells[column]) for column in columns),
+            *(format_cell(row.get_cell(column)) for column in columns),
         )
         for row in result.rows
         if row not in safe

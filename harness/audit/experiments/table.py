@@ -52,14 +52,16 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     latency_ms: float | None = None
     """The median duration of a write without faults."""
 
+    def get_cell(self, column: str) -> Cell:
+        return self.cells.get(column, Cell("not-tested"))
+
     def shows(self, harm: Harm) -> bool:
-        return harm in self.cells and self.cells[harm].state == "found"
+        return self.get_cell(harm).state == "found"
 
     @property
     def loss(self) -> Cell:
-        """The worse of the cells for lost and for resurrected data. Older results have only the first."""
-        cells = [self.cells[harm] for harm in LOSSES if harm in self.cells]
-        return min(cells, key=lambda cell: _BY_SEVERITY.index(cell.state))
+        """The worse of the cells for lost and for resurrected data."""
+        return min(map(self.get_cell, LOSSES), key=lambda cell: _BY_SEVERITY.index(cell.state))
 
     @property
     def loses_data(self) -> bool:
@@ -104,7 +106,10 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         harm: _summarize_anomalies(harm, runs, failure.doubts.get(harm, "")) for harm in harms
     }
     cells["unavailable"] = _summarize_availability(runs)
-    cells["resurrected"] = _summarize_anomalies("resurrected", runs, failure.doubts.get("resurrected", ""))
+    if any("resurrected" in scenario.harms.values() for scenario, _ in runs):
+        cells["resurrected"] = _summarize_anomalies(
+            "resurrected", runs, failure.doubts.get("resurrected", "")
+        )
     for harm, scope in failure.scopes.items():
         cells[harm] = msgspec.structs.replace(cells[harm], scope=scope)
     every = [run for _, observed in runs for run in observed]
