@@ -4,7 +4,8 @@
     python benchmarks/audit.py --commit HEAD~1 safe
 
 Each configuration is audited with the default options on one core, by the earlier commit and by this checkout
-at the same time, so that other work on the machine slows both alike. The CPU time includes all child processes and the reports.
+at the same time, so that other work on the machine slows both alike. The CPU time includes all child
+processes and the reports.
 """
 
 from __future__ import annotations

@@ -69,7 +69,12 @@ def describe_caveat(limit: LimitResult) -> str:
 
 
 def describe_probe(limit: LimitResult, probe: Probe) -> str:
-    return f"{_format_amount(limit, probe.absence)}: {PROBE_STATES[probe.state]}"
+    absence = _format_amount(limit, probe.absence)
+    # A rounded absence would look equal to the limit.
+    if limit.after_ms and limit.after_bytes is None and limit.stand_in is None:
+        distance_ms = probe.absence - limit.after_ms
+        absence = f"{format_duration(abs(distance_ms))} {'more' if distance_ms > 0 else 'less'}"
+    return f"{absence}: {PROBE_STATES[probe.state]}"
 
 
 def describe_test(limit: LimitResult) -> str:

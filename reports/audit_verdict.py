@@ -159,9 +159,13 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Diagnos
 def list_limits(result: AuditResult) -> Iterator[str]:
     """Yield clauses that name the lesser findings, and say what the verdict assumes and leaves out."""
     leading = find_leading_limit(result)
-    short = [limit for limit in result.limits if limit.outcome in ("unmet", "unknown")]
-    for name in dict.fromkeys(limit.name for limit in short if not leading or limit.name != leading.name):
-        yield describe_shortfall(next(limit for limit in short if limit.name == name))
+    first: dict[tuple[str, str], LimitResult] = {}
+    for limit in result.limits:
+        # A limit that an earlier one hides has no test, and the same fix raises it.
+        is_hidden = limit.state == "not-tested" and (limit.name, "unmet") in first
+        if limit.outcome in ("unmet", "unknown") and not is_hidden:
+            first.setdefault((limit.name, limit.outcome), limit)
+    yield from (describe_shortfall(limit) for limit in first.values() if limit is not leading)
     yield from map(describe_side_effect, result.side_effects)
     advisory = {risk.name: risk for risk in result.risks if risk.advisory and risk.state != "accepted"}
     yield from (f"risk {name}: {risk.problem}" for name, risk in advisory.items())

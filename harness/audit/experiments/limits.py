@@ -200,9 +200,12 @@ def merge_limits(limits: Iterable[LimitResult]) -> tuple[LimitResult, ...]:
                 conditions=tuple(dict.fromkeys((*first.conditions, *limit.conditions))),
             )
         merged[key] = limit
+    # A limit of the whole cluster needs no second entry from a group of topics that could not test it.
+    tested = {key[:4] for key, limit in merged.items() if limit.probes and not limit.topics}
+    kept = [limit for key, limit in merged.items() if limit.probes or limit.topics or key[:4] not in tested]
     result = []
-    for name in dict.fromkeys(limit.name for limit in merged.values()):
-        of_name = sorted((limit for limit in merged.values() if limit.name == name), key=_order)
+    for name in dict.fromkeys(limit.name for limit in kept):
+        of_name = sorted((limit for limit in kept if limit.name == name), key=_order)
         # Without a write rate, nothing shows whether a time or a size is reached first.
         by_size = next((each for each in of_name if each.after_ms is None and not each.is_endless), None)
         result += [

@@ -82,6 +82,11 @@ def falls_short(limit: Limit, need: Need) -> bool:
     return any(has is not None and needed is not None and has < needed for has, needed in pairs)
 
 
+def lacks_rate(limit: Limit, need: Need) -> bool:
+    """Return True if a time is needed, but only the size of the limit is known."""
+    return need.ms is not None and limit.after_ms is None and not limit.is_endless
+
+
 def check_limits(
     runner: Runner, tests: Sequence[LimitTest], needs: Mapping[str, Need], accepted: Collection[str]
 ) -> list[LimitResult]:
@@ -102,8 +107,7 @@ def _compare(limit: LimitResult, need: Need, is_given: bool) -> Outcome | None:
     if falls_short(limit, need):
         is_shown = any(probe.state == "found" for probe in limit.probes)
         return "unmet" if is_shown and not limit.unresolved else "unknown"
-    lacks_rate = need.ms is not None and limit.after_ms is None and not limit.is_endless
-    is_doubtful = lacks_rate or limit.unresolved or limit.state == "unconfirmed"
+    is_doubtful = lacks_rate(limit, need) or limit.unresolved or limit.state == "unconfirmed"
     return "unknown" if is_given and is_doubtful else "met"
 
 

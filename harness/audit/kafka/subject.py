@@ -18,7 +18,7 @@ from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ..experiments.failures import MAX_REPLICAS, PARTITION, Explanation, Harm, Scenario, ScenarioGroup
 from ..experiments.limits import LimitTest
-from ..experiments.needs import falls_short, find_need
+from ..experiments.needs import falls_short, find_need, lacks_rate
 from ..experiments.subject import Subject
 from ..files.source import Source
 from ..model import Change, Patch, ReadOptions, RiskName
@@ -369,7 +369,8 @@ def _split_groups(
             short = [
                 (limit.name, limit.setting, limit.origin.file is None)
                 for limit in limits
-                if falls_short(limit, find_need(limit, options.needs, options.accepted)[0])
+                if falls_short(limit, need := find_need(limit, options.needs, options.accepted)[0])
+                or lacks_rate(limit, need)
             ]
             parts[number, racks.placed.get(topic) if racks else None, *short].append(topic)
     return tuple(map(tuple, parts.values()))
