@@ -99,7 +99,10 @@ class Journal:
             with self._path.open("ab") as file:
                 file.write(msgspec.json.encode(_Line(line.asked, run, mask_secrets_in_spec(spec))) + b"\n")
         except OSError as error:
-            raise UserError(f"cannot write {self._path}: {error.strerror}") from None
+            if self._is_named:
+                raise UserError(f"cannot write {self._path}: {error.strerror}") from None
+            # The user did not ask for this file, and a run that it lacks is only repeated.
+            self._path = None
 
     def _load_from_file(self, path: Path) -> None:
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import os
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -117,9 +118,8 @@ class SeriesOptions:
     def remove_journal(self) -> None:
         """Remove the journal that chaos has named, so that `--resume` cannot repeat an old verdict."""
         try:
-            self._journal.unlink()
-        except (FileNotFoundError, NotADirectoryError):
-            pass
+            if os.path.lexists(self._journal):
+                self._journal.unlink(missing_ok=True)
         except OSError as error:
             raise UserError(f"cannot remove {self._journal}: {error.strerror}") from None
 

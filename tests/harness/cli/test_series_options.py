@@ -225,3 +225,34 @@ def test_an_audit_without_time_is_unknown(runs):
     done = invoke("audit", "--system", "quorum", "--budget", "0.001s", "--junit", "results.xml")
     assert (done.exit_code, runs.seeds, read_junit()["verdict"]) == (3, [], "error"), done.output
     assert "passed" not in {read_junit()[name] for name in read_junit() if "kill" in name or "crash" in name}
+
+
+SEARCH = "explore --system toy-bag --workload bag --nemesis toy-kill --time-limit 8s --jobs 1 --json"
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("toy")
+def test_a_search_ends_at_its_first_finding(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    done = invoke(*SEARCH.split(), "--bug", "amnesia", "--runs", 200, "--fail-fast", "--junit", "results.xml")
+    result = json.loads(done.stdout)
+    assert (done.exit_code, result["runs"] < 200) == (1, True), done.output
+    assert read_junit() == {"verdict": "failure", result["found"][0][0]["name"]: "failure"}
+
+
+def test_a_search_resumes_with_a_new_budget(runs):
+    words = ["explore", "--strategy", "mutate", "--json", "--budget"]
+    counts = [json.loads(invoke(*words, RUN_S, *more).stdout)["runs"] for more in ([], ["--resume"], [])]
+    assert (counts, len(runs.seeds)) == ([1, 2, 1], 3)
+
+
+def test_a_bug_that_the_budget_leaves_untried_is_not_missed(runs):
+    words = ["bugs", "--verify", "--shard", "2/50", "--faults", "random", "--junit", "results.xml"]
+    assert (invoke(*words, "--budget", RUN_S).exit_code, set(read_junit().values())) == (3, {"error"})
+    assert (invoke(*words, "--resume").exit_code, set(read_junit().values())) == (1, {"failure"})
+
+
+def test_a_journal_that_was_not_requested_and_cannot_be_written_ends_nothing(runs):
+    Path("chaos-runs").touch()
+    assert invoke(*SERIES["test"]).exit_code == 0
+    assert invoke(*SERIES["test"], "--journal", "chaos-runs/runs.jsonl").exit_code == 2
