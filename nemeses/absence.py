@@ -13,8 +13,9 @@ steps:
 
 from __future__ import annotations
 
+import itertools
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -33,7 +34,7 @@ from ..harness.api.expiry import (
 )
 from ..harness.api.formatting import format_duration
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.schedule import Fault, Schedule
+from ..harness.api.schedule import Condition, Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
 from .rhythm import allowed_time_range, get_duration_of_fault_group_ms
@@ -66,24 +67,35 @@ class Absence(Nemesis):
     def schedule_for_seed(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any], seed: int
     ) -> Schedule:
-        """Schedule an absence of each party, as far as they fit. Consecutive seeds begin with different
+        """Schedule absences of the parties in turn, as many as fit. Consecutive seeds begin with different
         parties, and test different limits of each.
         """
         if not topology.expiries:
             return Schedule()
         aim = Aim(topology, rng, config)
         start_ms, end_ms = allowed_time_range(time_limit_ms)
+        start_ms += rng.randint(0, 500)
+        turns = _take_turns(_select_expiries(topology, config), seed, config)
+        chosen = [next(turns)]
+        used_ms = start_ms + _measure_episode_ms(aim, chosen[0])
+        # A shorter episode would not give the system time to forget anything.
+        if used_ms > time_limit_ms:
+            raise UserError(_explain_short_run(chosen[0], used_ms))
+        for limits in turns:
+            if used_ms + (needed_ms := BETWEEN_MS + _measure_episode_ms(aim, limits)) > end_ms:
+                break
+            chosen.append(limits)
+            used_ms += needed_ms
+        # The longer the others work without the party, the more there is to forget.
+        spare_ms = 0 if _has_fixed_length(config) else max(0, end_ms - used_ms)
+        stretch = 1 + spare_ms / max(1, sum(limits.notice_ms for limits in chosen))
         faults: list[Fault] = []
-        for limits in _take_turns(_select_expiries(topology, config), seed, config):
-            episode = _build_episode(aim, limits)
-            start_ms += rng.randint(0, 500)
-            over_ms = start_ms + get_duration_of_fault_group_ms(episode)
-            # A shorter episode would not give the system time to forget anything.
-            if not faults and over_ms > time_limit_ms:
-                raise UserError(_explain_short_run(limits, over_ms))
-            if not faults or over_ms <= end_ms:
-                faults += [msgspec.structs.replace(f, at_ms=start_ms + f.at_ms) for f in episode]
-                start_ms = over_ms + BETWEEN_MS
+        for limits in chosen:
+            episode = _build_episode(aim, limits._replace(stretch=stretch))
+            if episode[0].kind == "kill" and any(fault.kind == "kill" for fault in faults):
+                episode[0] = _wait_until_healthy(episode[0])
+            faults += [msgspec.structs.replace(f, at_ms=start_ms + f.at_ms) for f in episode]
+            start_ms += get_duration_of_fault_group_ms(episode) + BETWEEN_MS
         return Schedule(tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 
 
@@ -92,10 +104,11 @@ class _Limits(NamedTuple):
 
     tested: Expiry
     observed: Sequence[Expiry]
+    stretch: float = 1.0
 
     @property
     def notice_ms(self) -> int:
-        return int(max(each.notice_ms for each in self.observed))
+        return int(self.stretch * max(each.notice_ms for each in self.observed))
 
     @property
     def check_ms(self) -> int:
@@ -126,16 +139,32 @@ def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expi
     return selected
 
 
-def _take_turns(expiries: Sequence[Expiry], seed: int, config: Mapping[str, Any]) -> list[_Limits]:
-    """Return the absences of one run, in their order."""
+def _has_fixed_length(config: Mapping[str, Any]) -> bool:
+    return bool(config.get(WITHIN.name) or config.get(LENGTH.name))
+
+
+def _take_turns(expiries: Sequence[Expiry], seed: int, config: Mapping[str, Any]) -> Iterator[_Limits]:
+    """Yield the absences of one run, in their order."""
     by_party = [own for party in PARTIES if (own := [each for each in expiries if each.party == party])]
-    turn, first = divmod(seed, len(by_party))
-    if config.get(WITHIN.name) or config.get(LENGTH.name):
+    if _has_fixed_length(config):
         # Several absences would add up for a consumer that has not caught up in between.
-        own = by_party[first]
-        return [_Limits(min(own, key=lambda each: (each.after_ms is None, each.after_ms)), own)]
-    chosen = (own[turn % len(own)] for own in (*by_party[first:], *by_party[:first]))
-    return [_Limits(expiry, [expiry]) for expiry in chosen]
+        own = by_party[seed % len(by_party)]
+        yield _Limits(min(own, key=lambda each: (each.after_ms is None, each.after_ms)), own)
+        return
+    for number in itertools.count(seed):
+        turn, party = divmod(number, len(by_party))
+        expiry = by_party[party][turn % len(by_party[party])]
+        yield _Limits(expiry, [expiry])
+
+
+def _measure_episode_ms(aim: Aim, limits: _Limits) -> int:
+    return get_duration_of_fault_group_ms(_build_episode(aim, limits))
+
+
+def _wait_until_healthy(departure: Fault) -> Fault:
+    """Make a replica leave only once the previous one has caught up."""
+    healthy = Condition("healthy", otherwise="continue")
+    return msgspec.structs.replace(departure, start_when=(healthy, *departure.start_conditions))
 
 
 def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:

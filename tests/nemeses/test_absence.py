@@ -14,6 +14,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.nemeses.absence import Absence
+from chaos_harness.nemeses.rhythm import allowed_time_range
 from tests.seeds import examples
 
 HOUR_MS = DAY_MS // 24
@@ -77,13 +78,21 @@ def test_consecutive_seeds_test_every_limit():
     assert hours == [1, 26, 1, 26]
 
 
+@pytest.mark.parametrize("limit_ms", [30_000, 60_000, 600_000])
+def test_absences_fill_the_run_without_overlapping(limit_ms):
+    kills = [f for f in draw([expiry("replica", DAY_MS)], limit_ms=limit_ms) if f.kind == "kill"]
+    ends = [fault.at_ms + fault.duration_ms for fault in kills]
+    assert all(end < later.at_ms for end, later in zip(ends, kills[1:], strict=False))
+    assert 0 <= allowed_time_range(limit_ms).high - ends[-1] < 100
+
+
 def test_a_harmless_limit_is_not_exceeded_at_the_consumers_expense():
     expiries = [expiry("producer", DAY_MS, "a", consequence=""), expiry("consumer", HOUR_MS, "b")]
-    assert measure(draw(expiries, {"absence.party": "producer"})) == [("producer", 0.9 * HOUR_MS)]
+    assert measure(draw(expiries, {"absence.party": "producer"}))[0] == ("producer", 0.9 * HOUR_MS)
 
 
 def test_a_delayed_timer_gets_two_steps():
-    faults = draw([expiry("replica", 3 * DAY_MS, delay_ms=DAY_MS)])
+    faults = draw([expiry("replica", 3 * DAY_MS, delay_ms=DAY_MS)], limit_ms=15_000)
     first, second = (fault.params["by_ms"] for fault in faults if fault.kind == "advance-time")
     assert first > DAY_MS
     assert second > 2 * DAY_MS
@@ -94,13 +103,13 @@ def test_an_exact_length():
 
 
 def test_producers_pause_while_time_advances():
-    kill, pause, advance = draw([expiry("replica", DAY_MS)])
+    kill, pause, advance = draw([expiry("replica", DAY_MS)], limit_ms=15_000)
     assert (kill.kind, pause.selector, pause.params) == ("kill", "client-0", {"party": "producer"})
     assert pause.at_ms < advance.at_ms < pause.at_ms + pause.duration_ms < kill.at_ms + kill.duration_ms
 
 
 def test_a_size_limit_advances_no_time():
-    [away] = draw([expiry("consumer", None, after_bytes=4096)])
+    [away] = draw([expiry("consumer", None, after_bytes=4096)], limit_ms=15_000)
     assert (away.kind, away.selector) == ("away", "client-1")
 
 
