@@ -64,6 +64,7 @@ nav:
       - Formats and mappings: guides/history-formats.md
   - Test a configuration:
       - Audit Kafka: guides/audit.md
+      - Audit Cassandra: guides/audit-cassandra.md
       - Compare settings: guides/sweeps.md
   - Automate:
       - CI: guides/ci.md

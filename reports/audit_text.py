@@ -13,6 +13,7 @@ from pathlib import Path
 
 from ..harness.api.registry import is_simulated
 from ..harness.api.results import Verdict
+from ..harness.audit.cassandra import config as cassandra
 from ..harness.audit.experiments.assessment import RiskResult, TopicResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
 from ..harness.audit.experiments.limits import Limit
@@ -76,7 +77,7 @@ def format_audit_inputs(
             ),
         )
         lines += _format_section(
-            "Topics with equal safety settings",
+            f"{name_members(configuration).title()} with equal safety settings",
             (name_topics(group, MAX_LISTED_TOPICS) for group in configuration.topic_groups),
         )
         lines += _format_settings(configuration)
@@ -84,6 +85,11 @@ def format_audit_inputs(
         lines += ["", "Limits, not tested yet", *_format_limits(limits)]
         lines += _wrap_text(audit_limits.describe_conditions(limits))
     return _join_lines_for_terminal([*lines, *_format_section("Assumptions", assumptions)][1:])
+
+
+def name_members(configuration: Inputs | None) -> str:
+    """Return the product's word for what `topic_groups` holds."""
+    return "tables" if isinstance(configuration, cassandra.Configuration) else "topics"
 
 
 def _format_settings(configuration: Inputs) -> list[str]:
@@ -250,7 +256,10 @@ def format_audit_result_for_terminal(
     """Return the terminal text of an audit: the verdict, the table and the fixes, followed by the details."""
     lines = [line for text in list_limits(result) for line in _wrap_text(text)]
     lines += _format_section("Unresolved", map(describe_unresolved, result.unresolved))
-    lines += _format_section("Topics", (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics))
+    lines += _format_section(
+        name_members(result.inputs).title(),
+        (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics),
+    )
     lines += _describe_limits(result)
     lines += ["", describe_runs(result), *_format_table(result), *_wrap_text(LEGEND)]
     if any(row.failure not in result.tolerated for row in result.rows):

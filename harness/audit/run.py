@@ -236,7 +236,7 @@ class Audit:
         topics = []
         for number, subject in enumerate([self.subject, *self._others], 1):
             runner.step = (
-                f"testing group {number} of {len(self._others) + 1} of the topics"
+                f"testing group {number} of {len(self._others) + 1}"
                 if self._others
                 else "testing the configuration"
             )

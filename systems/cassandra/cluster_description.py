@@ -35,9 +35,7 @@ def describe_cluster(bootstrap: str, login: str, keys: Sequence[str]) -> dict[st
         import cassandra
         from cassandra import auth, cluster, policies, query
     except Exception as error:  # The driver raises its own exception if it finds no event loop.
-        raise UserError(
-            f"cannot load cassandra-driver ({error}): run pip install 'chaos-harness[cassandra]'"
-        ) from None
+        raise UserError(f"cannot load cassandra-driver ({error}): run pip install cassandra-driver") from None
     credentials, context = _read_login(login) if login else (None, None)
     try:
         profile = cluster.ExecutionProfile(
@@ -118,6 +116,10 @@ def _choose_settings(rows: Rows, keys: Sequence[str]) -> dict[str, str]:
     if shown.get("commitlog_compression_class_name"):
         shown["commitlog_compression"] = "true"
     chosen = {key: shown.get(key.replace(".", "_"), "") for key in keys}
+    for key in chosen:
+        # In the other modes of the commit log, Cassandra shows a period of zero.
+        if key.startswith("commitlog_sync_period") and chosen[key] in ("0", "0ms"):
+            chosen[key] = ""
     # Since 4.1, Cassandra shows a duration under both of its names.
     return {
         key: value

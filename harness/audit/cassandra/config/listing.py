@@ -19,6 +19,10 @@ _IRRELEVANT = re.compile(
     r"|warn|log(?:ging|ger)|metric|trac(?:e|ing)|throttl|throughput|^cdc|^dynamic_snitch|_guardrail|^extensions$"
     r"|user_defined|^gc_(?:log|warn)|^otc_|^internode_|^sstable_|^disk_optimization|^api_|^prometheus",
 )
+_ONLY_READ = {
+    "endpoint_snitch": "the racks come from nodetool status",
+    "default_time_to_live": "no rows expire in the runs",
+}
 _PLAIN_VALUE = re.compile(r"(?i:true|false)|-?\d{1,10}(?:\.\d+)?(?:[a-z]{1,2}|[KMG]i?B)?|[A-Z_]{1,16}|")
 _PLAIN_NAME = re.compile(r"[a-z][A-Za-z0-9]{0,30}(?:[._\[-]+[A-Za-z0-9]{1,30}\]?)*")
 
@@ -70,7 +74,9 @@ def _describe(entry: Entry, resolution: Resolution, role: str = "") -> Setting:
             if " " in role
             else f"the audit uses the value of {chosen.origin}"
         )
-    if not chosen and entry.name not in (LOCAL_DATA_CENTER, "hinted_handoff_disabled_datacenters"):
+    if entry.name in _ONLY_READ:
+        status, note = "not-modelled", note or _ONLY_READ[entry.name]
+    elif not chosen and entry.name not in (LOCAL_DATA_CENTER, "hinted_handoff_disabled_datacenters"):
         status = "irrelevant" if _IRRELEVANT.search(entry.name) else "not-modelled"
     is_named = chosen or _PLAIN_NAME.fullmatch(entry.name)
     return Setting(

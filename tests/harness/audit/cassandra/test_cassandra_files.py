@@ -367,6 +367,7 @@ def test_a_higher_factor_needs_nodes_and_a_repair():
 
 def test_a_snapshot_has_the_settings_of_the_system_tables():
     settings = {"max_hint_window": "1h", "max_hint_window_in_ms": "3600000", "keystore_password": SECRET}
+    settings["commitlog_sync_period"] = "0ms"
     replication = {"class": "org.apache.cassandra.locator.NetworkTopologyStrategy", "dc": "2"}
     tables = {
         "system.local": [{"release_version": "4.1.3", "data_center": "dc", "rack": "a"}],
@@ -387,5 +388,6 @@ def test_a_snapshot_has_the_settings_of_the_system_tables():
         5,
     )
     assert [(each.replicas, each.racks) for each in found.data_centers] == [(2, {"a": 1, "b": 1})]
+    assert found.server.commitlog_sync_period_ms == 10_000
     with pytest.raises(UserError, match="damaged"):
         read({"cluster.json": text[:-9]})
