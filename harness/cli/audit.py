@@ -99,7 +99,7 @@ MAX_WARNINGS = 4
     metavar="FILE=FORMAT",
     help=(
         "Read FILE as properties, spring, describe, env, compose, strimzi, log or snapshot; "
-        "for Cassandra as yaml, cql, nodetool, hocon, spring or snapshot."
+        "for Cassandra as yaml, cql, nodetool, hocon, spring, jvm or snapshot."
     ),
 )
 @click.option(

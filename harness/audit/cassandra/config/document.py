@@ -18,7 +18,7 @@ from ...files.spring import Section
 from ...model import Origin
 from .rules import OPTIONS, RULES, Role, describe_expected, parse_value
 
-Format = Literal["yaml", "cql", "nodetool", "hocon", "spring", "rackdc", "snapshot"]
+Format = Literal["yaml", "cql", "nodetool", "hocon", "spring", "jvm", "rackdc", "snapshot"]
 EVERYWHERE = ""
 """The key of a replication factor that names no data center."""
 

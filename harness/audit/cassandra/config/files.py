@@ -17,6 +17,7 @@ from .formats.cluster_snapshot import read_snapshot
 from .formats.cql import read_cql
 from .formats.detection import CLUSTER_FORMATS, detect_format, find_scylla, is_yaml, mentions_cassandra
 from .formats.driver import ROOT, read_driver
+from .formats.jvm_options import read_jvm_options
 from .formats.nodetool import read_status
 from .formats.server import read_server
 from .formats.spring import apply_profiles, read_spring
@@ -147,6 +148,8 @@ def _read(source: Source, options: ReadOptions, product: Product) -> list[Docume
             return read_snapshot(source)
         case "yaml":
             return [read_server(source, product, options.variables)]
+        case "jvm":
+            return [read_jvm_options(source, options.variables)]
         case "nodetool":
             return [read_status(without_colors(source))]
         case "cql":

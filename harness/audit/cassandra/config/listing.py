@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from ....api.masking import MASK
+from ....api.masking import MASK, is_secret_name
 from ...files.secrets import may_contain_secret
 from ...model import Setting, Status
 from .document import Entry
@@ -14,7 +14,7 @@ from .resolution import Resolution
 from .rules import REPLICATION, RULES
 
 _IRRELEVANT = re.compile(
-    r"cach|compact|compress|^concurrent|^comment$|encryption|ssl|auth|role|permission|credential|password|username"
+    r"cach|compact(?!ion$)|compress|^concurrent|^comment$|encryption|ssl|auth|role|permission|credential|password|username"
     r"|_port|\.port$|address|interface|^rpc_|thrift|native_transport|contact.?points|cluster_name|memtable|index|bloom"
     r"|warn|log(?:ging|ger)|metric|trac(?:e|ing)|throttl|throughput|^cdc|^dynamic_snitch|_guardrail|^extensions$"
     r"|user_defined|^gc_(?:log|warn)|^otc_|^internode_|^sstable_|^disk_optimization|^api_|^prometheus",
@@ -49,7 +49,11 @@ def is_safe_to_show(entry: Entry) -> bool:
         return True
     is_name = entry.name == LOCAL_DATA_CENTER and re.fullmatch(r"[\w-]{1,40}", entry.value)
     is_plain = is_name or _PLAIN_VALUE.fullmatch(entry.value.strip())
-    return bool(is_plain) and not may_contain_secret(entry.spelling.replace("num_tokens", ""))
+    return (
+        bool(is_plain)
+        and not is_secret_name(entry.spelling)
+        and not may_contain_secret(entry.spelling.replace("num_tokens", ""))
+    )
 
 
 def _applies(name: str, resolution: Resolution) -> bool:

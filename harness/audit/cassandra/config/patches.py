@@ -21,6 +21,13 @@ from .topology import DEFAULT_DATA_CENTER
 
 _STRUCTURE = re.compile(r"\s*(?:|---|(?:[#!]|//).*|[\w.\"-]+\s*(?::|[:=]?\s*\{\}?)|[{}\[\],]+)\s*")
 """Lines without a value, which may be shown as context."""
+_RESERVED = re.compile(
+    "add|allow|alter|and|apply|asc|authorize|batch|begin|by|columnfamily|create|default|delete|desc|describe"
+    "|drop|entries|execute|from|full|grant|if|in|index|infinity|insert|into|is|keyspace|limit|materialized"
+    "|mbeans?|modify|nan|norecursive|not|null|of|on|or|order|primary|rename|replace|revoke|schema|select|set"
+    "|table|to|token|truncate|unlogged|unset|update|use|using|view|where|with"
+)
+"""The keywords of CQL that are names only in quotes."""
 _BY_HAND = {
     "seed": "Remove the node's own address from its seeds until it has joined.",
     "commitlog_compression": "Remove commitlog_compression.",
@@ -65,6 +72,13 @@ def _patch_servers(resolution: Resolution, values: Mapping[str, str]) -> Iterato
     if values.get("hinted_handoff_enabled") == "true" and any(each.without_hints for each in editable):
         notes.append("Remove the local data center from hinted_handoff_disabled_datacenters.")
     values = {name: value for name, value in values.items() if name not in _BY_HAND}
+    for document in resolution.jvm_options:
+        if edits := [
+            entry.assignment.rewrite(values[entry.name])
+            for entry in document.entries
+            if entry.assignment and values.get(entry.name, entry.value) != entry.value
+        ]:
+            yield _make_patch(document, resolution.files.sources[document.path], edits, [])
     for document in editable:
         has_units = any(
             re.fullmatch(r"\d+(?:ms|s|m|h|d|[KMG]iB)", entry.value)
@@ -181,7 +195,11 @@ def _format_table_option(name: str, value: str) -> str:
 
 def _quote(definition: Definition | None, example: str) -> str:
     name = (definition and definition.name) or example
-    return name if re.fullmatch(r"[a-z][a-z0-9_]*", name) else '"' + name.replace('"', '""') + '"'
+    return (
+        name
+        if re.fullmatch(r"[a-z][a-z0-9_]*", name) and not _RESERVED.fullmatch(name)
+        else '"' + name.replace('"', '""') + '"'
+    )
 
 
 def _wrap_in_cqlsh(statement: str) -> str:

@@ -126,7 +126,7 @@ def _list_conditions(resolution: Resolution) -> Iterator[str]:
         yield " and ".join(f"all {name.partition('_')[0]}s use {values[name].value}" for name in implied)
     if not resolution.servers:
         yield "the nodes have the default settings"
-    elif values["auto_bootstrap"].value == "true":
+    elif values["auto_bootstrap"].value == "true" and not resolution.jvm_options:
         yield "no JVM option or environment variable overrides the settings of the nodes"
     if not resolution.table:
         yield "the tables have no weaker settings of their own"

@@ -30,6 +30,7 @@ class Resolution:
         self.table = self.group[0].table if self.group else None
         self.overrides = files.overrides | parse_change(change)
         self.servers = [each for each in files.documents if each.role == "server"]
+        self.jvm_options = [each for each in files.documents if each.format == "jvm"]
         self.clients = [each for each in files.documents if each.role == "client"]
         self.values = {name: self.overrides.get(name) or self._choose(name) for name in RULES}
         self._place_replicas()
@@ -60,7 +61,10 @@ class Resolution:
             rule.role, name, rule.default, Origin(source=f"default of {LABELS[self.files.product]}")
         )
         if rule.role == "server":
-            candidates = [next(iter(find_entries([each], name)), default) for each in self.servers]
+            # A system property overrides the YAML file.
+            candidates = find_entries(self.jvm_options, name) or [
+                next(iter(find_entries([each], name)), default) for each in self.servers
+            ]
         elif rule.role == "client":
             candidates = find_entries(self.clients, name)
             default.origin = Origin(source="default of the Java driver")

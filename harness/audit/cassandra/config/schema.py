@@ -93,6 +93,7 @@ def _alter(target: Definition, statement: Statement) -> None:
         # A new map replaces the whole old one.
         target.entries.pop("only_purge_repaired_tombstones", None)
     target.entries |= entries
+    target.ambiguities += statement.ambiguities
     if statement.factors is not None:
         target.earlier_factors, target.factors = target.factors, statement.factors
 

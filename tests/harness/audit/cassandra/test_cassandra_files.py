@@ -112,6 +112,13 @@ def test_no_secret_is_kept():
         ({"scylla.yaml": "hinted_handoff_enabled: dc,y"}, "hinted_handoff_enabled", "true"),
         ({"scylla.yaml": "max_hint_window: 1h"}, "max_hint_window", "3h"),
         ({"schema.cql": f"\x1b[35m{KEYSPACE.replace('3', '2')}\x1b[0m"}, "replication_factor", "2"),
+        ({"jvm.options": "-Dcassandra.auto_bootstrap=false"}, "auto_bootstrap", "false"),
+        ({"jvm.options": "#-Dcassandra.auto_bootstrap=false"}, "auto_bootstrap", "true"),
+        (
+            {"v2.cql": 'ALTER TABLE k.t WITH cdc = {"ttl": "1"} AND gc_grace_seconds = 5;'},
+            "gc_grace_seconds",
+            "5",
+        ),
         ({"v2.cql": "use k; alter table t with GC_GRACE_SECONDS=0;"}, "gc_grace_seconds", "0"),
         ({"v2.cql": "-- ALTER TABLE k.t WITH gc_grace_seconds = 0;"}, "gc_grace_seconds", "864000"),
         (
@@ -204,6 +211,12 @@ def test_effective_value(files, name, value):
             {"schema.cql": "CREATE KEYSPACE k WITH replication = ${map};"},
             "schema.cql:1",
             "replication_factor",
+        ),
+        ({"jvm.options": "-Dcassandra.consistent.rangemovement=false"}, "jvm.options:1", "auto_bootstrap"),
+        (
+            {"v2.cql": "ALTER TABLE k.t WITH compaction = {'unsafe_aggressive_sstable_expiration': true};"},
+            "v2.cql:1",
+            "gc_grace_seconds",
         ),
         ({"dev.cql": KEYSPACE.replace("3", "1")}, "dev.cql:1", "replication_factor"),
         (
@@ -316,6 +329,7 @@ def test_the_product_follows_from_the_files(files, system):
     "files",
     [
         TEAM,
+        complete({"cassandra-env.sh": 'JVM_OPTS="$JVM_OPTS -Dcassandra.auto_bootstrap=false"\n'}),
         {name: text.replace("\n", "\r\n") for name, text in TEAM.items()},
         complete({"cassandra.yaml": "commitlog_sync_period_in_ms: 10000\nmax_hint_window_in_ms: 1\n"})
         | {"application.conf": "datastax-java-driver {}"},
@@ -356,6 +370,13 @@ def test_a_fix_hides_a_secret_on_the_line_that_it_changes():
     (patch,) = build_patches(load(complete({"application.conf": text})), {"read_consistency": "QUORUM"})
     assert "consistency = QUORUM" in patch.diff
     assert SECRET not in patch.diff
+
+
+@pytest.mark.parametrize("name", ['"order"', '"Or""d$rs"'])
+def test_a_statement_quotes_a_name_for_cql_and_for_the_shell(name):
+    files = load(complete({"schema.cql": f"{KEYSPACE}CREATE TABLE k.{name} (id int PRIMARY KEY);"}))
+    (patch,) = build_patches(files, {"gc_grace_seconds": "5"})
+    assert patch.commands == (f"cqlsh -e 'ALTER TABLE k.{name} WITH gc_grace_seconds = 5;'",)
 
 
 def test_a_higher_factor_needs_nodes_and_a_repair():

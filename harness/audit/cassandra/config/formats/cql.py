@@ -102,6 +102,13 @@ def apply_options(statement: Statement, options: list[Option], variables: Mappin
             statement.entries.append(make_entry(option.name, option))
         if option.name == "compaction" and (item := items.get("only_purge_repaired_tombstones")):
             statement.entries.append(make_entry(item.name, item))
+        if (item := items.get("unsafe_aggressive_sstable_expiration")) and item.text.lower() == "true":
+            problem = f"chaos does not model {item.name}, which can bring deleted data back"
+            statement.ambiguities.append(
+                Ambiguity(
+                    locate(item), problem, "remove it", {"gc_grace_seconds": ("0",)}, outranks_options=True
+                )
+            )
 
 
 def _read_factor(origin: Origin, option: Option, variables: Mapping[str, str]) -> Entry:
@@ -236,7 +243,7 @@ class _Parser:
             while not self.accept(closing):
                 key = self._peek()
                 if closing == "}":
-                    if key.kind not in ("string", "word"):
+                    if key.kind not in ("string", "quoted", "word"):
                         self._fail("a key in single quotes")
                     self._take()
                     if not self.accept(":"):
@@ -246,7 +253,8 @@ class _Parser:
                 if not self.accept(",") and self._peek().keyword != closing:
                     self._fail(f"a comma or {closing}")
             return Option(name, "", line, tuple(items))
-        if self._peek().kind == "string":
+        # ScyllaDB describes some options as JSON.
+        if self._peek().kind in ("string", "quoted"):
             return Option(name, self._take().text, line)
         # Numbers, identifiers and placeholders can consist of several tokens, as 1.0E-4 does.
         parts: list[Token] = []

@@ -48,6 +48,8 @@ def detect_format(source: Source) -> Format | None:
                 return form
     if name.endswith(".cql"):
         return "cql"
+    if re.match(r"jvm.*\.options$|cassandra-env", name):
+        return "jvm"
     if name.startswith("cassandra-rackdc"):
         return "rackdc"
     is_spring = re.match(r"(?:application|bootstrap)\b.*\.(?:ya?ml|properties)$", name)
