@@ -37,7 +37,7 @@ def list_limits(
 
     def describe(name: str, setting: str, **fields: Any) -> Limit:
         unresolved = (
-            item.problem for item in configuration.unresolved if setting in item.weaker | item.safer
+            item.problem for item in configuration.unresolved if setting in {*item.weaker, *item.safer}
         )
         return Limit(
             name=name,

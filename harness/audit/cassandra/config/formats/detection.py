@@ -28,7 +28,7 @@ _SCYLLA = re.compile(
     re.IGNORECASE,
 )
 _CLIENT = re.compile(
-    rf"{ROOT}|^[ \t]*(?:spring\.(?:data\.)?|data\.)cassandra[.:]"
+    rf"{ROOT}|-Dcassandra\.|^[ \t]*(?:spring\.(?:data\.)?|data\.)cassandra[.:]"
     r"|^[ \t]*cassandra:\s*$|^[\w.-]*cassandra[\w.-]*consistency",
     re.MULTILINE | re.IGNORECASE,
 )
