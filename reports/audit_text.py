@@ -344,7 +344,7 @@ def describe_topics(group: TopicResult, limit: int | None = None) -> str:
     At most `limit` of them are named, and fewer if they are safe.
     """
     if group.verdict is Verdict.VALID:
-        outcome = "safe"
+        outcome = "safe within the limits"
         limit = limit and MAX_NAMED_TOPICS
     elif group.verdict is Verdict.INVALID:
         outcome = f"AT RISK under {', '.join((*group.lost, *group.limits))}"

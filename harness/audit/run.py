@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import get_args
@@ -154,10 +155,9 @@ class Audit:
         try:
             assessments, topics = self._assess_all(runner, seeds)
             for place, (subject, assessment) in enumerate(zip(subjects, assessments, strict=True)):
-                # A fix for a configuration that was only guessed would mislead.
-                if request.fixes and not assessment.unresolved:
+                if request.fixes:
                     found = self._find_fixes(subject, assessment, runner, seeds)
-                    required[place] = next((fix for fix in found if fix.required), None)
+                    required[place] = next((fix for fix in found if fix.required and fix.rows), None)
                     # A change to a client or to the cluster is the same for every group of topics.
                     fixes += [
                         fix for fix in found if not any(fix.patches == other.patches for other in fixes)
@@ -254,18 +254,26 @@ class Audit:
     def _find_fixes(self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int) -> list[Fix]:
         # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.
         subject = subject.without_risks(keep_fixable=True)
+        # A fix for a configuration that was only guessed would mislead. An unmet limit was not guessed.
+        fixes = [] if assessment.unresolved else self._search_fixes(subject, assessment, runner, seeds)
+        if assessment.unmet:
+            accepted = self._request.files.accepted
+            # The product can reject the value that is needed, and the limit then has no fix.
+            with suppress(UserError):
+                fixes = add_limit_fix(fixes, subject, runner, assessment.unmet, self._needs, accepted)
+        return [msgspec.structs.replace(fix, topics=subject.topics) for fix in fixes]
+
+    def _search_fixes(
+        self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int
+    ) -> list[Fix]:
         names = [row.failure for row in assessment.rows]
         rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
         base = subject.list_prerequisites(
             [risk.name for risk in assessment.risks if risk.state in ("found", "inconclusive", "not-tested")]
         )
-        fixes = FixSearch(subject, runner, rows, seeds, dict(subject.companions)).find_fixes(
+        return FixSearch(subject, runner, rows, seeds, dict(subject.companions)).find_fixes(
             self._tolerated, base
         )
-        if assessment.unmet:
-            accepted = self._request.files.accepted
-            fixes = add_limit_fix(fixes, subject, runner, assessment.unmet, self._needs, accepted)
-        return [msgspec.structs.replace(fix, topics=subject.topics) for fix in fixes]
 
 
 def _create_audit_directory(root: Path) -> Path:

@@ -24,8 +24,8 @@ LimitState = Literal["confirmed", "confirmed-above", "unconfirmed", "not-tested"
 Outcome = Literal["met", "unmet", "unknown"]
 LONGEST_ABSENCE_MS = YEAR_MS
 """The absence with which the audit tests the claim that there is no limit."""
-LONGEST_TESTED_MS = 100 * YEAR_MS
-"""A longer jump would overflow the clocks, which count nanoseconds in 64 bits."""
+LONGEST_TESTED_MS = 9 * YEAR_MS
+"""One fault advances the clocks by at most ten years."""
 MAX_SEEDS = 3
 """How many seeds may be tried until a run above the limit shows the harm."""
 

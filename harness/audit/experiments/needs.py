@@ -9,10 +9,9 @@ from msgspec.structs import replace
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.results import Verdict
 from ..model import Change, Need
-from ..quantities import DURATION_FORM, HOUR_MS, SIZE_FORM, parse_duration, parse_size
+from ..quantities import DURATION_FORM, HOUR_MS, SIZE_FORM, YEAR_MS, parse_duration, parse_size
 from .limits import (
     LONGEST_ABSENCE_MS,
-    LONGEST_TESTED_MS,
     Limit,
     LimitResult,
     LimitTest,
@@ -24,6 +23,8 @@ from .runner import Runner
 
 DEFAULT_NEED = Need(HOUR_MS, 100_000_000)
 """A shorter limit fails the audit even without `--tolerate`."""
+MAX_YEARS = 8
+"""A run must still be able to exceed the limit that a fix sets."""
 HEADROOM = 1.1
 """A fix raises a limit beyond the need, so that an absence of exactly that length is safe."""
 
@@ -40,8 +41,8 @@ def split_needs(words: Iterable[str]) -> tuple[list[str], dict[str, Need]]:
         ms, size = parse_duration(value), parse_size(value)
         if ms is None and size is None:
             raise UserError(f"--tolerate {word}: expected {DURATION_FORM}, as in {name}=3d, or {SIZE_FORM}")
-        if ms is not None and ms > LONGEST_TESTED_MS // 2:
-            raise UserError(f"--tolerate {word}: an audit tests absences of at most 50 years")
+        if ms is not None and ms > MAX_YEARS * YEAR_MS:
+            raise UserError(f"--tolerate {word}: an audit tests absences of at most {MAX_YEARS} years")
         earlier = needs.get(name, Need())
         needs[name] = Need(_pick_larger(earlier.ms, ms), _pick_larger(earlier.bytes, size))
     return scenarios, needs

@@ -42,6 +42,7 @@ CONSUMER_AWAY = "consumer-away"
 PARTITION_IDLE = "partition-idle"
 BROKER_AWAY = "broker-away"
 PRODUCER_AWAY = "producer-away"
+MAX_TRANSACTION_TIMEOUT = "transaction.max.timeout.ms"
 MEGABYTE = 1_000_000
 
 NO_LAG = Condition("no consumer lags that far")
@@ -107,9 +108,10 @@ def _limit_age(expiry: Expiry, topic: str | None) -> LimitTest:
         aged = f"{limit.consequence}, as their timestamps are {format_duration(age_ms)} old"
         limit = replace(limit, consequence=aged)
     key = limit.setting if topic or values[RETENTION_MS].entry else RETENTION_MS
+    own = {RETENTION_MS: int(values[RETENTION_MS]), "producer.clock.offset.ms": -age_ms}
     test = LimitTest(
         limit,
-        partial(scenarios.outlast_retention, _list_group_settings(expiry, values)),
+        partial(scenarios.outlast_retention, {**_list_group_settings(expiry), **own}),
         lambda ms: _set_time(key, ms + age_ms),
     )
     skips_first = expiry.cluster[OFFSET_RESET].text == "latest" and _get_offsets_ms(expiry) < kept_ms
@@ -175,8 +177,8 @@ def _limit_tombstones(expiry: Expiry, topic: str | None) -> Iterator[LimitTest]:
 
 def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
     # The topic that keeps its records longest has the most to repeat or to skip.
-    retained = [(_find_retention_ms(expiry, values), values) for values in expiry.topics.values()]
-    kept_ms, values = max(retained, key=lambda pair: inf if pair[0] is None else pair[0])
+    retained = (_find_retention_ms(expiry, values) for values in expiry.topics.values())
+    kept_ms = max(retained, key=lambda ms: inf if ms is None else ms)
     repeated = f"up to {format_duration(kept_ms)} of records" if kept_ms else "all retained records"
     reset = expiry.cluster[OFFSET_RESET].text
     effects: dict[str, tuple[Harm, str]] = {
@@ -195,12 +197,13 @@ def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
         consequence=consequence,
         conditions=_list_group_conditions(expiry),
     )
-    settings = _list_group_settings(expiry, values)
+    # Retention is off in these runs, or one that ends at about the same time would hide their effect.
+    settings = {**_list_group_settings(expiry), RETENTION_MS: -1}
     raise_to = partial(_set_time, OFFSETS_RETENTION)
-    is_late = kept_ms is not None and kept_ms <= _get_offsets_ms(expiry)
-    if kept_ms == _get_offsets_ms(expiry) and reset != "earliest":
-        # Both limits do harm at the same time, and the run shows the one of the offsets alone.
-        settings, is_late = {**settings, RETENTION_MS: -1}, False
+    # If records last no longer than offsets, none is left to be repeated.
+    is_late = kept_ms is not None and (
+        kept_ms <= _get_offsets_ms(expiry) if reset == "earliest" else kept_ms < _get_offsets_ms(expiry)
+    )
     test = LimitTest(limit, partial(scenarios.outlast_offsets, settings, harm), raise_to)
     yield _skip(test, "retention deletes the records no later") if is_late else test
     if _counts_from_commit(expiry):
@@ -210,8 +213,6 @@ def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
             conditions=(COMMITS_ON_RECORDS,),
             consequence=f"a running group loses its offset; after a restart, {consequence}",
         )
-        # A quiet partition keeps its last segment beyond the retention time.
-        settings = {**settings, RETENTION_MS: -1}
         yield LimitTest(idle, partial(scenarios.leave_partition_idle, settings, harm), raise_to)
     if expiry.offsets_topic and (topic_ms := _find_retention_ms(expiry, expiry.offsets_topic)) is not None:
         origin = expiry.offsets_topic[CLEANUP_POLICY].origin
@@ -241,11 +242,18 @@ def _list_producer_limits(expiry: Expiry) -> Iterator[LimitTest]:
         fields = {"after_ms": int(values[name]), "harm": "stopped", "advisory": True, **fields}
         return _describe(expiry, None, name, name=PRODUCER_AWAY, consequence=consequence, **fields)
 
+    def raise_timeout(setting: str, ms: int) -> Change:
+        value = min(int(MAX_INT), ceil(ms / MINUTE_MS) * MINUTE_MS)
+        is_above_maximum = setting == "transaction.timeout.ms" and value > int(
+            values[MAX_TRANSACTION_TIMEOUT]
+        )
+        return dict.fromkeys((setting, *[MAX_TRANSACTION_TIMEOUT] * is_above_maximum), str(value))
+
     def scale(limit: Limit, build_trial: Any) -> LimitTest:
         return LimitTest(
             limit,
             build_trial,
-            lambda ms: {limit.setting: str(min(int(MAX_INT), ceil(ms / MINUTE_MS) * MINUTE_MS))},
+            partial(raise_timeout, limit.setting),
             margin_ms=scenarios.TIMEOUT_MS // 2,
             stand_in=scenarios.TIMEOUT_MS,
         )
@@ -364,12 +372,9 @@ def _list_group_conditions(expiry: Expiry) -> tuple[Condition, ...]:
     return (SUBSCRIBED,) * (expiry.facts.is_standalone is None) + (RECENT_KAFKA,) * (expiry.version is None)
 
 
-def _list_group_settings(expiry: Expiry, values: Values) -> dict[str, Any]:
+def _list_group_settings(expiry: Expiry) -> dict[str, Any]:
     """Return the user's settings for a run in which a consumer group is away."""
-    is_timed = _find_retention_ms(expiry, values) is not None
     return {
-        RETENTION_MS: int(values[RETENTION_MS]) if is_timed else -1,
-        "producer.clock.offset.ms": -_get_record_age_ms(expiry, values),
         OFFSETS_RETENTION: float(expiry.cluster[OFFSETS_RETENTION].text),
         "offsets.retention.start": "commit" if _counts_from_commit(expiry) else "empty",
         # A consumer with `none` would stop, and a run could then not show what it has missed.

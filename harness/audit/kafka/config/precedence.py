@@ -330,6 +330,10 @@ class Precedence:
         elif is_untestable(rule, text):
             problem = f"chaos does not model this value of {entry.spelling}"
             fix = "choose another with --set"
+        elif rule.use == "limit" and rule.name not in (RETENTION_MS, RETENTION_BYTES):
+            # Only a limit depends on it, so the scenarios can still run.
+            problem = f"{entry.spelling} is not {describe_valid_values(rule)}"
+            fix = "correct the value"
         else:
             hint = " (a comment must be on its own line)" if re.search(r"\s[#!]", text) else ""
             hint = hint or (" (quotes are part of the value)" if text.startswith(("'", '"')) else "")

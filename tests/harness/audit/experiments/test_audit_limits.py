@@ -109,7 +109,7 @@ def summarize(result):
         (Store(DAY_MS, error=0.9), "unconfirmed", "NOT CONFIRMED"),
         (Store(DAY_MS, error=1.1), "unconfirmed", "NOT CONFIRMED"),
         (Store(DAY_MS, build_trial=None, untested="it is not modelled"), "not-tested", "not tested"),
-        (Store(2**62), "not-tested", "not tested"),
+        (Store(3_650 * DAY_MS), "not-tested", "not tested"),
         (Store(0), "confirmed-above", "tested only above"),
         (Store(None), "confirmed", "tested with 1 year"),
         (Store(60_000, fields={"after_ms": DAY_MS}, stand_in=60_000), "confirmed", "tested as 1 minute"),
@@ -185,7 +185,7 @@ def test_fix_that_runs_do_not_confirm_is_not_offered(audit):
         ("away", "as in --tolerate away=3d"),
         ("away=3", "expected a duration"),
         ("away=-1d", "expected a duration"),
-        ("away=9999999d", "at most 50 years"),
+        ("away=9999999d", "at most 8 years"),
         ("away=1GB", "no size limits"),
         ("awy=1d", "did you mean 'away'"),
     ],
@@ -207,6 +207,28 @@ def test_data_that_comes_back_is_a_loss(audit):
     result = audit(Store(DAY_MS, crash="resurrected"))
     assert summarize(result).startswith("invalid: deleted data comes back under crash; set safe=1")
     assert "deleted data back" in format_audit_result_for_terminal(result, Path("audit.html"))
+
+
+def test_result_of_an_earlier_release_still_opens():
+    stored = Path(__file__).parents[3] / "released/0.3/data/audit/audit.json"
+    result = msgspec.json.decode(stored.read_bytes(), type=run.AuditResult)
+    assert result.limits == () and summarize(result).startswith("invalid: ")
+    assert "YES" in render_audit_html_page(result)
+
+
+def test_fix_of_a_limit_is_not_credited_with_a_loss_that_remains(audit, monkeypatch):
+    monkeypatch.setattr(Store, "list_edits", lambda self: {"useless": "1"})
+    result = audit(Store(DAY_MS, crash="lost"), "away=3d")
+    assert [fix.prevents for fix in result.fixes] == [("away",)]
+    assert "try useless=1 (not verified)" in summarize(result).splitlines()[0]
+
+
+def test_change_that_the_product_rejects_is_no_fix(audit, monkeypatch):
+    def reject(self, change):
+        raise UserError("too large")
+
+    monkeypatch.setattr(Store, "build_patches", reject)
+    assert audit(Store(DAY_MS), "away=3d").fixes == ()
 
 
 def test_page_draws_the_limit_and_keeps_text_as_text(audit):

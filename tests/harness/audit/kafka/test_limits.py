@@ -11,6 +11,8 @@ from chaos_harness.harness.audit.experiments.runner import Runner
 from chaos_harness.harness.audit.experiments.table import run_scenarios
 from chaos_harness.harness.audit.kafka.subject import KafkaSubject
 from chaos_harness.harness.audit.model import ReadOptions
+from chaos_harness.harness.audit.run import Audit
+from chaos_harness.harness.audit.suite_entry import AuditEntry
 from chaos_harness.harness.campaign.process_pool import ProcessPool
 from chaos_harness.reports.audit_limits import format_setting, format_value
 
@@ -165,6 +167,22 @@ def test_value_that_may_differ_is_unresolved(load, broker, files, said):
     assert settled.list_limits({})[0].limit.unresolved == ""
 
 
+def test_invalid_value_leaves_only_its_limit_open(load):
+    subject = load("offsets.retention.minutes=-1")
+    assert "is not an integer" in subject.configuration.warnings[0]
+    assert [test.limit.setting for test in subject.list_limits({}) if test.limit.unresolved] == [
+        "offsets.retention.minutes"
+    ]
+
+
+def test_fix_of_a_transaction_timeout_raises_its_maximum_too(load):
+    _, needs = split_needs(["producer-away=1h"])
+    subject = load("", {"producer.properties": "transactional.id=a"}, needs=needs)
+    change = raise_limits(subject.list_limits({}), needs, ())
+    assert list(change) == ["delivery.timeout.ms", "transaction.timeout.ms", "transaction.max.timeout.ms"]
+    assert len(subject.build_patches(change)) == 2 and subject.list_failures(change)
+
+
 def test_older_snapshot_does_not_vouch_for_what_it_lacks(load):
     tests = load(files={"cluster.json": SNAPSHOT.read_text()}).list_limits({})
     assert [test.limit.setting for test in tests if test.limit.unresolved] == ["offsets.retention.minutes"]
@@ -273,3 +291,12 @@ def test_rack_that_holds_the_minimum_isr_loses_data(load, runner, racks, setting
     failures = load("", in_racks(racks), overrides=settings).list_failures({})
     (row,) = run_scenarios(runner, [failure for failure in failures if failure.name == "lost-rack"], 1)
     assert row.loss.state == lost, row.loss
+
+
+def test_suite_entry_states_needs_and_facts(load):
+    load("log.retention.bytes=3600000000")
+    entry = AuditEntry(
+        name="a", files="server.properties", tolerate="consumer-away=3d", assume={"write-rate": "1MB/s"}
+    )
+    limits = Audit(entry.build_audit_request(Path())).limits
+    assert [format_value(limit) for limit in limits if limit.after_bytes] == ["1 hour"]
