@@ -80,6 +80,13 @@ def test_the_files_of_a_team():
     assert read(TEAM, topic="orders").table.gc_grace_seconds == 864_000
 
 
+@pytest.mark.parametrize("ending", ["\r", "\r\n"])
+def test_line_endings_do_not_matter(ending):
+    files = {name: f"# a comment\n{text}" for name, text in TEAM.items()}
+    files["jvm.options"] = "# a comment\n-Dcassandra.auto_bootstrap=true\n"
+    assert read({name: text.replace("\n", ending) for name, text in files.items()}) == read(files)
+
+
 def test_no_secret_is_kept():
     assert SECRET not in msgspec.json.encode(read(SAMPLES)).decode()
 

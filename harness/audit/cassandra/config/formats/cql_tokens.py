@@ -10,7 +10,7 @@ from .....api.errors import UserError
 from ....files.source import Source
 
 _PROMPT = re.compile(
-    r"^(?:[\w.-]+@)?cqlsh(?::\w+)?> ?|^ +\.\.\. (?=\S| +\S)|^(?:\S+@\S+ ?)?\$ .*", re.MULTILINE
+    r"^(?:[\w.-]+@)?cqlsh(?::\w+)?> ?|^ +\.\.\. (?=\S| +\S)|^(?:\S+@\S+ ?)?\$ [^\r\n]*", re.MULTILINE
 )
 _TOKEN = re.compile(
     r"(?P<skip>\s+|(?:--|//|\#(?!\{))[^\r\n]*|/\*.*?\*/)"

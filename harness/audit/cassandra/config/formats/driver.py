@@ -22,7 +22,7 @@ def read_driver(source: Source, options: ReadOptions) -> Document:
     parsed = parse_hocon(source, variables)
     document = Document(source.path, "hocon", "client")
     # A later assignment overrides an earlier one, so the end of the file is always a valid place.
-    if not re.match(r"(?:\s|(?:#|//).*)*+\{", source.text):
+    if not re.match(r"(?:\s|(?:#|//)[^\r\n]*)*+\{", source.text):
         document.add = lambda key, value: source.insert_after_offset(len(source.text), f"{key} = {value}")
     for key, each in parsed.values.items():
         if each.value == "null":

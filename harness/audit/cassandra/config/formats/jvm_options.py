@@ -11,7 +11,7 @@ from ....files.source import Source
 from ..document import Ambiguity, Document, Entry
 
 BOOTSTRAP = "auto_bootstrap"
-_PROPERTY = re.compile(r"""#.*|-D(?P<key>cassandra\.[\w.]+)=(?P<value>[^\s"']*)""")
+_PROPERTY = re.compile(r"""#[^\r\n]*|-D(?P<key>cassandra\.[\w.]+)=(?P<value>[^\s"']*)""")
 _UNMODELLED = re.compile(r"cassandra\.(?:allow_unsafe_\w+=true|consistent\.rangemovement=false)")
 
 
