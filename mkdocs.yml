@@ -101,4 +101,5 @@ nav:
       - Inputs and results of an audit: reference/audit-files.md
       - The limits of a Kafka audit: reference/audit-limits.md
       - Inputs of a Cassandra audit: reference/audit-cassandra.md
+      - Scenarios and model of a Cassandra audit: reference/cassandra-model.md
       - What the simulator covers: reference/simulation.md

@@ -77,8 +77,9 @@ class StoreClient:
         """The node that received the last request, which the history records."""
         digits = "".join(c for c in host if c.isdigit())
         self._at = (int(digits) if digits else hash_to_ring_position(host)) % len(local)
-        self._local = len(local)
-        self._requests = 0
+        self._cluster = cluster
+        self._local = local
+        self._served = 0
         self._per_node = int(config.get("client.requests.per.node", 0))
         self._connection: Connection | None = None
         self._timeout_s = int(config["client.timeout.ms"]) / 1000
@@ -88,10 +89,8 @@ class StoreClient:
 
         Raises `DefiniteFailure`, `StoreError` or OSError (which includes timeouts).
         """
-        self._requests += 1
-        if self._per_node and self._requests % self._per_node == 0:
-            await self.close()
-            self._at = (self._at + 1) % self._local
+        if self._per_node and self._served >= self._per_node:
+            await self._move_to_next_member()
         if self._connection is None:
             position = self._at % len(self._addresses)
             self.node = self._names[position]
@@ -104,7 +103,7 @@ class StoreClient:
                 raise DefiniteFailure(f"{type(error).__name__}: {error}") from None
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await self._connection.call(*words)
+                response = await self._connection.call(*words)
         except DefiniteFailure:
             # Another coordinator may see more of the replicas.
             await self.close()
@@ -119,6 +118,15 @@ class StoreClient:
             await self.close()
             self._at += 1
             raise ConnectionError(str(error) or type(error).__name__) from None
+        self._served += 1
+        return response
+
+    async def _move_to_next_member(self) -> None:
+        await self.close()
+        self._served = 0
+        members = self._cluster.members
+        places = [(self._at + step) % len(self._local) for step in range(1, len(self._local) + 1)]
+        self._at = next((place for place in places if self._local[place] in members), places[0])
 
     async def close(self) -> None:
         if self._connection is not None:

@@ -33,7 +33,7 @@ from .liveness import Liveness
 from .membership.placement import Placement
 from .membership.service import Membership, Moved
 from .messages import Found, Read, Store, Stored, Update
-from .quorums import Quorums, ReplicaRequest, Sets, count_needed, has_quorum
+from .quorums import Quorums, ReplicaRequest, has_quorum
 from .replica import are_versioned_values_equal
 from .replication import Quorum
 from .settings import get_quorum_size
@@ -90,8 +90,8 @@ class Coordinator:
     def copies(self) -> int:
         return self._membership.placement.n
 
-    def _build_write_quorums(self, placement: Placement, key: str, level: str) -> Sets:
-        return placement.replication.build_quorums(placement.write_quorum_groups(key), level, self._env.name)
+    def _build_write_quorum(self, placement: Placement, key: str, level: str) -> Quorum:
+        return placement.replication.build_quorum(placement.write_quorum_groups(key), level, self._env.name)
 
     async def _retry_on_ring_change(self, attempt: Callable[[Placement], Awaitable[T]]) -> T:
         """Call the function `attempt` with the current replica placement, and call it again if a replica
@@ -119,10 +119,10 @@ class Coordinator:
         )
 
     async def _read_merge_and_repair(self, placement: Placement, key: str, level: str | None) -> Cell | None:
-        sets = placement.replication.build_quorums(
+        quorum = placement.replication.build_quorum(
             [placement.get_read_replicas(key)], level or self.read_level, self._env.name
         )
-        answers = await self._read_from_quorum(placement, key, sets)
+        answers = await self._read_from_quorum(placement, key, quorum)
         merged: Cell | None = None
         for found in answers.values():
             merged = merge(merged, found.cell)
@@ -133,8 +133,8 @@ class Coordinator:
                 key=key,
                 client=CLIENT.get(),
                 found={node: format_value_with_version(found.cell) for node, found in answers.items()},
-                silent=[node for nodes, _ in sets for node in nodes if node not in answers],
-                wanted=count_needed(sets),
+                silent=[node for nodes in quorum.sets for node in nodes if node not in answers],
+                wanted=max(quorum.need),
             ).emit(self._env)
         if isinstance(merged, Siblings):
             if "context-dropped-on-read-merge" in self._env.bugs:
@@ -178,13 +178,13 @@ class Coordinator:
                 report_violation(self._env, key, did)
                 return
 
-    async def _read_from_quorum(self, placement: Placement, key: str, sets: Sets) -> dict[str, Found]:
+    async def _read_from_quorum(self, placement: Placement, key: str, quorum: Quorum) -> dict[str, Found]:
         """Return the first responses that satisfy the quorums, by node."""
-        nodes = [node for owners, _ in sets for node in owners]
-        self._quorums.raise_unless_quorum_is_alive(sets)
+        nodes = [node for owners in quorum.sets for node in owners]
+        self._quorums.raise_unless_quorum_is_alive(*quorum)
         request = Read(key, placement.epoch)
         return await self._quorums.send_request_and_wait_for_quorum(
-            nodes, ReplicaRequest(self._membership, lambda node: request), sets
+            nodes, ReplicaRequest(self._membership, lambda node: request), *quorum
         )
 
     async def _repair_stale_replicas(
@@ -208,18 +208,16 @@ class Coordinator:
         met_stale = len(holding) < len(answers)
         majority = get_quorum_size("QUORUM", self.copies)
         if write_back or blocking:
-            sets = [
-                Quorum(owners, max(need, majority if write_back else 0))
-                for owners, need in self._build_write_quorums(placement, key, self.write_level)
-            ]
-            if has_quorum(sets, holding):
+            sets, need = self._build_write_quorum(placement, key, self.write_level)
+            quorum = Quorum(sets, [max(size, majority if write_back else 0) for size in need])
+            if has_quorum(sets, holding, quorum.need):
                 return
             if met_stale or "abd-unanimous-skip-with-small-r" not in self._env.bugs:
                 (ReadRepair if met_stale else WriteBack)(key=key, blocking=True).emit(self._env)
                 holding += await self._quorums.send_request_and_wait_for_quorum(
                     stale,
                     self._make_replica_write_request(lambda node: mend, "repair"),
-                    sets,
+                    *quorum,
                     holding=holding,
                 )
         elif self._repair == "contacted" and met_stale:
@@ -228,7 +226,8 @@ class Coordinator:
             holding += await self._quorums.send_request_and_wait_for_quorum(
                 behind,
                 self._make_replica_write_request(lambda node: mend, "repair"),
-                [Quorum(behind, len(behind))],
+                [behind],
+                len(behind),
             )
         elif self._repair == "async" and met_stale:
             ReadRepair(key=key, blocking=False).emit(self._env)
@@ -237,9 +236,7 @@ class Coordinator:
                     self._quorums.run_in_background(
                         self._make_replica_write_request(lambda node: mend, "repair").send(node)
                     )
-        if isinstance(merged, Abd) and not has_quorum(
-            self._build_write_quorums(placement, key, "QUORUM"), holding
-        ):
+        if isinstance(merged, Abd) and not has_quorum(placement.write_quorum_groups(key), holding, majority):
             self._report_minority_read(key, merged, holding, majority)
 
     def _report_minority_read(self, key: str, merged: Cell, holding: list[str], wanted: int) -> None:
@@ -296,10 +293,10 @@ class Coordinator:
         """
         nodes = placement.get_read_replicas(request.key)
         self._quorums.raise_unless_quorum_is_alive(
-            self._build_write_quorums(placement, request.key, self.write_level)
+            *self._build_write_quorum(placement, request.key, self.write_level)
         )
         alive = [n for n in nodes if self._liveness.is_alive(n)]
-        self._quorums.raise_unless_quorum_is_alive([Quorum(alive, 1)])
+        self._quorums.raise_unless_quorum_is_alive([alive], 1)
         here = self._env.name
         first = here if here in nodes else alive[self._writes % len(alive)]
         self._writes += 1
@@ -324,8 +321,8 @@ class Coordinator:
         wall = self._env.wall_clock.time_ns()
         need = max(get_quorum_size(self.read_level, self.copies), get_quorum_size("QUORUM", self.copies))
         asks = "abd-write-skips-query" not in self._env.bugs
-        sets = [Quorum(placement.get_read_replicas(key), need)]
-        answers = await self._read_from_quorum(placement, key, sets) if asks else {}
+        quorum = Quorum([placement.get_read_replicas(key)], [need])
+        answers = await self._read_from_quorum(placement, key, quorum) if asks else {}
         highest = 0
         if not asks:
             highest = self._own_counter
@@ -372,20 +369,23 @@ class Coordinator:
     def _require_write_quorum(self, placement: Placement, key: str, level: str) -> None:
         if level.upper() == "ANY":
             return
-        sets = self._build_write_quorums(placement, key, level)
+        quorum = self._build_write_quorum(placement, key, level)
         if self._sloppy:
-            present = {node: True for owners, _ in sets for node in owners if self._liveness.is_alive(node)}
+            present = {
+                node: True for owners in quorum.sets for node in owners if self._liveness.is_alive(node)
+            }
             spare = sum(self._liveness.is_alive(node) for node in placement.get_fallback_nodes(key))
             absent = [node for node in placement.get_write_replicas(key) if node not in present][:spare]
-            sets = [Quorum([n for n in owners if n in present or n in absent], need) for owners, need in sets]
-            if all(len(owners) >= need for owners, need in sets):
+            sets = [[n for n in owners if n in present or n in absent] for owners in quorum.sets]
+            if has_quorum(sets, [*present, *absent], quorum.need):
                 return
-        self._quorums.raise_unless_quorum_is_alive(sets)
+            quorum = Quorum(sets, quorum.need)
+        self._quorums.raise_unless_quorum_is_alive(*quorum)
 
     async def _attempt_quorum_write(
         self, placement: Placement, key: str, cell: Cell, level: str, holding: str | None
     ) -> None:
-        sets = self._build_write_quorums(placement, key, level)
+        quorum = self._build_write_quorum(placement, key, level)
         if wrong := placement.describe_missed_replicas(key):
             report_violation(self._env, key, f"writes {key} {wrong}")
         since = self._env.wall_clock.time_ns()
@@ -417,7 +417,7 @@ class Coordinator:
         answers = await self._quorums.send_request_and_wait_for_quorum(
             reachable,
             self._make_replica_write_request(targets.__getitem__),
-            sets,
+            *quorum,
             handle_replica_that_missed_write,
             holding=[] if holding is None else [holding],
             standing=standing,
@@ -432,7 +432,7 @@ class Coordinator:
                 silent=[node for node in nodes if node not in answers],
                 stamp=writer_stamp(cell),
                 dots=siblings_by_write_id(cell),
-                wanted=count_needed(sets),
+                wanted=max(quorum.need),
             ).emit(self._env)
         self._env.step("store.write.acknowledged")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -11,11 +11,14 @@ from .errors import Timeout, Unavailable
 from .liveness import Liveness
 from .membership.messages import OtherRing
 from .membership.service import Membership, Moved
-from .replication import Quorum
 from .versions import WrongType
 
-Sets = Sequence[Quorum]
-"""Quorums that must all be reached, such as those of the old and the new owners during a ring change."""
+Sets = Sequence[Sequence[str]]
+"""Replica sets that must each reach a quorum. There are two during a ring change: the old and the new
+owners.
+"""
+Need = int | Sequence[int]
+"""The size of the quorum in all replica sets, or in each of them."""
 
 
 class ReplicaRequest:
@@ -54,24 +57,28 @@ class Quorums:
         self._loose: dict[asyncio.Future[Any], None] = {}
         self._stopped = False
 
-    def raise_unless_quorum_is_alive(self, sets: Sets) -> None:
-        """Raise `Unavailable` if any quorum has too few live nodes, according to the failure detector."""
-        for owners, need in sets:
+    def raise_unless_quorum_is_alive(self, sets: Sets, need: Need) -> None:
+        """Raise `Unavailable` if any of the given replica sets has fewer than `need` live nodes, according
+        to the failure detector.
+        """
+        for owners, size in _pair(sets, need):
             alive = sum(self._liveness.is_alive(node) for node in owners)
-            if alive < need:
-                raise Unavailable(f"{alive} of {need} replicas needed are alive")
+            if alive < size:
+                raise Unavailable(f"{alive} of {size} replicas needed are alive")
 
     async def send_request_and_wait_for_quorum(
         self,
         nodes: Sequence[str],
         question: ReplicaRequest,
         sets: Sets,
+        need: Need,
         missed: Callable[[str], None] = lambda node: None,
         *,
         holding: Sequence[str] = (),
         standing: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
-        """Send a request to `nodes`, and return the responses once they satisfy each quorum in `sets`.
+        """Send a request to `nodes`, and return the responses once each replica set in `sets` has a quorum
+        of `need` responses.
 
         The remaining requests continue in the background. Nodes in `holding` count as having responded.
         `missed` is called for each node that does not respond. `standing` maps a fallback node to the replica
@@ -102,7 +109,7 @@ class Quorums:
                     answers[node] = given
                     counted.append((standing or {}).get(node, node))
             left -= 1
-            if not done.done() and (has_quorum(sets, counted) or not left):
+            if not done.done() and (has_quorum(sets, counted, need) or not left):
                 done.set_result(None)
 
         async def request_from_node(node: str) -> None:
@@ -133,7 +140,7 @@ class Quorums:
                 self.run_in_background(request_from_node(node))
             else:
                 future.add_done_callback(partial(handle_replica_response, node))
-        if not nodes or has_quorum(sets, counted):
+        if not nodes or has_quorum(sets, counted, need):
             # There is nothing to wait for, so the outcome of the remaining requests is ignored.
             done.cancel()
         else:
@@ -142,9 +149,9 @@ class Quorums:
                 await done
             finally:
                 timer.cancel()
-        if not has_quorum(sets, counted):
-            need = count_needed(sets)
-            raise Timeout(f"{len(counted)} replicas answered, which is no quorum of {need}")
+        if not has_quorum(sets, counted, need):
+            size = max(size for _, size in _pair(sets, need))
+            raise Timeout(f"{len(counted)} replicas answered, which is no quorum of {size}")
         return dict(answers)
 
     def run_in_background(self, work: Awaitable[Any]) -> None:
@@ -168,10 +175,10 @@ def _raise_error(error: Exception) -> Any:
     raise error
 
 
-def has_quorum(sets: Sets, have: Sequence[str]) -> bool:
-    """Return True if the nodes in `have` satisfy every quorum in `sets`."""
-    return all(sum(node in have for node in owners) >= need for owners, need in sets)
+def has_quorum(sets: Sets, have: Sequence[str], need: Need) -> bool:
+    """Return True if the nodes in `have` include at least `need` members of every replica set in `sets`."""
+    return all(sum(node in have for node in owners) >= size for owners, size in _pair(sets, need))
 
 
-def count_needed(sets: Sets) -> int:
-    return max(need for _, need in sets)
+def _pair(sets: Sets, need: Need) -> Iterator[tuple[Sequence[str], int]]:
+    return zip(sets, [need] * len(sets) if isinstance(need, int) else need, strict=True)

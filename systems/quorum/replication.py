@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -27,10 +27,10 @@ DEFAULT_LOCATION = Location("dc1", "rack1")
 
 
 class Quorum(NamedTuple):
-    """The requirement that `need` of `nodes` respond."""
+    """The requirement that each set of replicas responds with the number at the same place in `need`."""
 
-    nodes: Sequence[str]
-    need: int
+    sets: Sequence[Sequence[str]]
+    need: Sequence[int]
 
 
 class Replication(msgspec.Struct, frozen=True):
@@ -80,8 +80,8 @@ class Replication(msgspec.Struct, frozen=True):
             replicas.append(node)
         return tuple(replicas)
 
-    def build_quorums(self, groups: Iterable[Sequence[str]], level: str, coordinator: str) -> list[Quorum]:
-        """Return the quorums that a request at `level` needs from each group of replicas.
+    def build_quorum(self, groups: Sequence[Sequence[str]], level: str, coordinator: str) -> Quorum:
+        """Return the responses that a request at `level` needs from each group of replicas.
 
         A local level counts only the replicas in the coordinator's data center. Under `SimpleStrategy` it
         still needs a majority of the whole replication factor (`ConsistencyLevel.blockFor`).
@@ -91,16 +91,14 @@ class Replication(msgspec.Struct, frozen=True):
         elif level.upper() == "EACH_QUORUM" and self.datacenters:
             counted = list(self.datacenters)
         else:
-            need = get_quorum_size(level, self.factor)
-            return [Quorum(owners, need) for owners in groups]
-        return [
-            Quorum(
-                [node for node in owners if self.locate(node).datacenter == name],
-                get_quorum_size(level, self.datacenters.get(name, 0) if self.datacenters else self.factor),
-            )
+            return Quorum(groups, [get_quorum_size(level, self.factor)] * len(groups))
+        sets = [
+            [node for node in owners if self.locate(node).datacenter == name]
             for owners in groups
             for name in counted
         ]
+        copies = [self.datacenters.get(name, 0) if self.datacenters else self.factor for name in counted]
+        return Quorum(sets, [get_quorum_size(level, count) for count in copies] * len(groups))
 
     def count_responses(self, level: str) -> int:
         """Return the fewest replicas whose responses can satisfy `level`, at any coordinator."""

@@ -194,7 +194,8 @@ SETTINGS: tuple[Setting, ...] = (
     store(
         "client.requests.per.node",
         0,
-        "Number of requests after which a client moves to the next node; 0 means only after a failure",
+        "Number of successful requests after which a client moves to the next node; "
+        "0 means only after a failure",
         minimum=0,
     ),
     store("client.datacenter", "", "The data center whose nodes the clients use; empty means all nodes"),
@@ -238,7 +239,7 @@ PROFILES: Mapping[str, Mapping[str, Value]] = {
         # Replay ends at the last sync marker (`CommitLogSegmentReader`), which is written every 100 ms
         # (`AbstractCommitLogService`).
         "commitlog.buffer.ms": 100,
-        # `max_hint_window` and `hint_window_persistent_enabled` (`StorageProxy.shouldHint`).
+        # `max_hint_window`, which is persistent since Cassandra 4.1 (`StorageProxy.shouldHint`).
         "max.hint.window.ms": 10_800_000,
         "hint.window.persistent": True,
         # Reads ignore a tombstone after `gc_grace_seconds`, even before a compaction has removed it

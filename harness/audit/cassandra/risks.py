@@ -16,8 +16,7 @@ SAFE_GRACE_S = 864_000
 
 
 def find_risks(configuration: Configuration, cluster: Cluster) -> Iterator[Risk]:
-    is_scylla = configuration.product == "scylla"
-    if configuration.server.is_seed and configuration.server.auto_bootstrap and not is_scylla:
+    if configuration.server.is_seed and configuration.server.auto_bootstrap:
         yield Risk(
             RiskName.SEED_NODE,
             configuration.find_origin("seed"),
@@ -42,7 +41,7 @@ def find_risks(configuration: Configuration, cluster: Cluster) -> Iterator[Risk]
             f"tombstones last {format_duration(cluster.config['gc.grace.ms'])}, so deleted rows come back",
             "Keep them longer, unless the table has no deletes and no row gets a shorter TTL",
         )
-    if is_scylla:
+    if configuration.product == "scylla":
         yield Risk(
             RiskName.SCYLLA_DIFFERENCES,
             Origin(source="ScyllaDB"),

@@ -26,7 +26,14 @@ _CAN_BE_HARMLESS = (
     RiskName.REPLICATION_CHANGE,
 )
 """Other settings can make up for these risks. For the rest, a run without a loss was only lucky."""
-_OF_ONE_TOPIC = (RiskName.UNCLEAN_ELECTION, RiskName.SHORT_RETENTION, RiskName.SHRUNK_ISR)
+_OF_ONE_TOPIC = (
+    RiskName.UNCLEAN_ELECTION,
+    RiskName.SHORT_RETENTION,
+    RiskName.SHRUNK_ISR,
+    RiskName.REPLICATION_CHANGE,
+    RiskName.SEED_NODE,
+    RiskName.SCYLLA_DIFFERENCES,
+)
 
 
 class RiskResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -149,7 +156,9 @@ def summarize_topics(
     """Return the result for the topics of an assessed subject. All runs come from the runner's cache."""
     rows = run_scenarios(runner, select_failures(subject.without_risks().list_failures({}), tolerated), seeds)
     risks = tuple(
-        risk.name for risk in assessment.risks if risk.name in _OF_ONE_TOPIC and risk.state != "accepted"
+        risk.name
+        for risk in assessment.risks
+        if risk.name in _OF_ONE_TOPIC and risk.state not in ("accepted", "not-found")
     )
     verdict = compute_audit_verdict(rows)
     if assessment.unresolved or (risks and verdict is Verdict.VALID):

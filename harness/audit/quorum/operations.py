@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from ...api.schedule import Condition, Fault
-from ..experiments.failures import MAX_REPLICAS, Scenario, ScenarioGroup
+from ..experiments.failures import Scenario, ScenarioGroup
 from .cluster import Cluster
 from .scenarios import FIRST, ONE_NODE, START_MS, build_scenario, fail_nodes
 
@@ -87,28 +87,31 @@ def raise_replication(before: int, after: int, *, lagging: bool = False, **more:
     if not lagging:
         return build_scenario(description, raised, settings=settings, **more)
     away = Fault(at_ms=START_MS // 2, kind="stop", selector=FIRST, duration_ms=CHANGE_MS - START_MS)
-    return build_scenario(
+    scenario = build_scenario(
         f"a node has missed writes when {description}",
         away,
         raised,
         settings=settings | {"hinted.handoff.enabled": False},
         **more,
     )
+    # A read must reach that node and all new replicas, and none of the others.
+    return msgspec.structs.replace(scenario, rate=100)
 
 
 def build_rack_loss(cluster: Cluster, racks: Sequence[int], *, uses_racks: bool) -> ScenarioGroup:
     """Erase the largest local rack. `racks` holds the number of nodes in each."""
     local = cluster.keep_local()
     copies = local.replicas[0]
-    # More racks or larger ones would not put more replicas of a key into one rack.
-    kept = [min(size, copies) for size in sorted(racks, reverse=True)[: max(2, copies)]]
-    while sum(kept) > MAX_REPLICAS and max(kept[1:]) > 1:
-        kept[kept.index(max(kept[1:]), 1)] -= 1
+    # The other racks keep only the nodes that placement needs, so that many keys have the worst placement.
+    largest, *others = sorted(racks, reverse=True)[: max(2, copies)]
+    kept = [min(largest, copies)]
+    for place, size in enumerate(others, 1):
+        kept.append(max(1, min(size, copies - sum(kept) - (len(others) - place))))
     spec = local.build_spec(racks=kept, uses_racks=uses_racks)
     nodes = [f"n{number}" for number in range(1, kept[0] + 1)]
     scenario = fail_nodes(local, "wipe", nodes, "a rack is destroyed", size=spec.nodes)
-    # Only some of the keys have several replicas in the rack.
-    scenario = msgspec.structs.replace(scenario, rate=80)
+    # Only some of the keys have several replicas in the rack, and requests for the others time out.
+    scenario = msgspec.structs.replace(scenario, rate=60, clients=18)
     return ScenarioGroup("rack-loss", "A rack is lost", False, (scenario,), cluster=spec)
 
 

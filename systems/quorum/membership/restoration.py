@@ -1,7 +1,7 @@
 """With `empty.disk=stream`, a node that lost its disk copies each of its ranges from one other replica.
 
-This is the replacement of a node in Apache Cassandra (`replace_address_first_boot`). The node keeps its
-tokens and serves no reads until it has streamed. It picks one live source for each range
+This is the replacement of a node in Apache Cassandra (`StorageService.prepareForReplacement`). The node
+keeps its tokens and serves no reads until it has streamed. It picks one live source for each range
 (`RangeStreamer.calculateRangesToFetchWithPreferredEndpoints`), so it misses what that source has missed.
 """
 

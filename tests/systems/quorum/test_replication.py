@@ -19,6 +19,11 @@ NODES = ("a1", "a2", "a3", "b1", "b2")
 TWO_CENTERS = Replication(5, {"a": 3, "b": 2}, {node: Location(node[0], "r") for node in NODES})
 
 
+def satisfies(nodes, level, coordinator):
+    sets, need = TWO_CENTERS.build_quorum([NODES], level, coordinator)
+    return has_quorum(sets, nodes, need)
+
+
 @examples(100)
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.sampled_from("xyz")), min_size=1), st.integers(1, 5))
 def test_each_data_center_uses_as_many_racks_as_it_can(places, copies):
@@ -45,9 +50,8 @@ def test_without_data_centers_racks_are_ignored():
     ],
 )
 def test_a_level_counts_the_replicas_of_its_data_centers(level, enough, too_few):
-    quorums = TWO_CENTERS.build_quorums([NODES], level, "a1")
-    assert has_quorum(quorums, enough.split())
-    assert not has_quorum(quorums, too_few.split())
+    assert satisfies(enough.split(), level, "a1")
+    assert not satisfies(too_few.split(), level, "a1")
 
 
 @pytest.mark.parametrize("client", ["", "a"])
@@ -58,7 +62,7 @@ def test_levels_that_are_said_to_overlap_do(client):
             for coordinator in ("a1", "b1")[: 1 if client else 2]
             for size in range(1, len(NODES) + 1)
             for nodes in combinations(NODES, size)
-            if has_quorum(TWO_CENTERS.build_quorums([NODES], level, coordinator), nodes)
+            if satisfies(nodes, level, coordinator)
         ]
 
     quorums = {level: list_quorums(level) for level in LEVELS}
