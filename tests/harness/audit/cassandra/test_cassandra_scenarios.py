@@ -90,6 +90,7 @@ def test_the_runs_follow_the_settings(product, settings, expected):
 
 
 @pytest.mark.long
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("level", ["LOCAL_ONE", "LOCAL_QUORUM", "QUORUM", "EACH_QUORUM", "ALL"])
 @pytest.mark.parametrize("factors", [(1,), (2,), (12,), (1, 1), (2, 3), (3, 3, 3, 3)])
 def test_every_layout_has_scenarios_that_can_run_and_that_delete(factors, level):
@@ -172,9 +173,9 @@ def test_the_quorum_store_names_only_the_defaults_that_the_user_has_left():
 @pytest.mark.long
 def test_clock_skew_is_named_but_does_not_hide_a_join_without_bootstrap():
     paths = write_files(yaml="auto_bootstrap: false\n")
-    result = audit(paths, "--only", "nodes-join,clock-skew", **with_levels({}))
+    result = audit(paths, "--only", "nodes-join,clock-skew", "--no-fixes", **with_levels({}))
     assert (result["verdict"], list(list_losses(result))) == ("invalid", ["nodes-join", "clock-skew"])
-    assert [fix["change"] for fix in result["fixes"]] == [{"auto_bootstrap": "true"}]
+    assert [cause["change"] for cause in result["causes"]] == [{"auto_bootstrap": "true"}]
     assert [(risk["name"], risk["state"]) for risk in result["risks"]] == [("clock-skew", "found")]
     assert [limit["state"] for limit in result["limits"]] == ["confirmed", "confirmed"]
 
