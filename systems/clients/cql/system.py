@@ -91,6 +91,9 @@ class CqlSystem(HomogeneousSystem):
         if registers and config["cassandra.lightweight"]:
             # Lightweight transactions do not depend on consistency levels, timestamps or read repair.
             return
+        if strain.clocks_moved:
+            # The nodes stamp the writes, and the latest timestamp wins.
+            yield Cost("cassandra.lightweight", False, True if registers else None, (Cause.CLOCK,))
         lower, higher = sorted(("cassandra.reads", "cassandra.writes"), key=lambda name: LEVELS[config[name]])
         if LEVELS[config[lower]] + LEVELS[config[higher]] <= LEVELS["ALL"]:
             # The level that is safe if the other setting stays unchanged.

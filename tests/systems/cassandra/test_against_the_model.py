@@ -45,6 +45,30 @@ def test_deleted_rows_return_after_the_grace_period(tmp_path, grace_days, expect
     )
 
 
+def test_a_repair_within_the_grace_period_keeps_rows_deleted(tmp_path):
+    def faults(prefix):
+        node, healthy = f"{prefix}1", Condition("healthy", timeout_ms=300_000)
+        repair = {"action": "repair"}
+        return (
+            Fault(at_ms=6_000, kind="stop", selector=node, duration_ms=10_000),
+            Fault(
+                at_ms=17_000,
+                kind="admin",
+                selector=node,
+                duration_ms=1_000,
+                params=repair,
+                start_when=healthy,
+            ),
+            Fault(at_ms=75_000, kind="advance-time", selector="all", params={"by_ms": 11 * DAY_MS}),
+        )
+
+    settings = {"delete.once.delay.ms": 5_000, "overtime.ms": 300_000}
+    assert not find_anomalies(
+        tmp_path, faults, 80, real=False, **settings, **{"hinted.handoff.enabled": False}
+    )
+    assert not find_anomalies(tmp_path, faults, 80, real=True, **settings, hinted_handoff_enabled=False)
+
+
 @pytest.mark.parametrize("bootstrap", [False, True])
 def test_reads_miss_rows_after_a_join_without_bootstrap(tmp_path, bootstrap):
     def faults(prefix):

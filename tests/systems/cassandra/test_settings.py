@@ -37,6 +37,15 @@ def test_a_setting_is_blamed_only_where_it_costs_something(given, blamed) -> Non
     ] == blamed
 
 
+@pytest.mark.parametrize(("lightweight", "blamed"), [(False, ["cassandra.lightweight"]), (True, [])])
+def test_a_skewed_clock_excuses_only_ordinary_writes(lightweight, blamed):
+    config = parse_settings_and_fill_defaults(
+        CassandraSystem.settings, {"cassandra.lightweight": lightweight}
+    )
+    strain = Strain(clocks_moved=True, requires=frozenset({"key-value"}))
+    assert [cost.setting for cost in CassandraSystem().get_permitted_anomalies(config, strain)] == blamed
+
+
 def test_fewer_nodes_than_copies_are_rejected() -> None:
     with pytest.raises(UserError, match="--nodes 3"):
         plan.resolve_plan(Spec(system="cassandra", workload="set", backend="local", nodes=2))
