@@ -70,8 +70,17 @@ class PointPlan:
         """Return the scenarios of the points that the tests cause, by action. The limit spares effects."""
         points = sorted(self._baseline.points, key=lambda each: not each.is_effect)
         entries = [each for seen in points for each in self._add(seen, None)]
+        self._connect_effects()
         actions = list(ACTIONS)
         return sorted(entries, key=lambda each: actions.index(each.row.action))
+
+    def _connect_effects(self) -> None:
+        """Let each point's successor skip the requests that are neither selected nor effects."""
+        rows = {row.name: row for row in self._summary.points}
+        gaps = {each.point.name: each.successor for each in self._baseline.points if not each.is_effect}
+        for row in rows.values():
+            while row.successor in gaps and row.successor not in rows:
+                row.successor = gaps[row.successor]
 
     def reveal(self, points: Iterable[SeenPoint], cause: Scenario) -> list[Entry]:
         """Return the scenarios of the new ones among the requests that followed the faults of `cause`."""

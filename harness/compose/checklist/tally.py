@@ -74,7 +74,7 @@ class Tally:
         changes = self.ledger.build_settings()
         if self.baseline and self.baseline.workloads:
             changes[settings.WORKLOADS.name] = shlex.join(self.baseline.workloads)
-        if self.baseline and self.baseline.masks.templates:
+        if self.baseline and any(self.baseline.masks):
             given = settings.read_masks(self.subject.request.settings.get(settings.REQUEST_MASKS.name))
             changes[settings.REQUEST_MASKS.name] = json.dumps(given.extend(self.baseline.masks))
         return {**changes, **order.changes}

@@ -167,9 +167,9 @@ class Tap:
 
     async def mask(self, masks: Masks) -> None:
         """Mask further values from now on, and in the requests so far."""
-        if not masks.templates:
+        if not any(masks):
             return
-        await self._tell("mask", templates=masks.templates, names=masks.names)
+        await self._tell("mask", masks=masks)
         masked = {each: msgspec.structs.replace(each, shape=masks.mask(each.shape)) for each in self._points}
         self._points = [masked[each] for each in self._points]
         self.log[:] = [

@@ -30,6 +30,7 @@ from ..project.model import load_configured_project
 from ..project.mounts import MountCopies
 from ..project.override import write_override
 from ..project.permissions import Permissions, require_permissions
+from .containers import PROJECT_LABEL
 from .helper import Helper, is_engine_local, prepare_helper
 from .isolator import Isolator, find_image_names
 from .redirection import Redirection
@@ -148,10 +149,22 @@ class Workspace:
             if self._isolator:
                 steps.callback(self._isolator.remove_anonymous_volumes)
             steps.callback(remove_docker_resources_of_run, self.client, self.run)
+            steps.callback(remove_hook_containers, self.client, self.project.invocation.name)
             if self._isolator:
                 steps.callback(self._isolator.release_providers)
             if self._wrapper:
                 steps.callback(self._wrapper.close)
+
+
+def remove_hook_containers(client: Any, project: str) -> None:
+    """Remove the containers of a run's project that lack its label, as those of `pre_start` hooks do."""
+    from docker.errors import NotFound
+
+    with convert_docker_errors("remove the containers of a run"):
+        for container in client.api.containers(all=True, filters={"label": f"{PROJECT_LABEL}={project}"}):
+            if LABEL not in container["Labels"]:
+                with contextlib.suppress(NotFound):
+                    client.api.remove_container(container["Id"], force=True)
 
 
 def _remove_images(client: Any, run: str) -> None:

@@ -105,8 +105,8 @@ class Program:
             key, Trigger(link[0], link[1], wanted, result, action, hold_ms, is_any_detail), skip
         )
 
-    def mask(self, templates: list[str], names: list[str]) -> None:
-        self._masker.add(Masks(templates, names))
+    def mask(self, masks: list[list[str]]) -> None:
+        self._masker.add(Masks(*masks))
 
     def disarm(self, key: int) -> None:
         self._interceptor.disarm(key)

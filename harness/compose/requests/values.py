@@ -1,7 +1,8 @@
-"""Masks the values that look like names. A segment that differs between two runs of the tests is one."""
+"""Masks what differs between two runs of the tests: values that look like names, and lists in SQL."""
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
@@ -18,11 +19,17 @@ class Masks(NamedTuple):
     templates: Sequence[str] = ()
     names: Sequence[str] = ()
     """The matching texts that stay as they are, because they occurred in both runs."""
+    statements: Sequence[str] = ()
+    """The results of `summarize_statement` that take the place of their statements."""
 
     def extend(self, other: Masks) -> Masks:
-        return Masks((*self.templates, *other.templates), (*self.names, *other.names))
+        return Masks(*((*mine, *theirs) for mine, theirs in zip(self, other, strict=True)))
 
     def mask(self, shape: Shape) -> Shape:
+        if self.statements and shape.statement not in self.names:
+            summary = summarize_statement(shape)
+            if summary in self.statements:
+                return shape._replace(statement=summary)
         label, detail = self._mask_text(shape.label), self._mask_text(shape.detail)
         return shape._replace(
             statement=self._mask_text(shape.statement),
@@ -35,6 +42,21 @@ class Masks(NamedTuple):
         if text in self.names:
             return text
         return next((each for each in self.templates if _matches(each, text)), text)
+
+
+def summarize_statement(shape: Shape) -> str:
+    """Return a text that depends neither on the order of a statement's words nor on how often they occur."""
+    words = sorted(set(re.findall(r"[^\s,()]+", shape.statement)) - {"OR"})
+    return f"{shape.label} … {hashlib.sha256(' '.join(words).encode()).hexdigest()[:8]}"
+
+
+def find_varying_statements(first: Collection[Shape], second: Collection[Shape]) -> Masks:
+    """Find the SQL statements that the second run sent only with other list lengths or column orders."""
+    before, after = ({each.statement: summarize_statement(each) for each in run} for run in (first, second))
+    varying = {after[text] for text in after.keys() - before.keys()}
+    varying &= {before[text] for text in before.keys() - after.keys()}
+    names = [text for text in before.keys() & after.keys() if before[text] in varying]
+    return Masks((), tuple(sorted(names)), tuple(sorted(varying)))
 
 
 def list_texts(shapes: Iterable[Shape]) -> set[str]:
@@ -83,7 +105,7 @@ class Masker:
         self._cache.clear()
 
     def mask(self, shape: Shape) -> Shape:
-        if not self._masks.templates:
+        if not any(self._masks):
             return shape
         if shape not in self._cache:
             if len(self._cache) >= MAX_CACHED:

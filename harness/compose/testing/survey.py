@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from ..cluster.cluster import ComposeCluster
 from ..cluster.network import ClientLink
 from ..cluster.tap import Record
 from ..point_faults import name_services
 from ..requests.points import Point
-from ..requests.values import find_masks, list_texts
+from ..requests.shapes import Shape
+from ..requests.values import Masks, find_masks, find_varying_statements, list_texts
 from . import traces
 from .records import Baseline, ScenarioRecord, SeenPoint
 
@@ -40,7 +41,7 @@ class Survey:
         tap = self._tap
         await tap.sync()
         if span != first:
-            baseline.masks = find_masks(self._list_texts(*first), self._list_texts(*span))
+            baseline.masks = self._compare_runs(first, span)
             await tap.mask(baseline.masks)
         idle = traces.select(tap.log, self._idle_ns, self._idle_ns + int(IDLE_S * 1e9))
 
@@ -60,11 +61,18 @@ class Survey:
             baseline.tap_obstacle = "the tests made more requests, or more kinds of them, than chaos can keep"
         self._polls = {each.point for each in idle} - {each.point for each in baseline.points}
 
-    def _list_texts(self, began_ns: int, ended_ns: int) -> set[str]:
-        """Return the texts of the requests between two times that may contain values."""
-        fixed = {link for link, each in self._tap.opaque.items() if each.protocols & WITH_SCHEMA}
-        points = {each.point for each in traces.select(self._tap.log, began_ns, ended_ns)}
-        return list_texts(each.shape for each in points if (each.client, each.server) not in fixed)
+    def _compare_runs(self, *spans: tuple[int, int]) -> Masks:
+        """Return what differs between the requests of two runs of the tests."""
+
+        def list_shapes(has_schema: bool) -> Iterator[set[Shape]]:
+            links = self._tap.opaque.items()
+            chosen = {link for link, each in links if bool(each.protocols & WITH_SCHEMA) is has_schema}
+            for span in spans:
+                points = {each.point for each in traces.select(self._tap.log, *span)}
+                yield {each.shape for each in points if (each.client, each.server) in chosen}
+
+        masks = find_masks(*map(list_texts, list_shapes(has_schema=False)))
+        return masks.extend(find_varying_statements(*list_shapes(has_schema=True)))
 
     async def observe_checks(self, baseline: Baseline) -> None:
         """Note every request so far as one that needs no fault."""

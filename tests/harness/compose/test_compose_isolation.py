@@ -7,6 +7,7 @@ import socket
 import struct
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from compose_fakes import make_project
@@ -14,8 +15,10 @@ from msgspec.structs import replace
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.cli.compose_operands import split_operands
+from chaos_harness.harness.clusters.run_id import LABEL
 from chaos_harness.harness.compose.cluster import agent, ports
 from chaos_harness.harness.compose.cluster.processes import MAX_OUTPUT_BYTES, Processes
+from chaos_harness.harness.compose.cluster.workspace import remove_hook_containers
 from chaos_harness.harness.compose.project.command_line import (
     parse_command_line,
     protect_images,
@@ -328,3 +331,11 @@ def test_only_the_end_of_a_long_output_is_kept(tmp_path):
 )
 def test_a_command_cannot_hold_up_the_run(tmp_path, script, timeout_s, code):
     assert run_command(tmp_path, ["sh", "-c", script], timeout_s).code == code
+
+
+def test_the_container_of_a_hook_is_found_by_the_name_of_the_runs_project():
+    api = Mock()
+    api.containers.return_value = [{"Id": "service", "Labels": {LABEL: "1"}}, {"Id": "hook", "Labels": {}}]
+    remove_hook_containers(Mock(api=api), "chaos-1")
+    api.containers.assert_called_once_with(all=True, filters={"label": "com.docker.compose.project=chaos-1"})
+    api.remove_container.assert_called_once_with("hook", force=True)

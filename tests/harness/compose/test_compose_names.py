@@ -21,7 +21,7 @@ from chaos_harness.harness.compose.requests.interceptor import Trigger
 from chaos_harness.harness.compose.requests.journal import Route
 from chaos_harness.harness.compose.requests.points import Point
 from chaos_harness.harness.compose.requests.shapes import Shape
-from chaos_harness.harness.compose.requests.values import Masks, find_masks
+from chaos_harness.harness.compose.requests.values import Masks, find_masks, find_varying_statements
 from chaos_harness.harness.compose.testing.records import DecodedLink, ObservedLink, SeenPoint
 from tests.seeds import examples
 
@@ -150,6 +150,22 @@ def test_a_name_that_differs_between_two_runs_is_a_value(first, second, text, ex
     assert find_masks(first, second).mask(Shape(text, text, (text,))) == Shape(
         expected, expected, (expected,)
     )
+
+
+@pytest.mark.parametrize(
+    ("texts", "count"),
+    [
+        ([f"DELETE FROM t WHERE {' OR '.join(['a = 1'] * n)}" for n in (1, 3, 4)], 1),
+        ([f"DELETE FROM t WHERE a IN ({', '.join(['CAST($1 AS uuid)'] * n)})" for n in (2, 3, 4)], 1),
+        ([f"INSERT INTO t ({columns}) VALUES (1)" for columns in ("a, b, c", "b, a, c", "c, a, b")], 1),
+        ([f"DELETE FROM t WHERE {column} = 1" for column in "abc"], 3),
+    ],
+)
+def test_a_list_that_differs_between_two_runs_is_one_statement(texts, count):
+    shapes = [parse_statements(text.encode(), POSTGRES[False], 3)[0].shape for text in texts]
+    masks = find_varying_statements(shapes[:1], shapes[1:2])
+    assert len(set(map(masks.mask, shapes))) == count
+    assert not any(find_varying_statements(shapes, shapes))
 
 
 def test_the_requests_so_far_are_masked_too():

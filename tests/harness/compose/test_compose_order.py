@@ -99,6 +99,12 @@ def test_a_service_named_core_keeps_its_name(pattern, expected):
     assert names & {"pause:core", "kill:db"} == {expected}
 
 
+def test_a_window_of_the_core_ends_at_the_next_effect():
+    assert run_checklist(make_model(fail_after(kill_at(POP))), only=("core",)).headline.endswith(
+        "after `RPOP jobs` has returned data, and before `INSERT INTO charges` is committed"
+    )
+
+
 def test_the_result_of_the_core_is_announced_before_the_rest():
     model = make_model(fail_after("kill:db"))
     run_checklist(model)

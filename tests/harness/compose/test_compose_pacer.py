@@ -18,7 +18,7 @@ from chaos_harness.harness.compose.cluster.cluster import ComposeCluster
 from chaos_harness.harness.compose.cluster.containers import Exit
 from chaos_harness.harness.compose.cluster.network import ClientLink, Traffic
 from chaos_harness.harness.compose.cluster.processes import CommandResult
-from chaos_harness.harness.compose.cluster.tap import Count, Record
+from chaos_harness.harness.compose.cluster.tap import Count, Coverage, Record
 from chaos_harness.harness.compose.point_faults import KIND, get_point, name_point_scenario
 from chaos_harness.harness.compose.requests.points import Point
 from chaos_harness.harness.compose.requests.shapes import Shape
@@ -151,7 +151,7 @@ class Project:
             obstacle="",
             log=[],
             counts={},
-            opaque={},
+            opaque={LINKS[1]: Coverage(1, {"Redis"})},
             omitted={},
             hit=self._hits.get,
             mask=AsyncMock(),
@@ -331,3 +331,10 @@ def test_the_points_are_those_of_the_second_run_of_the_tests():
     project.run(repeats=1)
     assert [each.point for each in project.baseline.points] == [PUSH, POP]
     assert project.baseline.first_effects == [CREATE]
+
+
+def test_a_key_that_differs_between_the_runs_is_masked():
+    project = Project(requests=lambda run: (PUSH, make_point(f"SET user:{'ann' if run == 1 else 'bob'}")))
+    project.run(repeats=1)
+    project.cluster.tap.mask.assert_awaited_once_with(project.baseline.masks)
+    assert project.baseline.masks.templates == ("SET user:*",)
