@@ -51,7 +51,7 @@ projects = st.fixed_dictionaries(
 
 
 @pytest.mark.parametrize("change", ["jobs", "resume", "shards", "accept", "never recur"])
-@examples(25)
+@examples(100)
 @given(project=projects, only=st.sampled_from([(), ("core",)]), data=st.data())
 def test_nothing_turns_invalid_into_valid(change, project, only, data):
     correct = make_model(**project)
