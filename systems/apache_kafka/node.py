@@ -1,23 +1,26 @@
-"""Runs one Kafka process: writes its properties, formats its log directory and reports the partitions that
-it leads.
-"""
+"""Runs one Kafka process: writes its properties, formats its log directory and reports its state."""
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Mapping, Sequence
 
 from ...harness.api.errors import UserError
-from ...harness.api.events import Leads
+from ...harness.api.events import Event
+from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.configuration import format_address, get_setting_values, write_properties_file
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import JavaNode
 from .led_partitions import LeaderMonitor
-from .settings import FEATURES, JARS, KAFKA
+from .logs import configure_logging
+from .monitor import Monitor
+from .settings import FEATURES, JARS, KAFKA, LOG_LEVEL
 from .versions import CONSUMER_PROTOCOL_PREFIX, FIRST_WITH_FEATURES, read_kafka_version
 
 INTERNAL = ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
+_REJECTION = re.compile(r"(?:ConfigException|IllegalArgumentException): (.*)")
 
 
 class KafkaNode(JavaNode):
@@ -27,6 +30,13 @@ class KafkaNode(JavaNode):
         super().__init__(file)
         self._serves = file.topology.get_node(file.name).role == "broker"
         self._leading = LeaderMonitor(self)
+        quorum = file.ports["quorum"].listen if "quorum" in file.ports else None
+        controller = quorum if self._serves else file.listen
+        self._monitor = Monitor(
+            self,
+            broker=Address(*file.listen) if self._serves else None,
+            controller=Address(*controller) if controller else None,
+        )
 
     def prepare(self) -> Sequence[str]:
         properties = self._build_server_properties()
@@ -35,14 +45,15 @@ class KafkaNode(JavaNode):
             properties = {k: v for k, v in properties.items() if not k.startswith(CONSUMER_PROTOCOL_PREFIX)}
             levels = ()
         place = write_properties_file(self.data / "server.properties", properties)
+        logging = configure_logging(self.data, self.config[LOG_LEVEL.name])
         if not (self.data / "log" / "meta.properties").exists():
             features = [word for name in levels for word in ("--feature", f"{name}={self.config[name]}")]
             cluster = f"chaos-{self.file.seed}"[:21].ljust(22, "A")
             words = ("kafka.tools.StorageTool", "format", "-t", cluster, "-c", str(place), *features)
-            done = subprocess.run(self.build_java_command(*words), capture_output=True, text=True)
+            done = subprocess.run(self.build_java_command(*logging, *words), capture_output=True, text=True)
             if done.returncode != 0:
-                raise UserError(f"kafka-storage format failed:\n{done.stdout}{done.stderr}")
-        return self.build_java_command("kafka.Kafka", str(place))
+                raise UserError(_explain_failed_format(done.stdout + done.stderr))
+        return self.build_java_command(*logging, "kafka.Kafka", str(place))
 
     def _build_server_properties(self) -> Mapping[str, object]:
         file = self.file
@@ -77,8 +88,16 @@ class KafkaNode(JavaNode):
             "group.consumer.min.heartbeat.interval.ms": 1,
         }
 
-    async def look(self) -> list[Leads]:
-        return await self._leading.poll_leadership() if self._serves else []
+    async def look(self) -> list[Event]:
+        leads = await self._leading.poll_leadership() if self._serves else []
+        return [*leads, *self._monitor.take_events()]
+
+
+def _explain_failed_format(output: str) -> str:
+    """Return the error for the output of `kafka-storage format`, which also validates the properties."""
+    if rejected := _REJECTION.search(output):
+        return f"Kafka rejects its configuration: {rejected[1]}"
+    return f"kafka-storage format failed:\n{output}"
 
 
 if __name__ == "__main__":

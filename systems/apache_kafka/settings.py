@@ -21,10 +21,32 @@ ROLES = Scope("broker")(
     "With `broker`, a single controller runs as a separate process and can elect any surviving broker",
     choices=("broker,controller", "broker"),
 )
+LOG_LEVEL = Scope("server")(
+    "kafka.log.level",
+    "WARN",
+    "What Kafka writes to the nodes' logs. INFO shows elections, deleted segments and compactions",
+    choices=("WARN", "INFO", "DEBUG"),
+    varies=("WARN",),
+)
+TIMERS = (
+    Scope("broker")(
+        "log.initial.task.delay.ms",
+        30_000,
+        "How long after its start a broker first applies retention (Kafka 3.8 and later)",
+        minimum=0,
+    ),
+    Scope("broker")(
+        "producer.id.expiration.check.interval.ms",
+        600_000,
+        "How often a partition looks for producers that have expired",
+        minimum=1,
+    ),
+)
+"""The timers that the bundled broker does not have. They have Kafka's defaults."""
 KAFKA = tuple(
     # Apache Kafka 4 rejects the tiny segments that the bundled broker tries.
     replace(setting, varies=(setting.default,)) if setting.name == "log.segment.bytes" else setting
-    for setting in BROKER
+    for setting in (*BROKER, *TIMERS)
     if setting.name not in AS_KAFKA
 )
 FEATURES: tuple[str, ...] = ("transaction.version", "eligible.leader.replicas.version")
@@ -35,4 +57,4 @@ LATE_REQUEST = Scope("harness")(
     "The type of request that `--nemesis late-requests` delays",
     choices=tuple(API_KEYS),
 )
-SETTINGS = (JARS.setting, ROLES, LATE_REQUEST, *KAFKA, *CLIENT_SETTINGS, FAKETIME)
+SETTINGS = (JARS.setting, ROLES, LOG_LEVEL, LATE_REQUEST, *KAFKA, *CLIENT_SETTINGS, FAKETIME)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.events import Event, Leads
+from ...harness.api.events import Event
 from ...harness.api.failures import IntentionalExit
+from ...harness.api.node import NodeEvent
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.system import Change
@@ -17,8 +19,10 @@ from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from ..broker.permitted_anomalies import REPLICATED_DATA_LOSS
+from .events import EVENTS
 from .settings import JARS, SETTINGS
-from .versions import release_defaults, validate_kafka_release
+from .situations import REQUIRES, SITUATIONS, count_situations
+from .versions import adapt_topic_config, release_defaults, validate_kafka_release
 
 
 class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
@@ -49,7 +53,9 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         "process.roles": ("broker,controller", "broker", "broker"),
         "replica.lag.time.max.ms": (2_000, 1_000, 1_000, 6_000),
     }
-    declared_events: Sequence[type[Event]] = (Leads,)
+    declared_events: Sequence[type[Event]] = EVENTS
+    situations: Mapping[str, str] = SITUATIONS
+    situation_requires: Mapping[str, str] = REQUIRES
     changes = frozenset({"hand-over"})
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
@@ -78,6 +84,14 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
             and int(config["log.flush.interval.messages"]) != 1
         ):
             yield Cost(setting, config[setting], 1, REPLICATED_DATA_LOSS)
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        log = super().client(capability, cluster, host, config)
+        log.adapt_topic_config = partial(adapt_topic_config, config)
+        return log
+
+    def count_situations(self, events: Sequence[NodeEvent]) -> dict[str, int]:
+        return count_situations(events)
 
     def describe_cluster(
         self,

@@ -12,6 +12,9 @@ from .settings import FEATURES, JARS
 OLDEST = (3, 7)
 FIRST_WITH_FEATURES = (4, 0)
 """The first release with the `FEATURES` and with a generally available consumer protocol (KIP-848)."""
+FIRST_WITH_LARGE_SEGMENTS = (4, 1)
+"""The first release that rejects a `segment.bytes` below `MIN_SEGMENT_BYTES`."""
+MIN_SEGMENT_BYTES = 1 << 20
 CONSUMER_PROTOCOL_PREFIX = "group.consumer."
 
 
@@ -36,6 +39,19 @@ def release_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
     does not have are set to 0.
     """
     return dict.fromkeys(FEATURES, 0) if read_kafka_version(given) < FIRST_WITH_FEATURES else {}
+
+
+def adapt_topic_config(config: Mapping[str, Any], topic: Mapping[str, str]) -> dict[str, str]:
+    """Return a topic's configuration as the selected release accepts it.
+
+    Only closed segments are compacted, and a run writes too little to fill a large one. Kafka keeps an
+    internal setting for such tests.
+    """
+    adapted = dict(topic)
+    is_small = int(topic.get("segment.bytes", MIN_SEGMENT_BYTES)) < MIN_SEGMENT_BYTES
+    if is_small and read_kafka_version(config) >= FIRST_WITH_LARGE_SEGMENTS:
+        adapted["internal.segment.bytes"] = adapted.pop("segment.bytes")
+    return adapted
 
 
 def validate_kafka_release(config: Mapping[str, Any]) -> None:

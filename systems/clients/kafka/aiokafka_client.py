@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -17,6 +17,7 @@ from aiokafka.client import AIOKafkaClient
 from aiokafka.protocol.admin import CreatePartitionsRequest, CreateTopicsRequest
 
 from ....harness.api.capabilities import Consumer, GroupMember, Producer
+from ....harness.api.errors import UserError
 from ....harness.api.node import Address
 from . import kip890
 from .admin import find_consumer_groups_reading_topics
@@ -51,6 +52,8 @@ class AiokafkaLog:
         self._host = host
         self._names = names
         self._config = _DEFAULTS | dict(config)
+        self.adapt_topic_config: Callable[[Mapping[str, str]], Mapping[str, str]] = dict
+        """Translates the configuration of a new topic for the server's version."""
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
@@ -58,7 +61,9 @@ class AiokafkaLog:
     async def create_topic(
         self, topic: str, *, partitions: int, replication_factor: int, config: Mapping[str, str] | None = None
     ) -> None:
-        wanted: tuple[Any, ...] = (topic, partitions, replication_factor, [], sorted((config or {}).items()))
+        """Create a topic, and wait for its leaders. Raises `UserError` if the server rejects `config`."""
+        entries = sorted(self.adapt_topic_config(config or {}).items())
+        wanted: tuple[Any, ...] = (topic, partitions, replication_factor, [], entries)
         async with (
             self._open_aiokafka_client() as client,
             asyncio.timeout(CREATE_TOPIC_TIMEOUT_S),
@@ -197,6 +202,8 @@ class AiokafkaLog:
                 continue
             if error_type.retriable or error_type in _STARTUP_ERRORS:
                 return False
+            if error_type is kafka.InvalidConfigurationError:
+                raise UserError(f"the cluster rejects the configuration of topic '{wanted[0]}': {message[0]}")
             raise error_type(*message)
         return True
 
