@@ -1,4 +1,4 @@
-"""The delay of one client request of a chosen type, which a link's proxy applies to an unmodified server."""
+"""Faults at one request of a chosen type, which a link's proxy applies to an unmodified server."""
 
 from __future__ import annotations
 
@@ -8,6 +8,10 @@ from typing import Protocol
 
 REQUEST_DELAY = "delay-request"
 """The name of the fault kind and of the backend capability."""
+RESPONSE_LOSS = "lose-response"
+"""The fault kind and the backend capability that lose the response instead."""
+NODE_REQUESTS = "node-requests"
+"""The backend capability to reach the requests between nodes too."""
 
 RequestMatcher = Callable[[bytes], bool]
 """Returns True if a chunk that a client sent contains a request of one type."""
@@ -15,11 +19,17 @@ RequestMatcher = Callable[[bytes], bool]
 
 @dataclass
 class RequestDelay:
-    """An order to delay the next matching request on a link. `count` is the number of requests delayed."""
+    """An order to delay the next matching request on a link. `count` is the number of requests affected."""
 
     matches: RequestMatcher
     latency_s: float
     count: int = 0
+    disconnects: bool = False
+    """True if the sender's connection is reset at once, so that it retries without waiting for a timeout."""
+    loses_response: bool = False
+    """True if the connection is reset when the response arrives."""
+    lost: int = 0
+    """The number of responses that were lost."""
 
 
 class DelaysRequests(Protocol):

@@ -393,6 +393,8 @@ class Administration:
 
     The `admin` nemesis runs all of them. The actions `compact` and `defragment` also have their own nemeses.
     """
+    only_on_request: frozenset[str] = frozenset()
+    """The kinds of fault that `--nemesis any` does not draw, such as those that need a special cluster."""
     exits_when_removed: bool = False
     """True if a node's program exits by itself once the node has been removed from the cluster."""
 

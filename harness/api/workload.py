@@ -196,6 +196,12 @@ class Workload(ABC):
         """
         return {}
 
+    def get_required_situations(self, config: Mapping[str, Any]) -> Mapping[str, str]:
+        """Return the situations without which a run tests nothing, each with advice on how to reach it. A run
+        on an external server that declares such a situation is `unknown` unless it reaches it.
+        """
+        return {}
+
     async def setup(self, test: Test) -> None:
         """Create topics and initial data.
 

@@ -15,7 +15,8 @@ from ..run.planning.plan import resolve_plan
 PURPOSES = {
     "Start here": "any kill partition pause power clock none",
     "Crashes and restarts": "leader-kill rolling-restart cluster-restart overlapping crash-at succession",
-    "Network": "slow slow-links flaky datagrams slow-messages late-messages late-requests wandering",
+    "Network": "slow slow-links flaky datagrams slow-messages late-messages late-requests lost-responses "
+    "wandering",
     "Disks": (
         "power-all kill-at-file power-at-file disk-error wipe slow-disk disk-full bit-flip "
         "truncate restore-old-file"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...harness.api.events import Event, Leads
+from ...harness.api.events import Event, Leads, Meaning, RecordsRemoved
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 
 
@@ -35,6 +35,15 @@ class Compacted(Event, tag="compacted"):
     removed: int
 
 
+class TombstonesExpired(Event, tag="tombstones-expired"):
+    words = "{node} has removed the expired tombstones of {partition} at offsets {offsets}"
+    partition: str
+    offsets: Sequence[int]
+
+    def get_meaning(self, node: str) -> Meaning:
+        return RecordsRemoved([(offset, offset) for offset in self.offsets])
+
+
 class GroupMembers(Event, tag="group-members"):
     words = "{node} (coordinator) has these members in group {group}: {members}"
     about = "group"
@@ -57,6 +66,7 @@ EVENTS: Sequence[type[Event]] = (
     Leaderless,
     LogStarts,
     Compacted,
+    TombstonesExpired,
     GroupMembers,
     GroupOffsetsExpired,
     Aborted,

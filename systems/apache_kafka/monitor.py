@@ -10,12 +10,12 @@ from typing import Any
 from ...harness.api.events import Event
 from ...harness.api.node import Address
 from ...harness.nodes.external_base import ServerNode
-from ..broker.log.batch import iter_complete_batches
+from ..broker.leadership import METADATA
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 from ..broker.protocol.channel import Channel
 from ..broker.protocol.messages import build_request, to_kio_duration
-from .events import Aborted, Compacted, GroupMembers, Leaderless, LogStarts, Serving
-from .led_partitions import METADATA
+from .compaction import LogHead, read_log_head
+from .events import Aborted, Compacted, GroupMembers, Leaderless, LogStarts, Serving, TombstonesExpired
 
 FETCH, LIST_OFFSETS, OFFSET_FETCH, DESCRIBE_GROUPS, LIST_GROUPS = 1, 2, 9, 15, 16
 DESCRIBE_CONFIGS, DESCRIBE_QUORUM, LIST_TRANSACTIONS, DESCRIBE_CONSUMER_GROUPS = 32, 55, 66, 69
@@ -40,6 +40,8 @@ class Monitor:
             *([self._poll_controller] if controller else []),
         ]
         self._is_compacted: dict[str, bool] = {}
+        self._logs: dict[str, LogHead] = {}
+        """The last complete reading of each compacted log."""
         self._committed: dict[str, set[str]] = {}
         """The partitions for which each group of this coordinator had offsets."""
         self._events: list[Event] = []
@@ -95,9 +97,23 @@ class Monitor:
             if start and self._has_changed(LogStarts, name, start):
                 yield LogStarts(name, start)
             if await self._is_compacted_topic(topic):
-                until, removed = count_removed(await self._fetch(topic, index, start), start)
-                if removed and self._has_changed(Compacted, name, removed):
-                    yield Compacted(name, until, removed)
+                async for event in self._poll_compacted_log(topic, index, start):
+                    yield event
+
+    async def _poll_compacted_log(self, topic: str, index: int, start: int) -> AsyncIterator[Event]:
+        fetched = await self._fetch(topic, index, start)
+        if fetched is None:
+            return
+        name = f"{topic}/{index}"
+        head = read_log_head(fetched.records or b"", start)
+        if head.removed and self._has_changed(Compacted, name, head.removed):
+            yield Compacted(name, head.until, head.removed)
+        if head.until >= fetched.high_watermark:
+            expired = head.list_expired(self._logs.get(name, head))
+            self._logs[name] = head
+            # Retention may have deleted the others.
+            if offsets := [offset for offset in expired if offset >= start]:
+                yield TombstonesExpired(name, offsets)
 
     async def _list_log_starts(self, led: dict[str, list[int]]) -> list[tuple[str, int, int]]:
         topics = [
@@ -124,7 +140,8 @@ class Monitor:
                     self._is_compacted[topic] = "compact" in policy.value
         return self._is_compacted.get(topic, False)
 
-    async def _fetch(self, topic: str, index: int, offset: int) -> bytes:
+    async def _fetch(self, topic: str, index: int, offset: int) -> Any:
+        """Return the response for one partition, or None if it has an error."""
         partition = {"partition": index, "fetch_offset": offset, "partition_max_bytes": HEAD_BYTES}
         response = await self._call(
             FETCH,
@@ -134,7 +151,8 @@ class Monitor:
             topics=[{"topic": topic, "partitions": [partition]}],
             forgotten_topics_data=[],
         )
-        return b"".join(each.records or b"" for topic in response.responses for each in topic.partitions)
+        partitions = (each for topic in response.responses for each in topic.partitions)
+        return next((each for each in partitions if not each.error_code), None)
 
     async def _poll_groups(self) -> AsyncIterator[Event]:
         listed = [group.group_id for group in (await self._call(LIST_GROUPS, 4)).groups]
@@ -168,14 +186,3 @@ class Monitor:
             is_aborted = each.transaction_state in ("PrepareAbort", "CompleteAbort")
             if self._has_changed(Aborted, each.transactional_id, is_aborted) and is_aborted:
                 yield Aborted(each.transactional_id)
-
-
-def count_removed(records: bytes, start: int) -> tuple[int, int]:
-    """Return the offset after the batches that were fetched from offset `start`, and how many offsets in
-    between have no record. Only compaction leaves such gaps, because transaction markers are records too.
-    """
-    headers = [header for header, _ in iter_complete_batches(records)]
-    if not headers:
-        return start, 0
-    until = headers[-1].last_offset + 1
-    return until, until - min(start, headers[0].base_offset) - sum(header.records for header in headers)

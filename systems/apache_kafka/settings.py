@@ -4,12 +4,14 @@ where to get the Kafka JAR files.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
+
 from msgspec.structs import replace
 
 from ...harness.api.settings import Scope
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import Jars
-from ..broker.protocol.request_matching import API_KEYS
+from ..broker.protocol.request_matching import API_KEYS, NODE_API_KEYS
 from ..broker.settings import AS_KAFKA, BROKER
 from ..clients.kafka.settings import CLIENT_SETTINGS
 
@@ -54,7 +56,15 @@ FEATURES: tuple[str, ...] = ("transaction.version", "eligible.leader.replicas.ve
 LATE_REQUEST = Scope("harness")(
     "late.request",
     "EndTxn",
-    "The type of request that `--nemesis late-requests` delays",
-    choices=tuple(API_KEYS),
+    "The type of request that `late-requests` and `lost-responses` disturb, or several with commas. "
+    "With late.sender=node, the default is all that nodes send regularly",
 )
-SETTINGS = (JARS.setting, ROLES, LOG_LEVEL, LATE_REQUEST, *KAFKA, *CLIENT_SETTINGS, FAKETIME)
+LATE_SENDER = Scope("harness")(
+    "late.sender",
+    "client",
+    "Who sends the requests of `late.request`. node: the brokers and controllers",
+    choices=("client", "node"),
+)
+REQUESTS_OF: Mapping[str, Collection[str]] = {"client": API_KEYS, "node": NODE_API_KEYS}
+REGULAR_NODE_REQUESTS = "Fetch,BrokerHeartbeat,AlterPartition,AddPartitionsToTxn,WriteTxnMarkers"
+SETTINGS = (JARS.setting, ROLES, LOG_LEVEL, LATE_REQUEST, LATE_SENDER, *KAFKA, *CLIENT_SETTINGS, FAKETIME)

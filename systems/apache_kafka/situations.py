@@ -11,7 +11,16 @@ from ...harness.api.roles import RoleTracker
 from ..broker.coordination.coordinator_log import OFFSETS, TRANSACTIONS
 from ..broker.observation import situations as bundled
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
-from .events import EVENTS, Aborted, Compacted, GroupMembers, Leaderless, LogStarts, Serving
+from .events import (
+    EVENTS,
+    Aborted,
+    Compacted,
+    GroupMembers,
+    Leaderless,
+    LogStarts,
+    Serving,
+    TombstonesExpired,
+)
 
 SITUATIONS: Mapping[str, str] = {
     name: bundled.SITUATIONS[name]
@@ -31,7 +40,7 @@ SITUATIONS: Mapping[str, str] = {
         "group-coordinator-failover",
         "group-offsets-expired",
     )
-}
+} | {"tombstone-expired": "compaction removed a tombstone that was the last record of its key"}
 REQUIRES: Mapping[str, str] = {name: need for name, need in bundled.REQUIRES.items() if name in SITUATIONS}
 _FAILOVERS = {TRANSACTIONS: "coordinator-failover", OFFSETS: "group-coordinator-failover"}
 
@@ -83,6 +92,8 @@ class _Observer:
                 self._members[group] = members
             case Compacted():
                 yield "log-compacted"
+            case TombstonesExpired(offsets=offsets):
+                yield from ["tombstone-expired"] * len(offsets)
             case GroupOffsetsExpired():
                 yield "group-offsets-expired"
             case Aborted():

@@ -8,6 +8,7 @@ from typing import Any
 
 from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.errors import UserError, make_unknown_name_error
 from ...harness.api.events import Event
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.node import NodeEvent
@@ -19,8 +20,19 @@ from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from ..broker.permitted_anomalies import REPLICATED_DATA_LOSS
+from . import membership
+from .actions import ACTIONS, run_action
 from .events import EVENTS
-from .settings import JARS, SETTINGS
+from .settings import (
+    JARS,
+    LATE_REQUEST,
+    LATE_SENDER,
+    REGULAR_NODE_REQUESTS,
+    REQUESTS_OF,
+    ROLES,
+    SETTINGS,
+    TIMERS,
+)
 from .situations import REQUIRES, SITUATIONS, count_situations
 from .versions import adapt_topic_config, release_defaults, validate_kafka_release
 
@@ -56,7 +68,13 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     declared_events: Sequence[type[Event]] = EVENTS
     situations: Mapping[str, str] = SITUATIONS
     situation_requires: Mapping[str, str] = REQUIRES
-    changes = frozenset({"hand-over"})
+    changes = frozenset({"hand-over", "join", "leave", "replace"})
+    admin_actions: Mapping[str, str] = ACTIONS
+    only_on_request = frozenset({"join", "leave", "replace"})
+    frequent_checks: Mapping[str, Value] = {
+        **KafkaSystem.frequent_checks,
+        **{timer.name: 1_000 for timer in TIMERS},
+    }
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         ports = {"quorum": 9093} if config["process.roles"] != "broker" else {}
@@ -67,11 +85,27 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         )
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return release_defaults(given)
+        defaults = release_defaults(given)
+        if str(given.get("spares", 0)) != "0":
+            # The voters of the controller quorum are fixed, so only a broker that is not one can come and go.
+            defaults[ROLES.name] = "broker"
+        if given.get(LATE_SENDER.name) == "node":
+            defaults[LATE_REQUEST.name] = REGULAR_NODE_REQUESTS
+        return defaults
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)
         validate_kafka_release(config)
+        sender = config[LATE_SENDER.name]
+        for request in config[LATE_REQUEST.name].split(","):
+            if request not in REQUESTS_OF[sender]:
+                what = f"{LATE_REQUEST.name} for {LATE_SENDER.name}={sender}"
+                raise make_unknown_name_error(what, request, REQUESTS_OF[sender])
+        if any(node.spare for node in topology.with_role("broker")) and config[ROLES.name] != "broker":
+            raise UserError(
+                f"{ROLES.name}={config[ROLES.name]}: a spare broker cannot join the controller quorum: "
+                f"pass --set {ROLES.name}=broker"
+            )
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         yield from KafkaSystem.get_permitted_anomalies(self, config, strain)
@@ -118,4 +152,14 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     ) -> Evidence:
         from .leadership import move_leadership_away
 
-        return await move_leadership_away(cluster, node)
+        if change == "hand-over":
+            return await move_leadership_away(cluster, node)
+        factor = cluster.started_with(node).config["replication.factor"]
+        if change == "leave":
+            return await membership.remove_broker(cluster, node, factor)
+        if replaced is not None:
+            return await membership.replace_broker(cluster, node, replaced, factor)
+        return await membership.add_broker(cluster, node, factor)
+
+    async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
+        return await run_action(cluster, action, node)

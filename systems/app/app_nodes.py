@@ -71,6 +71,8 @@ class AppSystemMixin(System):
     reached_with: Mapping[str, str] = {}
     one_address = True
     changes = frozenset({"join", "leave"})
+    only_on_request: frozenset[str] = frozenset()
+    admin_actions: Mapping[str, str] = {}
 
     def list_server_nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         """Return the nodes of the cluster itself, without the application's nodes."""

@@ -109,6 +109,8 @@ def check_own_params(fault: Fault) -> None:
             assert set(fault.params) - {"age_ms"} == {"graceful"}
         case "delay-request":
             assert set(fault.params) == {"request", "latency_ms"}
+        case "lose-response":
+            assert set(fault.params) == {"request"}
         case "error-response":
             assert set(fault.params) in ({"share"}, {"request", "when"})
         case "kill-at-file" | "power-at-file":

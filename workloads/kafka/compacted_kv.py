@@ -121,6 +121,10 @@ class CompactedKv(Workload):
     def get_overridden_settings(self, config: Mapping[str, Any]) -> Mapping[str, Value]:
         return {"log.cleanup.policy": config["compacted-kv.policy"]}
 
+    def get_required_situations(self, config: Mapping[str, Any]) -> Mapping[str, str]:
+        remedy = "increase --time-limit, or decrease --set compacted-kv.segment.bytes"
+        return {"log-compacted": remedy} if "compact" in config["compacted-kv.policy"] else {}
+
     async def setup(self, test: Test) -> None:
         if test.concurrency < 2:
             raise UserError(

@@ -13,7 +13,7 @@ from ...api.data_files import CORRUPTION_KINDS
 from ...api.disk_faults import DISK_LAYER_KINDS
 from ...api.disk_settings import DISK_IMAGE_PATH
 from ...api.errors import UserError
-from ...api.request_delay import REQUEST_DELAY
+from ...api.request_delay import REQUEST_DELAY, RESPONSE_LOSS
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 from ...api.topology import NodeInfo, Topology
@@ -54,6 +54,7 @@ CAPABILITIES = frozenset(
         "memory",
         *CORRUPTION_KINDS,
         REQUEST_DELAY,
+        RESPONSE_LOSS,
         *DISK_LAYER_KINDS,
         "join",
         "leave",

@@ -38,6 +38,7 @@ class Connection:
         self._over = over
         self.out = Pipe(out, number, self._close_if_both_directions_ended)
         self.back = Pipe(back, number, self._close_if_both_directions_ended)
+        self.out.responses = self.back
         self._target = target
         self._within = within
         self._dialling: asyncio.Task[None] | None = None

@@ -72,6 +72,10 @@ class ProxiedLink:
         self._request_delay = delay
         self._update_health()
 
+    @property
+    def request_delay(self) -> RequestDelay | None:
+        return self._request_delay
+
     def take_request_delay_seconds(self, data: bytes) -> float:
         """Return the additional delay for a chunk of data. Only the first matching request has one."""
         delay = self._request_delay
@@ -126,6 +130,11 @@ class Pipe:
         self._timer: asyncio.TimerHandle | None = None
         self.abandoned = False
         """True if the sender's connection was lost."""
+        self.responses: Pipe | None = None
+        """The opposite direction, if this one carries the connection's requests."""
+        self._disconnects = False
+        self._loss: RequestDelay | None = None
+        """The order by which the next data of this pipe is lost."""
         link.pipes[number] = self
 
     def set_sender_transport(self, transport: asyncio.Transport) -> None:
@@ -133,10 +142,15 @@ class Pipe:
 
     def set_receiver_transport(self, transport: asyncio.Transport) -> None:
         self._receiver = transport
+        self._disconnect_sender_if_ordered()
         self.deliver_data_whose_delay_elapsed()
 
     def forward_data_to_receiver(self, data: bytes) -> None:
         link, receiver = self.link, self._receiver
+        if self._loss is not None:
+            self._loss.lost += 1
+            self.reset()
+            return
         if link.sound and receiver is not None and not self._waiting:
             link.used_at = self._loop.time()
             if not receiver.is_closing():
@@ -145,12 +159,28 @@ class Pipe:
             return
         link.record_send_attempt(self._loop.time())
         arrival = link.compute_data_arrival_time(len(data), self._loop.time())
-        self._due = max(self._due, arrival + link.take_request_delay_seconds(data))
+        self._due = max(self._due, arrival + self._disturb_request(data))
         self._waiting.append((self._due, data))
         self._waiting_bytes += len(data)
         if self._waiting_bytes > WINDOW_BYTES:
             self.apply_backpressure(full=True)
         self.deliver_data_whose_delay_elapsed()
+
+    def _disturb_request(self, data: bytes) -> float:
+        """Carry out the link's order if a chunk has its request, and return the delay in seconds."""
+        order = self.link.request_delay
+        if order is None or self.responses is None or not order.matches(data):
+            return 0.0
+        if order.loses_response:
+            self.responses._loss = order
+        self._disconnects |= order.disconnects
+        self._disconnect_sender_if_ordered()
+        return self.link.take_request_delay_seconds(data)
+
+    def _disconnect_sender_if_ordered(self) -> None:
+        # Until the receiver is connected, that would also end the attempt to connect it.
+        if self._disconnects and self._sender is not None and self._receiver is not None:
+            reset(self._sender)
 
     def queue_end_of_stream(self, *, abandoned: bool) -> None:
         """Queue an end-of-stream marker for the receiver. `abandoned` is True if the sender lost its

@@ -17,7 +17,7 @@ from ...api.disk_stall import DISK_STALL
 from ...api.error_response import ERROR_RESPONSE, ErrorInjector, ErrorOrder, Interceptor
 from ...api.errors import UserError
 from ...api.node_process import Port
-from ...api.request_delay import REQUEST_DELAY
+from ...api.request_delay import NODE_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 from ...api.topology import PROGRAM, Topology
@@ -56,6 +56,8 @@ CAPABILITIES = frozenset(
         "crash-at",
         *CORRUPTION_KINDS,
         REQUEST_DELAY,
+        RESPONSE_LOSS,
+        NODE_REQUESTS,
         ERROR_RESPONSE,
         DISK_STALL,
         *DISK_LAYER_KINDS,

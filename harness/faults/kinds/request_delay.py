@@ -1,4 +1,4 @@
-"""A client request that reaches the server after the client has timed out and retried it."""
+"""Faults at single requests: one that arrives after its retry, and one whose response is lost."""
 
 from __future__ import annotations
 
@@ -9,26 +9,44 @@ from ...api.active_fault import ActiveFault
 from ...api.cluster import Evidence
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import FaultKind, Parameter
-from ...api.request_delay import REQUEST_DELAY, DelaysRequests, RequestDelay
+from ...api.request_delay import (
+    NODE_REQUESTS,
+    REQUEST_DELAY,
+    RESPONSE_LOSS,
+    DelaysRequests,
+    RequestDelay,
+    RequestMatcher,
+)
 from ...api.system import System
 from ...api.topology import Link
 
+REQUEST = Parameter("request", "", "The type of request, such as `EndTxn`.", required=True, label="{}")
+SENDER = Parameter(
+    "sender",
+    "client",
+    "Whose requests to the targets are affected: those of each client, or of each other node.",
+    choices=("client", "node"),
+)
+
 
 class DelayRequest(FaultKind):
-    """Delays one request per client and target. Later requests on the same connection wait behind it, while a
+    """Delays one request per sender and target. Later requests on the same connection wait behind it, while a
     retry on a new connection overtakes it. The fault counts as effective only if a request was delayed.
     """
 
     name = REQUEST_DELAY
-    description = "delay each client's next request of one type, so that its retry overtakes it"
-    parameters = (
-        Parameter("request", "", "The type of request, such as `EndTxn`.", required=True, label="{}"),
+    description = "delay each sender's next request of one type, so that its retry overtakes it"
+    parameters: tuple[Parameter, ...] = (
+        REQUEST,
         Parameter("latency_ms", 5_000.0, "The delay of the request.", minimum=1, label="{} ms"),
+        SENDER,
+        Parameter("disconnect", False, "Reset the sender's connection, so that it retries at once."),
     )
     aimed_at = "links"
-    begins = "the next {request} request of each client to {who} is delayed ({latency_ms:.10g} ms)"
+    begins = "the next {request} request of each {sender} to {who} is delayed ({latency_ms:.10g} ms)"
     befell = "{who} received a request late"
     ends = "requests to {who} are no longer delayed"
+    counted = "requests delayed"
 
     @property
     def can_target_clients(self) -> bool:
@@ -36,6 +54,9 @@ class DelayRequest(FaultKind):
 
     def supports_system(self, system: System) -> bool:
         return bool(system.request_matchers)
+
+    def get_required_capabilities(self, params: Mapping[str, Any]) -> frozenset[str]:
+        return frozenset({self.name, *([NODE_REQUESTS] if params.get(SENDER.name) == "node" else [])})
 
     def prepare(self, system: System, params: Mapping[str, Any], config: Mapping[str, Any]) -> None:
         if not self.supports_system(system):
@@ -48,11 +69,17 @@ class DelayRequest(FaultKind):
     def select_links(self, fault: ActiveFault) -> tuple[Link, ...]:
         topology = fault.cluster.topology
         clients = (*topology.clients, *(node.name for node in topology.applications))
-        return tuple((client, node) for node in fault.targets if node not in clients for client in clients)
+        servers = [node.name for node in topology.nodes if node.name not in clients]
+        senders = servers if fault.params[SENDER.name] == "node" else clients
+        targets = [node for node in fault.targets if node in servers]
+        return tuple((sender, node) for node in targets for sender in senders if sender != node)
+
+    def build_order(self, fault: ActiveFault, matches: RequestMatcher) -> RequestDelay:
+        params = fault.params
+        return RequestDelay(matches, params["latency_ms"] / 1000, disconnects=params["disconnect"])
 
     async def begin(self, fault: ActiveFault) -> Evidence:
-        matches = fault.system.request_matchers[fault.params["request"]]
-        fault.memory = RequestDelay(matches, fault.params["latency_ms"] / 1000)
+        fault.memory = self.build_order(fault, fault.system.request_matchers[fault.params["request"]])
         for link in fault.links:
             cast(DelaysRequests, fault.cluster).set_request_delay(*link, fault.memory)
         return Evidence(None, "no such request has been sent yet", felt=False)
@@ -60,5 +87,20 @@ class DelayRequest(FaultKind):
     async def end(self, fault: ActiveFault, targets: Sequence[str], links: Sequence[Link]) -> Evidence:
         for link in links:
             cast(DelaysRequests, fault.cluster).set_request_delay(*link, None)
-        count = fault.memory.count
-        return Evidence(True, f"{fault.params['request']} requests delayed: {count}", felt=count > 0)
+        count = fault.memory.lost if fault.memory.loses_response else fault.memory.count
+        return Evidence(True, f"{fault.params['request']} {self.counted}: {count}", felt=count > 0)
+
+
+class LoseResponse(DelayRequest):
+    """Delivers one request per sender and target, and resets the connection when the response arrives."""
+
+    name = RESPONSE_LOSS
+    description = "lose the response to each sender's next request of one type, so that it is sent again"
+    parameters = (REQUEST, SENDER)
+    begins = "the response of {who} to the next {request} request of each {sender} is lost"
+    befell = "a response of {who} was lost"
+    ends = "responses of {who} are no longer lost"
+    counted = "responses lost"
+
+    def build_order(self, fault: ActiveFault, matches: RequestMatcher) -> RequestDelay:
+        return RequestDelay(matches, 0.0, loses_response=True)

@@ -48,6 +48,7 @@ from ..checking.event_pairs import find_event_pairs
 from ..checking.fault_windows import effective_spans
 from ..checking.limits import describe_limits
 from ..checking.slowdown import find_slowdown
+from ..checking.subjects import find_unreached_subjects
 from ..checking.tested import (
     Tested,
     count_faults_by_kind,
@@ -159,6 +160,8 @@ def execute_and_check_planned_run(
         except UserError as error:
             recording.cleanup.append(str(error))
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
+    if strict and not recording.problems:
+        recording.problems += find_unreached_subjects(plan, recording.events)
     result = check_and_explain(
         plan.spec, plan.system, checkers, history, recording, len(plan.schedule.faults), strict=strict
     )

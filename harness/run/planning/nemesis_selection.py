@@ -169,7 +169,8 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         )
         if schedule.kinds & CLOCK_KINDS and not can_skew_clocks(self.system, self.config, self.backend):
             return False  # It would turn libfaketime on.
-        return bool(schedule.faults) and not is_demanding
+        is_excluded = registry.load("nemeses", name).needs & self.system.only_on_request
+        return bool(schedule.faults) and not is_demanding and not is_excluded
 
     def _guarantees_hold_with(self, others: list[str], name: str) -> bool:
         """Return True if the system's configured guarantees still hold when the nemesis `name` is added to

@@ -23,7 +23,7 @@ class BrokerHealth(msgspec.Struct, frozen=True):
 
 async def query_broker_health(cluster: Cluster) -> list[BrokerHealth | None]:
     """Return each broker's view of the cluster health, or None for a broker that did not respond."""
-    names = [node.name for node in cluster.topology.with_role("broker")]
+    names = [node.name for node in cluster.topology.with_role("broker") if node.name in cluster.members]
     host = cluster.client_host(PROBE_HOST)
     answers = [host.spawn(_query_one_broker(cluster, name, len(names))) for name in names]
     return list(await asyncio.gather(*answers))

@@ -1,4 +1,4 @@
-"""Recognizes the type of a Kafka request in the bytes that a client sends, for the fault `delay-request`."""
+"""Recognizes the type of a Kafka request in the bytes on a connection, for the faults at single requests."""
 
 from __future__ import annotations
 
@@ -25,6 +25,21 @@ API_KEYS: Mapping[str, int] = {
     "TxnOffsetCommit": 28,
     "ConsumerGroupHeartbeat": 68,
 }
+NODE_API_KEYS: Mapping[str, int] = {
+    "Fetch": 1,
+    "OffsetForLeaderEpoch": 23,
+    "AddPartitionsToTxn": 24,
+    "WriteTxnMarkers": 27,
+    "Vote": 52,
+    "BeginQuorumEpoch": 53,
+    "EndQuorumEpoch": 54,
+    "AlterPartition": 56,
+    "Envelope": 58,
+    "BrokerRegistration": 62,
+    "BrokerHeartbeat": 63,
+    "AllocateProducerIds": 67,
+}
+"""The requests that Apache Kafka's brokers send to each other and to the controllers."""
 HEADER = struct.Struct("!ihh")
 """The size of a request, its API key and its version."""
 SIZE_BYTES = 4
@@ -48,5 +63,5 @@ def contains_request(api_key: int, data: bytes) -> bool:
 
 
 REQUEST_MATCHERS: Mapping[str, RequestMatcher] = {
-    name: partial(contains_request, key) for name, key in API_KEYS.items()
+    name: partial(contains_request, key) for name, key in {**API_KEYS, **NODE_API_KEYS}.items()
 }

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from chaos_harness.harness.api import client_clock
 from chaos_harness.harness.api.cluster import Evidence
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.spec import Spec
@@ -192,6 +193,26 @@ def test_a_clock_is_off_and_drifts_over_a_restart_and_comes_back(tmp_path: Path)
         assert await off_by_s("n1") - first >= 9
         sure(await bags.cluster.skew("n1", offset_ms=0))
         assert await off_by_s("n1") == pytest.approx(0, abs=2)
+
+    with_bags(tmp_path, story)
+
+
+def test_advanced_time_reaches_clients_and_dead_nodes_and_outlasts_a_clock_fault(tmp_path: Path) -> None:
+    day_s = 86_400
+
+    async def story(bags: Bags) -> None:
+        async def off_by_s(node: str) -> float:
+            return (int(await bags.ask(node, "time")) - time.time_ns()) / 1e9
+
+        sure(await bags.cluster.skew("n1", offset_ms=-60_000))
+        sure(await bags.cluster.kill("n2"))
+        sure(await bags.cluster.advance_time(day_s * 1000))
+        assert (client_clock.time_ns() - time.time_ns()) / 1e9 == pytest.approx(day_s, abs=5)
+        assert await off_by_s("n1") == pytest.approx(day_s - 60, abs=5)
+        sure(await bags.cluster.restart("n2"))
+        assert await off_by_s("n2") == pytest.approx(day_s, abs=5)
+        sure(await bags.cluster.skew("n1", offset_ms=0))
+        assert await off_by_s("n1") == pytest.approx(day_s, abs=5)
 
     with_bags(tmp_path, story)
 

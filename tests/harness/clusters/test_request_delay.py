@@ -63,6 +63,63 @@ def test_a_retry_overtakes_the_delayed_request_which_arrives_after_its_connectio
     assert asyncio.run(list_arrivals()) == ([1, 3, 2], 1)
 
 
+async def send_through_proxy(order):
+    """Send one request that an echo server answers. Return the response, and what had arrived by then."""
+    arrivals, links = asyncio.Queue(), Links()
+
+    async def echo(reader, writer):
+        arrivals.put_nowait(request := await reader.readexactly(12))
+        writer.write(request)
+        writer.close()
+
+    try:
+        async with await asyncio.start_server(echo, "127.0.0.1") as server, asyncio.timeout(30):
+            proxy = await links.open("b1", "b2", Address(*server.sockets[0].getsockname()))
+            links.set_request_delay("b1", "b2", order)
+            reader, writer = await asyncio.open_connection(*proxy)
+            writer.write(encode_request("EndTxn", 1))
+            [response] = await asyncio.gather(reader.read(), return_exceptions=True)
+            writer.close()
+            had_arrived = not arrivals.empty()
+            assert await arrivals.get() == encode_request("EndTxn", 1)
+            return response, had_arrived
+    finally:
+        links.close()
+
+
+@pytest.mark.long
+def test_a_disconnected_sender_learns_of_it_before_its_request_arrives():
+    order = RequestDelay(REQUEST_MATCHERS["EndTxn"], latency_s=2.0, disconnects=True)
+    response, had_arrived = asyncio.run(send_through_proxy(order))
+    assert (type(response), had_arrived, order.count) == (ConnectionResetError, False, 1)
+
+
+def test_a_request_takes_effect_although_its_response_is_lost():
+    order = RequestDelay(REQUEST_MATCHERS["EndTxn"], latency_s=0.0, loses_response=True)
+    response, had_arrived = asyncio.run(send_through_proxy(order))
+    assert (type(response), had_arrived, order.lost) == (ConnectionResetError, True, 1)
+
+
+def test_the_response_to_another_request_is_not_lost():
+    order = RequestDelay(REQUEST_MATCHERS["Produce"], latency_s=0.0, loses_response=True)
+    assert asyncio.run(send_through_proxy(order)) == (encode_request("EndTxn", 1), True)
+
+
+@pytest.mark.parametrize("nemesis", ["late-requests", "lost-responses"])
+def test_the_requests_between_nodes_need_the_local_backend(nemesis):
+    given = {"system": "kafka", "nemesis": nemesis, "settings": {"late.sender": "node"}}
+    faults = resolve_plan(Spec(**given, backend="local")).schedule.faults
+    assert {fault.params["sender"] for fault in faults} == {"node"}
+    assert len({fault.params["request"] for fault in faults}) > 1
+    with pytest.raises(UserError, match="backends that can: local"):
+        resolve_plan(Spec(**given, backend="docker"))
+
+
+def test_a_request_that_the_sender_never_sends_is_rejected():
+    with pytest.raises(UserError, match=r"late\.sender=client"):
+        resolve_plan(Spec(system="kafka", backend="local", settings={"late.request": "AlterPartition"}))
+
+
 def test_the_nemesis_delays_the_chosen_request_beyond_the_timeout():
     settings = {"late.request": "Produce", "request.timeout.ms": 2_000}
     plan = resolve_plan(Spec(system="kafka", backend="local", nemesis="late-requests", settings=settings))

@@ -13,6 +13,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 from chaos_harness.systems.apache_kafka import node
 from chaos_harness.systems.apache_kafka.settings import FEATURES
+from chaos_harness.systems.apache_kafka.versions import adapt_topic_config
 
 
 def plan(version: str, **settings: Any) -> Plan:
@@ -72,3 +73,15 @@ def test_a_node_is_given_only_what_its_release_understands(
     node.KafkaNode(file).prepare()
     assert ("--feature" in commands[0]) is modern
     assert ("group.consumer.assignors" in (tmp_path / "server.properties").read_text()) is modern
+
+
+@pytest.mark.parametrize(
+    ("version", "size", "name"),
+    [
+        ("3.9.1", "2048", "segment.bytes"),
+        ("4.1.0", "2048", "internal.segment.bytes"),
+        ("4.1.0", "1048576", "segment.bytes"),
+    ],
+)
+def test_small_segments_use_the_setting_that_the_release_accepts(version: str, size: str, name: str) -> None:
+    assert adapt_topic_config({"kafka.version": version}, {"segment.bytes": size}) == {name: size}

@@ -105,6 +105,9 @@ class Group(ReadsLogBack):
             forever = {"retention.ms": "-1", "retention.bytes": "-1"}
             await create_topics(test, {EFFECTS: _get_final_partition_count(test.config)}, forever)
 
+    def get_required_situations(self, config: Mapping[str, Any]) -> Mapping[str, str]:
+        return {"group-rebalance": "increase --time-limit"}
+
     def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
         feeders = _get_producer_workers(concurrency)
         return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}

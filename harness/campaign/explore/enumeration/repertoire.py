@@ -18,6 +18,7 @@ from ....api.spec import Spec
 from ....api.system_features import RoleUnknownError
 from ....clusters.disk_images.image import check_disk_image_support
 from ....disk.layer import check_layer_support
+from ....nodes.faketime import can_skew_clocks
 from ....run.planning.disk_images import needs_disk_images
 from ....run.planning.nemesis_selection import parse_nemesis_names
 from ....run.planning.overtime import DEFAULT_MS, OVERTIME
@@ -151,4 +152,8 @@ def _is_safe(plan: Plan, name: str) -> bool:
     """
     if name == "wipe":
         return plan.system.survives_disk_loss and tolerates(plan, without_disk=1)
-    return name != "clock" or tolerates(plan, clocks_moved=True)
+    if name == "clock":
+        return can_skew_clocks(plan.system, plan.spec.config, plan.backend) and tolerates(
+            plan, clocks_moved=True
+        )
+    return True

@@ -1,0 +1,139 @@
+"""Runs Apache Kafka for the tables of `docs/guides/apache-kafka.md`, and exits with 1 if a row is wrong.
+
+    python benchmarks/real_kafka.py limits [CASE ...]        compares each limit with the simulator
+    python benchmarks/real_kafka.py workloads [WORKLOAD ...] runs each workload under kill+partition
+
+It needs Java, Maven and libfaketime. A run of Kafka takes one to two minutes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from chaos_harness.harness.api import registry
+from chaos_harness.systems.apache_kafka.settings import JARS
+
+VERSIONS = (JARS.version, "3.9.1")
+ONE_BROKER = "--nodes 1 --set replication.factor=1 --set min.insync.replicas=1 --set absence.party=consumer"
+
+
+class Limit(NamedTuple):
+    """A limit at Kafka's default. `situation` shows through Kafka's own interface that it has passed."""
+
+    setting: str
+    options: str
+    situation: str
+
+
+# Records and offsets both last seven days, so each of these cases lifts the other limit.
+LIMITS = {
+    "retention": Limit(
+        "log.retention.ms",
+        f"{ONE_BROKER} --workload group --set offsets.retention.minutes=525600 --time-limit 25",
+        "log-start-advanced",
+    ),
+    "offsets": Limit(
+        "offsets.retention.minutes",
+        f"{ONE_BROKER} --workload group --set log.retention.ms=-1 --time-limit 25",
+        "group-offsets-expired",
+    ),
+    "tombstones-consumer": Limit(
+        "log.cleaner.delete.retention.ms",
+        f"{ONE_BROKER} --workload compacted-kv --time-limit 25",
+        "tombstone-expired",
+    ),
+    "tombstones-replica": Limit(
+        "log.cleaner.delete.retention.ms",
+        "--workload compacted-kv --set absence.party=replica --time-limit 35",
+        "tombstone-expired",
+    ),
+}
+
+
+def run(options: str, out: Path) -> dict[str, Any]:
+    """Run one test, and return its result."""
+    command = [sys.executable, "-m", "chaos_harness", "test", *options.split(), "--out", str(out)]
+    done = subprocess.run(command, capture_output=True, text=True)
+    if done.returncode == 2:
+        return {"verdict": "error", "reason": done.stderr.strip(), "results": [], "situations": {}}
+    result: dict[str, Any] = json.loads((out / "latest" / "result.json").read_text())
+    return result
+
+
+def describe(result: dict[str, Any]) -> str:
+    anomalies = (anomaly for each in result["results"] for anomaly in each.get("anomalies", ()))
+    names = sorted({anomaly["name"] for anomaly in anomalies if not anomaly.get("allowed")})
+    why = ", ".join(names) or result.get("reason")
+    return f"{result['verdict']} ({why})" if why else str(result["verdict"])
+
+
+def compare_limits(names: list[str], asked: argparse.Namespace) -> Iterator[tuple[bool, list[str]]]:
+    for name in names or LIMITS:
+        limit = LIMITS[name]
+        for side, verdict in (("below", "valid"), ("above", "invalid")):
+            options = f"{limit.options} --nemesis absence --seed {asked.seed}"
+            options += (
+                f" --set absence.setting={limit.setting} --set absence.within={side == 'below'}".lower()
+            )
+            simulated = run(options, asked.out / f"{name}-{side}-sim")
+            cells = [name, side, describe(simulated)]
+            agrees = simulated["verdict"] == verdict
+            for version in asked.version or VERSIONS[:1]:
+                kafka = (
+                    f"--system kafka --on {asked.on} --set kafka.version={version} --set kafka.log.level=INFO"
+                )
+                real = run(f"{options} {kafka}", asked.out / f"{name}-{side}-{version}")
+                expired = real["situations"].get(limit.situation, 0)
+                agrees &= real["verdict"] == verdict and bool(expired) == (side == "above")
+                cells += [f"{version}: {describe(real)}", f"{limit.situation} ×{expired}"]
+            yield agrees, cells
+
+
+def run_workloads(names: list[str], asked: argparse.Namespace) -> Iterator[tuple[bool, list[str]]]:
+    for name in names or list_workloads():
+        options = (
+            f"--system kafka --on {asked.on} --workload {name} --nemesis kill+partition --seed {asked.seed}"
+        )
+        results = {
+            version: run(f"{options} --set kafka.version={version}", asked.out / f"{name}-{version}")
+            for version in asked.version or VERSIONS
+        }
+        cells = [f"{version}: {describe(result)}" for version, result in results.items()]
+        yield all(result["verdict"] == "valid" for result in results.values()), [name, *cells]
+
+
+def list_workloads() -> list[str]:
+    workloads = registry.load_available("workloads")
+    return [name for name, workload in workloads if ".workloads.kafka." in type(workload).__module__]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("table", choices=("limits", "workloads"))
+    parser.add_argument("names", nargs="*")
+    parser.add_argument("--version", action="append", help="a release of Kafka; may be repeated")
+    parser.add_argument("--on", default="local", choices=("local", "docker"))
+    parser.add_argument("--seed", type=int, default=0)
+    parser.add_argument("--out", type=Path, default=Path("runs/real-kafka"))
+    asked = parser.parse_args()
+    failed = False
+    for is_right, cells in (compare_limits if asked.table == "limits" else run_workloads)(asked.names, asked):
+        print(
+            f"{'ok' if is_right else 'WRONG'} | {' | '.join(cells)} | load {os.getloadavg()[0]:.1f}",
+            flush=True,
+        )
+        failed |= not is_right
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
