@@ -88,6 +88,7 @@ def compare_limits(names: list[str], asked: argparse.Namespace) -> Iterator[tupl
             for version in asked.version or VERSIONS[:1]:
                 kafka = (
                     f"--system kafka --on {asked.on} --set kafka.version={version} --set kafka.log.level=INFO"
+                kafka += " --set overtime.ms=300000"
                 )
                 real = run(f"{options} {kafka}", asked.out / f"{name}-{side}-{version}")
                 expired = real["situations"].get(limit.situation, 0)
@@ -123,7 +124,7 @@ def main() -> int:
     parser.add_argument("--version", action="append", help="a release of Kafka; may be repeated")
     parser.add_argument("--on", default="local", choices=("local", "docker"))
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--out", type=Path, default=Path("runs/real-kafka"))
+    parser.add_argument("--out", type=Path, default=Path("chaos-runs/real-kafka"))
     asked = parser.parse_args()
     failed = False
     for is_right, cells in (compare_limits if asked.table == "limits" else run_workloads)(asked.names, asked):

@@ -45,6 +45,9 @@ DRAIN_MS = 1_000
 """How long the consumers have to catch up between the producers' pause and the advance of the clocks."""
 CHECKS = 2
 """How many of its periodic checks the system gets after each step. The first may have begun too early."""
+WRITES = 250
+"""The writes that a real server must get during an absence, both before and after time advances."""
+WORK_TIMEOUT_MS = 30_000
 BETWEEN_MS = 2_000
 """The time for which a party works after its return, before the next one leaves."""
 
@@ -189,7 +192,30 @@ def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
             faults.append(
                 Fault(at_ms=at_ms, kind=ADVANCE_TIME, selector="all", duration_ms=wait_ms, params=params)
             )
+    if aim.config.get("overtime.ms"):
+        return _wait_for_work(faults)
     return faults
+
+
+def _wait_for_work(faults: list[Fault]) -> list[Fault]:
+    """Make each step of an episode wait for the work that it needs, because a real server may be slow. A
+    group that leaves before its first commit has nothing to lose, and a log is cleaned only as it grows.
+    """
+
+    def expect(name: str, count: int) -> Condition:
+        return Condition(name, count=count, timeout_ms=WORK_TIMEOUT_MS, otherwise="continue")
+
+    departure, *steps = faults
+    departure = msgspec.structs.replace(
+        departure, start_when=(*departure.start_conditions, expect("served", 3))
+    )
+    if not any(step.kind == AWAY for step in steps):
+        return [departure, *steps]
+    writes = expect("writes", WRITES)
+    return [
+        msgspec.structs.replace(departure, end_when=writes),
+        *(msgspec.structs.replace(step, start_when=writes) if step.kind == AWAY else step for step in steps),
+    ]
 
 
 def _compute_advance_ms(aim: Aim, expiry: Expiry, lasts_ms: int) -> int:

@@ -53,6 +53,8 @@ class Expiry(msgspec.Struct, frozen=True, kw_only=True):
     """How often the system looks for what has expired. Advancing the wall clocks does not shorten this."""
     awaits_response: bool = False
     """True if the limit matters only to a client that is still waiting for a response."""
+    situation: str = ""
+    """The situation by which an external server shows that something has expired, if it has one."""
     unit_ms: int = 1
     """The unit of the setting, such as 60,000 for minutes."""
     unlimited: Any = None

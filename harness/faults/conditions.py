@@ -60,6 +60,9 @@ CONDITIONS: Mapping[str, Definition] = {
         "`count` operations other than reads were sent and acknowledged since a fault last started or ended.",
         ("count",),
     ),
+    "served": Definition(
+        "`count` operations of every client have succeeded since a fault last started or ended.", ("count",)
+    ),
     "admin-running": Definition("An admin action was requested and has not returned."),
     "triggered": Definition("Every fault that waits for a file operation has reached it."),
     "logged": Definition(
@@ -198,6 +201,9 @@ class ConditionWaiter:
                     return not observer.losses
                 case "writes":
                     return observer.writes >= condition.count
+                case "served":
+                    slots = range(len(self._site.topology.clients))
+                    return all(observer.served[slot] >= condition.count for slot in slots)
                 case "leader-changed":
                     return observer.has_leader_changed(condition.of)
                 case "triggered":

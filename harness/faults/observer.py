@@ -83,6 +83,8 @@ class FaultObserver:
         """
         self.writes = 0
         """The writes that were sent and acknowledged since a fault last started or ended."""
+        self.served: Counter[int] = Counter()
+        """The successful operations of each client slot since a fault last started or ended."""
         self.admin_actions: set[int] = set()
         """The schedule positions of the admin actions in progress."""
         self.previous: tuple[str, ...] = ()
@@ -128,7 +130,10 @@ class FaultObserver:
             for node in targets
             if node in self._cluster.members
         ]
+        slots = len(self._cluster.topology.clients)
         for op in self._ops[self._ops_read :]:
+            if op.type == "ok" and isinstance(op.process, int) and slots:
+                self.served[op.process % slots] += 1
             if op.process == NEMESIS or op.f in READ_ONLY_FUNCTIONS:
                 continue
             if op.type == "invoke":
@@ -151,6 +156,7 @@ class FaultObserver:
         is_start = f in fault_kinds()
         self.writes = 0
         self._writing.clear()
+        self.served.clear()
         if type == "invoke":
             if is_start:
                 self._past_leaders.append(self._get_leaders())

@@ -10,6 +10,7 @@ from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError, make_unknown_name_error
 from ...harness.api.events import Event
+from ...harness.api.expiry import Expiry
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.node import NodeEvent
 from ...harness.api.permitted_anomalies import Cost, Strain
@@ -23,6 +24,7 @@ from ..broker.permitted_anomalies import REPLICATED_DATA_LOSS
 from . import membership
 from .actions import ACTIONS, run_action
 from .events import EVENTS
+from .expiries import list_expiries
 from .settings import (
     JARS,
     LATE_REQUEST,
@@ -123,6 +125,9 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         log = super().client(capability, cluster, host, config)
         log.adapt_topic_config = partial(adapt_topic_config, config)
         return log
+
+    def list_expiries(self, config: Mapping[str, Any]) -> Iterator[Expiry]:
+        return list_expiries(config)
 
     def count_situations(self, events: Sequence[NodeEvent]) -> dict[str, int]:
         return count_situations(events)

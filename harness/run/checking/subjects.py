@@ -4,11 +4,37 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ...api.history.history import History
 from ...api.node import NodeEvent
+from ...api.wall_time import WallTime, find_absences
 from ..planning.plan import Plan
 from ..recording import Problem
 
 NOT_REACHED = "subject-not-reached"
+
+
+def find_unseen_expiries(plan: Plan, events: Sequence[NodeEvent], history: History) -> Iterator[Problem]:
+    """Yield a problem if the nemesis `absence` exceeded limits, but nothing was seen to expire.
+
+    That absence was too short for the server to act, so it does not show that exceeding the limit is safe.
+    """
+    if plan.spec.schedule is not None or "absence" not in plan.spec.nemesis.split("+"):
+        return
+    advanced_ms = WallTime(history).advanced_ms
+    exceeded = [
+        expiry
+        for absence in find_absences(history)
+        for expiry in plan.topology.expiries
+        if expiry.situation in plan.system.situations and expiry.party == absence.party
+        if expiry.after_ms is not None and min(absence.ms, advanced_ms) > expiry.after_ms
+    ]
+    counts = plan.system.count_situations(events) if exceeded else {}
+    if exceeded and not any(counts[expiry.situation] for expiry in exceeded):
+        reason = (
+            f"an absence exceeded {exceeded[0].setting}, but no {exceeded[0].forgets} were seen to expire: "
+            "leave out --time-limit, so that the faults wait for the server"
+        )
+        yield Problem(reason, code=NOT_REACHED)
 
 
 def find_unreached_subjects(plan: Plan, events: Sequence[NodeEvent]) -> Iterator[Problem]:

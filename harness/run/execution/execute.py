@@ -48,7 +48,7 @@ from ..checking.event_pairs import find_event_pairs
 from ..checking.fault_windows import effective_spans
 from ..checking.limits import describe_limits
 from ..checking.slowdown import find_slowdown
-from ..checking.subjects import find_unreached_subjects
+from ..checking.subjects import find_unreached_subjects, find_unseen_expiries
 from ..checking.tested import (
     Tested,
     count_faults_by_kind,
@@ -162,6 +162,7 @@ def execute_and_check_planned_run(
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
     if strict and not recording.problems:
         recording.problems += find_unreached_subjects(plan, recording.events)
+        recording.problems += find_unseen_expiries(plan, recording.events, history)
     result = check_and_explain(
         plan.spec, plan.system, checkers, history, recording, len(plan.schedule.faults), strict=strict
     )

@@ -1,0 +1,25 @@
+"""What Apache Kafka forgets: the limits of the bundled broker, with the timers of the real one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...harness.api.expiry import Expiry
+from ..broker import expiries as bundled
+
+SITUATIONS: Mapping[str, str] = {
+    "log.retention.ms": "log-start-advanced",
+    "log.cleaner.delete.retention.ms": "tombstone-expired",
+    "offsets.retention.minutes": "group-offsets-expired",
+}
+
+
+def list_expiries(config: Mapping[str, Any]) -> Iterator[Expiry]:
+    for expiry in bundled.list_expiries(config):
+        if expiry.party == "producer":
+            yield replace(expiry, check_ms=config["producer.id.expiration.check.interval.ms"])
+        else:
+            yield replace(expiry, situation=SITUATIONS.get(expiry.setting, ""))
