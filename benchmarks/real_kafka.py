@@ -14,6 +14,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -21,6 +22,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.systems.apache_kafka.settings import JARS
 
 VERSIONS = (JARS.version, "3.9.1")
+KAFKA = "--system kafka --set kafka.log.level=INFO"
 ONE_BROKER = "--nodes 1 --set replication.factor=1 --set min.insync.replicas=1 --set absence.party=consumer"
 
 
@@ -75,39 +77,29 @@ def describe(result: dict[str, Any]) -> str:
 
 
 def compare_limits(names: list[str], asked: argparse.Namespace) -> Iterator[tuple[bool, list[str]]]:
-    for name in names or LIMITS:
-        limit = LIMITS[name]
-        for side, verdict in (("below", "valid"), ("above", "invalid")):
-            options = f"{limit.options} --nemesis absence --seed {asked.seed}"
-            options += (
-                f" --set absence.setting={limit.setting} --set absence.within={side == 'below'}".lower()
-            )
-            simulated = run(options, asked.out / f"{name}-{side}-sim")
-            cells = [name, side, describe(simulated)]
-            agrees = simulated["verdict"] == verdict
-            for version in asked.version or VERSIONS[:1]:
-                kafka = (
-                    f"--system kafka --on {asked.on} --set kafka.version={version} --set kafka.log.level=INFO"
-                kafka += " --set overtime.ms=300000"
-                )
-                real = run(f"{options} {kafka}", asked.out / f"{name}-{side}-{version}")
-                expired = real["situations"].get(limit.situation, 0)
-                agrees &= real["verdict"] == verdict and bool(expired) == (side == "above")
-                cells += [f"{version}: {describe(real)}", f"{limit.situation} ×{expired}"]
-            yield agrees, cells
+    for name, side, backend in product(names or LIMITS, ("above", "below"), asked.on or ("sim", "local")):
+        limit, is_above = LIMITS[name], side == "above"
+        options = f"{limit.options} --nemesis absence --on {backend} --seed {asked.seed}"
+        options += f" --set absence.setting={limit.setting} --set absence.within={str(not is_above).lower()}"
+        verdict = "invalid" if is_above else "valid"
+        if backend == "sim":
+            result = run(options, asked.out / f"{name}-{side}-sim")
+            yield result["verdict"] == verdict, [name, side, "simulator", describe(result)]
+            continue
+        for version in asked.version or VERSIONS[:1]:
+            options_of_kafka = f"{KAFKA} --set kafka.version={version} --set overtime.ms=300000"
+            result = run(f"{options} {options_of_kafka}", asked.out / f"{name}-{side}-{version}")
+            expired = result["situations"].get(limit.situation, 0)
+            is_right = result["verdict"] == verdict and bool(expired) == is_above
+            yield is_right, [name, side, version, describe(result), f"{limit.situation} ×{expired}"]
 
 
 def run_workloads(names: list[str], asked: argparse.Namespace) -> Iterator[tuple[bool, list[str]]]:
-    for name in names or list_workloads():
-        options = (
-            f"--system kafka --on {asked.on} --workload {name} --nemesis kill+partition --seed {asked.seed}"
-        )
-        results = {
-            version: run(f"{options} --set kafka.version={version}", asked.out / f"{name}-{version}")
-            for version in asked.version or VERSIONS
-        }
-        cells = [f"{version}: {describe(result)}" for version, result in results.items()]
-        yield all(result["verdict"] == "valid" for result in results.values()), [name, *cells]
+    cases = product(names or list_workloads(), asked.version or VERSIONS, asked.on or ("local",))
+    for name, version, backend in cases:
+        options = f"{KAFKA} --on {backend} --workload {name} --nemesis kill+partition --seed {asked.seed}"
+        result = run(f"{options} --set kafka.version={version}", asked.out / f"{name}-{version}-{backend}")
+        yield result["verdict"] == "valid", [name, version, backend, describe(result)]
 
 
 def list_workloads() -> list[str]:
@@ -122,7 +114,7 @@ def main() -> int:
     parser.add_argument("table", choices=("limits", "workloads"))
     parser.add_argument("names", nargs="*")
     parser.add_argument("--version", action="append", help="a release of Kafka; may be repeated")
-    parser.add_argument("--on", default="local", choices=("local", "docker"))
+    parser.add_argument("--on", action="append", choices=("sim", "local", "docker"))
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--out", type=Path, default=Path("chaos-runs/real-kafka"))
     asked = parser.parse_args()
