@@ -8,7 +8,7 @@ PROFILE ?= large
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: kafka-clients libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
+.PHONY: kafka-clients kafka-limits kafka-workloads libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
 	check-compose check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
@@ -120,6 +120,14 @@ check-published-bugs: $(VENV)/installed
 # It needs Go, Node.js 22.22 or later, a JDK and Maven. JOBS=3 runs three cells at once.
 kafka-clients: $(VENV)/installed
 	$(BIN)/python benchmarks/kafka_clients.py --jobs $(or $(JOBS),1)
+
+# Compare Apache Kafka's default limits with the simulator, just below and above each (about 15 minutes).
+kafka-limits: $(VENV)/installed
+	$(BIN)/python benchmarks/real_kafka.py limits
+
+# Run every Kafka workload on the newest Kafka and on 3.9 under kill+partition (about an hour).
+kafka-workloads: $(VENV)/installed
+	$(BIN)/python benchmarks/real_kafka.py workloads
 
 # Test job queues, a lock library and embedded stores through their drivers (about 30 minutes).
 libraries: $(VENV)/installed
