@@ -12,6 +12,12 @@ order.
 `queue.delivery` is the guarantee. Losses are violations unless it is at-most-once, and duplicates are
 violations unless it is at-least-once. Allowed anomalies are still reported. Redelivery before an
 acknowledgement was confirmed is not a duplicate.
+`queue.acknowledgement` turns duplicates into violations even if the guarantee allows them.
+
+With `queue.delivery.limit`, an element that was delivered that often may be given up. A delivery can go
+unrecorded if its client crashes or gets no response, so the check is inconclusive if those could make up the
+difference. A further delivery is a violation only before the first fault, because share groups (KIP-932) do
+not store every increment of the count.
 
 An `info` dequeue may have taken the element that it names, or any element if it names none, so each one can
 account for one missing element. An `info` ack may have taken its element, and an `info` drain may have taken
@@ -21,9 +27,10 @@ imported history has no `drain`, its last dequeue counts as one if it found the 
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -60,6 +67,9 @@ ALLOWED: Mapping[str, frozenset[str]] = {
     "at-least-once": DOUBLINGS,
     "exactly-once": frozenset(),
 }
+RULED_OUT: Mapping[str, frozenset[str]] = {"once": frozenset({"duplicate"}), "final": DOUBLINGS}
+"""The anomalies that each value of `queue.acknowledgement` rules out."""
+LIMIT = "queue.delivery.limit"
 
 
 class TotalQueueChecker(TableChecker):
@@ -76,7 +86,9 @@ class TotalQueueChecker(TableChecker):
     checked_fields = ("log_start", "partition", "offset")
     operations: Mapping[str, str] = {name: name for name in OPERATIONS}
     anomalies: Mapping[str, str] = {
-        **get_anomaly_descriptions("duplicate", "redelivered", "phantom-read", "aborted-read"),
+        **get_anomaly_descriptions(
+            "duplicate", "redelivered", "over-delivered", "phantom-read", "aborted-read"
+        ),
         "lost-write": "an acknowledged element was never taken although the queue was drained",
         "consume-lost": "an acknowledged element was removed by retention before it was taken",
     }
@@ -98,7 +110,7 @@ class TotalQueueChecker(TableChecker):
 
     def check_table(self, history: TableHistory, context: CheckContext) -> Result | None:
         table = history.table
-        screened = drop_matched_elements(table)
+        screened = None if context.config.get(LIMIT) else drop_matched_elements(table)
         if screened is None:
             return None
         rest = history.load_operations(screened.rows)
@@ -143,13 +155,19 @@ class TotalQueueChecker(TableChecker):
         out_of: dict[tuple[str, str], tuple[int, str]] = {}
         acknowledged = 0
         taken = recovered
+        limit = int(context.config.get(LIMIT, 0))
+        acknowledgement = context.config.get("queue.acknowledgement", "")
+        unseen = _list_unseen_deliveries(history, prefetches=acknowledgement != "final") if limit else []
         for queue, omitted in queues:
+            if limit:
+                first_fault = min((op.index for op in history.injected_faults), default=math.inf)
+                found += queue.find_deliveries_beyond(limit, before=first_fault)
             found += (
                 queue.find_unexpected_elements()
                 + queue.find_elements_dequeued_too_often()
                 + queue.find_redeliveries()
             )
-            lost, doubt = queue.find_lost_elements()
+            lost, doubt = queue.find_lost_elements(limit, unseen)
             found += lost
             doubts += [] if doubt is None else [doubt]
             for name in ("lost-write", "consume-lost"):
@@ -173,9 +191,21 @@ class TotalQueueChecker(TableChecker):
             doubt=doubts[0] if doubts else None,
             measures=measures,
             out_of=out_of,
-            allowed=ALLOWED[delivery],
+            allowed=ALLOWED[delivery] - RULED_OUT.get(acknowledgement, set()),
         )
         return add_note(result, f"delivery   checked for {delivery} (queue.delivery)")
+
+
+def _list_unseen_deliveries(history: History, *, prefetches: bool) -> list[Operation]:
+    """Return the operations by which an element can have been delivered without a record of it. A client that
+    prefetches loses what it holds whenever it ends abruptly.
+    """
+    return [
+        o
+        for o in history.operations
+        if (o.f == "receive" and o.outcome == "info")
+        or (prefetches and o.f in OPERATIONS and (o.outcome == "info" or (o.f, o.outcome) == ("ack", "fail")))
+    ]
 
 
 def _dequeues_to_receives(every: list[Operation]) -> list[Operation]:
@@ -325,8 +355,28 @@ class _QueueHistory:
                 )
         return found
 
-    def find_lost_elements(self) -> tuple[list[Violation], str | None]:
-        """Return the violations for lost elements, and the reason if the check was inconclusive."""
+    def find_deliveries_beyond(self, limit: int, *, before: float) -> list[Violation]:
+        """Find the elements that were delivered more than `limit` times before this history index."""
+        return [
+            Violation(
+                name="over-delivered",
+                where=self.where,
+                sentence=f"{quote_value(element)} was delivered {len(given)} times, but the limit is {limit}",
+                operations=tuple(given),
+                value=element,
+            )
+            for element, every in self.given.items()
+            if len(given := [o for o in every if _get_history_index_of_completion(o) < before])
+            > limit * max(self.copies[element], 1)
+        ]
+
+    def find_lost_elements(
+        self, limit: int = 0, unseen: Sequence[Operation] = ()
+    ) -> tuple[list[Violation], str | None]:
+        """Return the violations for lost elements, and the reason if the check was inconclusive.
+
+        The queue may give up an element after `limit` deliveries, including any by the `unseen` operations.
+        """
         missing = {
             element: (put, drain)
             for element in self.puts
@@ -335,6 +385,15 @@ class _QueueHistory:
             and (drain := self._find_expected_drain(element, put)) is not None
         }
         accounted = self.takes.keys() | missing.keys() | self.maybe_taken
+        if limit:
+            missing = {e: each for e, each in missing.items() if len(self.given.get(e, ())) < limit}
+            certain = {e: each for e, each in missing.items() if self._count_possible(e, unseen) < limit}
+            if missing and not certain:
+                return [], (
+                    f"{len(missing)} acknowledged elements of {self.where} are missing, but they may have "
+                    f"reached the limit of {limit} deliveries at clients that crashed or got no response"
+                )
+            missing = certain
         undrained = Counter(e in accounted for e in self.acknowledged)[False]
         copies = sum(
             self._count_missing_copies_of_element(element, drain) for element, (_, drain) in missing.items()
@@ -356,6 +415,11 @@ class _QueueHistory:
             self._make_lost_element_violation(element, put, drain)
             for element, (put, drain) in missing.items()
         ], None
+
+    def _count_possible(self, element: Any, unseen: Sequence[Operation]) -> int:
+        """Return the most deliveries that an element can have had."""
+        later = (o for o in unseen if o.completion is None or o.completion.index > self.begun[element])
+        return len(self.given.get(element, ())) + sum(1 for _ in later)
 
     def _find_unmatched_enqueue(self, element: Any) -> Operation | None:
         """Return the first enqueue of `element` without a matching dequeue. Each copy of an element must

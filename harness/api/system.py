@@ -114,6 +114,10 @@ class System(
         """Return the capabilities that the system provides with this configuration."""
         return self.capabilities
 
+    async def create_queues(self, cluster: Cluster, queues: Sequence[str], config: Mapping[str, Any]) -> None:
+        """Create the queues of the workload `messages`, if a driver cannot do so on first use."""
+        return
+
     def get_store_features(self, config: Mapping[str, Any]) -> StoreFeatures:
         """Return what the workload `storage` may ask of the system's clients."""
         return StoreFeatures()

@@ -83,6 +83,12 @@ class Configuration:
     make the system look for expired data within seconds.
     """
 
+    def get_workload_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return defaults for settings of workloads and checkers, such as what the system guarantees. Those
+        that the run does not have are ignored.
+        """
+        return {}
+
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
         return {}

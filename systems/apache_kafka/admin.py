@@ -103,4 +103,5 @@ def _list_results(response: Any) -> Iterable[Any]:
     yield response
     yield from getattr(response, "results", ())
     for topic in getattr(response, "responses", ()):
-        yield from topic.partitions
+        yield topic
+        yield from getattr(topic, "partitions", ())

@@ -17,7 +17,13 @@ from .led_partitions import LeaderMonitor
 from .logs import configure_logging
 from .monitor import Monitor
 from .settings import FEATURES, JARS, KAFKA, LOG_LEVEL
-from .versions import CONSUMER_PROTOCOL_PREFIX, FIRST_WITH_FEATURES, read_kafka_version
+from .versions import (
+    CONSUMER_PROTOCOL_PREFIX,
+    FIRST_WITH_FEATURES,
+    FIRST_WITH_SHARE_GROUPS,
+    SHARE_GROUP_PREFIX,
+    read_kafka_version,
+)
 
 INTERNAL = ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
 _REJECTION = re.compile(r"(?:ConfigException|IllegalArgumentException): (.*)")
@@ -44,6 +50,8 @@ class KafkaNode(JavaNode):
         if read_kafka_version(self.config) < FIRST_WITH_FEATURES:
             properties = {k: v for k, v in properties.items() if not k.startswith(CONSUMER_PROTOCOL_PREFIX)}
             levels = ()
+        if read_kafka_version(self.config) < FIRST_WITH_SHARE_GROUPS:
+            properties = {k: v for k, v in properties.items() if not k.startswith(SHARE_GROUP_PREFIX)}
         place = write_properties_file(self.data / "server.properties", properties)
         logging = configure_logging(self.data, self.config[LOG_LEVEL.name])
         if not (self.data / "log" / "meta.properties").exists():
@@ -86,6 +94,12 @@ class KafkaNode(JavaNode):
             "group.min.session.timeout.ms": 1,
             "group.consumer.min.session.timeout.ms": 1,
             "group.consumer.min.heartbeat.interval.ms": 1,
+            "group.share.min.record.lock.duration.ms": 1_000,
+            "group.share.min.session.timeout.ms": 1,
+            "group.share.min.heartbeat.interval.ms": 1,
+            "group.share.session.timeout.ms": config["group.consumer.session.timeout.ms"],
+            "group.share.heartbeat.interval.ms": config["group.consumer.heartbeat.interval.ms"],
+            "share.coordinator.state.topic.num.partitions": config["offsets.topic.num.partitions"],
         }
 
     async def look(self) -> list[Event]:

@@ -45,10 +45,27 @@ TIMERS = (
     ),
 )
 """The timers that the bundled broker does not have. They have Kafka's defaults."""
+DELIVERY_LIMIT = Scope("broker")(
+    "group.share.delivery.count.limit",
+    5,
+    "How often a share group delivers a record before it gives the record up",
+    minimum=2,
+    maximum=10,
+)
+SHARE_GROUPS = (
+    DELIVERY_LIMIT,
+    Scope("broker")(
+        "group.share.record.lock.duration.ms",
+        5_000,
+        "How long a member of a share group may hold a record before it is delivered again",
+        minimum=1_000,
+        maximum=30_000,
+    ),
+)
 KAFKA = tuple(
     # Apache Kafka 4 rejects the tiny segments that the bundled broker tries.
     replace(setting, varies=(setting.default,)) if setting.name == "log.segment.bytes" else setting
-    for setting in (*BROKER, *TIMERS)
+    for setting in (*BROKER, *TIMERS, *SHARE_GROUPS)
     if setting.name not in AS_KAFKA
 )
 FEATURES: tuple[str, ...] = ("transaction.version", "eligible.leader.replicas.version")

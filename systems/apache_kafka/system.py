@@ -26,6 +26,7 @@ from .actions import ACTIONS, run_action
 from .events import EVENTS
 from .expiries import list_expiries
 from .settings import (
+    DELIVERY_LIMIT,
     JARS,
     LATE_REQUEST,
     LATE_SENDER,
@@ -36,7 +37,16 @@ from .settings import (
     TIMERS,
 )
 from .situations import REQUIRES, SITUATIONS, count_situations
-from .versions import adapt_topic_config, release_defaults, validate_kafka_release
+from .versions import (
+    FIRST_WITH_SHARE_GROUPS,
+    adapt_topic_config,
+    read_kafka_version,
+    release_defaults,
+    validate_kafka_release,
+)
+
+QUEUES = frozenset({"messages", "acknowledgements"})
+"""The capabilities of share groups."""
 
 
 class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
@@ -48,6 +58,7 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     description = (
         "Apache Kafka in KRaft mode, from Maven Central or a local installation (cannot be simulated)"
     )
+    capabilities = KafkaSystem.capabilities | QUEUES
     programs = JAVA
     jars = JARS
     intentional_exits = (
@@ -122,9 +133,33 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
             yield Cost(setting, config[setting], 1, REPLICATED_DATA_LOSS)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        if capability == "messages":
+            from .share_client import ShareClient
+
+            return ShareClient(cluster, host, config, self.client("log", cluster, host, config))
         log = super().client(capability, cluster, host, config)
         log.adapt_topic_config = partial(adapt_topic_config, config)
         return log
+
+    def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
+        has_queues = read_kafka_version(config) >= FIRST_WITH_SHARE_GROUPS
+        return self.capabilities if has_queues else self.capabilities - QUEUES
+
+    async def create_queues(self, cluster: Cluster, queues: Sequence[str], config: Mapping[str, Any]) -> None:
+        from .share_client import create_queues
+
+        if "messages" not in self.offers(config):
+            raise UserError("share groups need Kafka 4.2 or later: change --set kafka.version")
+        host = cluster.topology.clients[0]
+        log = self.client("log", cluster, host, config)
+        await cluster.client_host(host).spawn(create_queues(cluster, log, queues, config))
+
+    def get_workload_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return {
+            # A library may still hand out a record that it fetched before another member acknowledged it.
+            "queue.acknowledgement": "once" if self.driver else "final",
+            "queue.delivery.limit": given.get(DELIVERY_LIMIT.name, DELIVERY_LIMIT.default),
+        }
 
     def list_expiries(self, config: Mapping[str, Any]) -> Iterator[Expiry]:
         return list_expiries(config)

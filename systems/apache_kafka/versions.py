@@ -14,6 +14,8 @@ FIRST_WITH_FEATURES = (4, 0)
 """The first release with the `FEATURES` and with a generally available consumer protocol (KIP-848)."""
 FIRST_WITH_LARGE_SEGMENTS = (4, 1)
 """The first release that rejects a `segment.bytes` below `MIN_SEGMENT_BYTES`."""
+FIRST_WITH_SHARE_GROUPS = (4, 2)
+SHARE_GROUP_PREFIX = "group.share."
 MIN_SEGMENT_BYTES = 1 << 20
 CONSUMER_PROTOCOL_PREFIX = "group.consumer."
 

@@ -37,6 +37,19 @@ class MessagesWorkload(Workload):
             "at-least-once may duplicate them",
             choices=("at-most-once", "at-least-once", "exactly-once"),
         ),
+        workload(
+            "queue.acknowledgement",
+            "advisory",
+            "What a confirmed acknowledgement guarantees beyond queue.delivery. once: no other one of the "
+            "message is confirmed. final: nor is the message delivered again",
+            choices=("advisory", "once", "final"),
+        ),
+        workload(
+            "queue.delivery.limit",
+            0,
+            "After how many deliveries the queue gives up a message. 0 means that it never does",
+            minimum=0,
+        ),
         workload("messages.queues", 2, "Number of queues", minimum=1),
         workload(
             "messages.abandoned.share",
@@ -58,6 +71,9 @@ class MessagesWorkload(Workload):
 
     def __init__(self) -> None:
         self._held = Unacknowledged(0.0)
+
+    async def setup(self, test: Test) -> None:
+        await test.system.create_queues(test.cluster, _get_queue_names(test.config), test.config)
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         store: Messages = test.system.client("messages", test.cluster, host, test.config)

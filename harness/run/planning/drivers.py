@@ -63,7 +63,10 @@ def attach_driver(driver: Driver, spec: Spec, system: System) -> None:
             f"--driver cannot be used with `chaos {front_end.command}`, where the application is the client"
         )
     system.driver = driver.command
-    if "log" in driver.declaration.capabilities and "log" in system.capabilities:
+    if (
+        driver.declaration.capabilities & {"log", "messages"} & system.capabilities
+        and "log" in system.capabilities
+    ):
         # A Kafka client connects to the addresses that brokers advertise, so those must lead to the proxies.
         system.one_address = system.one_address or registry.get_backend(spec.backend).local_processes
 
@@ -87,7 +90,7 @@ def check_workload(
             "which a driver cannot do: use --workload queue or eos"
         )
     is_kafka = "acks" in config and "log" in system.capabilities
-    if is_kafka == KAFKA.isdisjoint(required):
+    if is_kafka == KAFKA.isdisjoint(required) and not (is_kafka and required <= system.capabilities):
         raise UserError(
             f"workload '{spec.workload}' cannot run on system '{spec.system}': pass "
             + (

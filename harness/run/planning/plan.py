@@ -126,6 +126,11 @@ def resolve_plan(spec: Spec) -> Plan:
     spec = msgspec.structs.replace(spec, rate=spec.rate or defaults.rate)
     chosen = {
         **defaults.settings,
+        **{
+            k: v
+            for k, v in system.get_workload_defaults(chosen).items()
+            if any(s.name == k for s in declared)
+        },
         **choose_absence_defaults(spec, system, workload),
         **system.get_dependent_defaults(chosen),
         **chosen,

@@ -1,0 +1,69 @@
+"""The guarantees of Kafka's share groups, as the checker `total-queue` checks them."""
+
+import pytest
+
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.history.ops import NEMESIS, Op
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.planning.plan import resolve_plan
+
+CONFIG = {"queue.delivery": "at-least-once", "queue.acknowledgement": "final", "queue.delivery.limit": 2}
+
+
+def check(steps, **changes):
+    """Check the steps of one message between its enqueue and the drain, such as `receive ack:info`."""
+    ops = []
+    for process, step in enumerate(["enqueue", *steps.split(), "drain"]):
+        f, _, outcome = step.partition(":")
+        value = {"drain": [], "kill": {"fault": 0, "targets": ["b1"]}}.get(f, "m")
+        is_given = f != "receive" or not outcome
+        for type, shown in (("invoke", f != "receive"), (outcome or "ok", is_given)):
+            who = NEMESIS if f == "kill" else process
+            fields = {"process": who, "type": type, "f": f, "key": "q", "value": value if shown else None}
+            ops.append(Op(index=len(ops), time=len(ops), **fields))
+    context = CheckContext(config=CONFIG | {f"queue.{name}": value for name, value in changes.items()})
+    result = registry.load("checkers", "total-queue").check(History(ops), context)
+    return " ".join(each.name for each in result.anomalies if not each.allowed) or result.verdict.value
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ("receive ack", "valid"),
+        ("", "lost-write"),
+        ("receive ack:fail", "lost-write"),
+        ("receive ack:fail receive ack:fail", "valid"),
+        ("receive ack:fail receive:info", "unknown"),
+        ("receive:info", "lost-write"),
+        ("receive ack receive", "redelivered"),
+        ("receive ack:info receive", "valid"),
+        ("receive receive ack ack", "duplicate"),
+        ("receive receive ack ack:fail", "valid"),
+        ("receive receive receive ack", "over-delivered"),
+        ("receive receive kill receive ack", "valid"),
+    ],
+)
+def test_each_anomaly_and_its_legal_neighbour(steps, expected):
+    assert check(steps) == expected
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ("receive ack receive", "valid"),
+        ("receive ack receive ack", "duplicate"),
+        ("receive ack:fail", "unknown"),
+    ],
+)
+def test_a_library_may_prefetch(steps, expected):
+    assert check(steps, acknowledgement="once") == expected
+
+
+def test_kafka_states_its_guarantees():
+    settings = {"group.share.delivery.count.limit": 2}
+    config = resolve_plan(
+        Spec(system="kafka", workload="messages", backend="local", settings=settings)
+    ).spec.config
+    assert {name: config[name] for name in CONFIG} == CONFIG
