@@ -63,7 +63,7 @@ def run(options: str, out: Path) -> dict[str, Any]:
     """Run one test, and return its result."""
     command = [sys.executable, "-m", "chaos_harness", "test", *options.split(), "--out", str(out)]
     done = subprocess.run(command, capture_output=True, text=True)
-    if done.returncode == 2:
+    if done.returncode == 2 or not (out / "latest" / "result.json").exists():
         return {"verdict": "error", "reason": done.stderr.strip(), "results": [], "situations": {}}
     result: dict[str, Any] = json.loads((out / "latest" / "result.json").read_text())
     return result
