@@ -22,7 +22,8 @@ from chaos_harness.harness.api import registry
 from chaos_harness.systems.apache_kafka.settings import JARS
 
 VERSIONS = (JARS.version, "3.9.1")
-KAFKA = "--system kafka --set kafka.log.level=INFO"
+SIDES = ("above", "below")
+KAFKA = "--system kafka --set kafka.log.level=INFO --set ready.timeout.ms=300000"
 ONE_BROKER = "--nodes 1 --set replication.factor=1 --set min.insync.replicas=1 --set absence.party=consumer"
 
 
@@ -77,7 +78,8 @@ def describe(result: dict[str, Any]) -> str:
 
 
 def compare_limits(names: list[str], asked: argparse.Namespace) -> Iterator[tuple[bool, list[str]]]:
-    for name, side, backend in product(names or LIMITS, ("above", "below"), asked.on or ("sim", "local")):
+    sides = [asked.side] if asked.side else SIDES
+    for name, side, backend in product(names or LIMITS, sides, asked.on or ("sim", "local")):
         limit, is_above = LIMITS[name], side == "above"
         options = f"{limit.options} --nemesis absence --on {backend} --seed {asked.seed}"
         options += f" --set absence.setting={limit.setting} --set absence.within={str(not is_above).lower()}"
@@ -115,6 +117,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*")
     parser.add_argument("--version", action="append", help="a release of Kafka; may be repeated")
     parser.add_argument("--on", action="append", choices=("sim", "local", "docker"))
+    parser.add_argument("--side", choices=SIDES)
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--out", type=Path, default=Path("chaos-runs/real-kafka"))
     asked = parser.parse_args()
