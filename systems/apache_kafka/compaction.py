@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from typing import NamedTuple
 
-from ..broker.log.batch import iter_complete_batches
+from ..broker.log.batch import BatchHeader, CorruptBatch, parse_batch_header
 from ..broker.log.records import iter_records
 
 
@@ -32,17 +34,27 @@ def read_log_head(data: bytes, start: int) -> LogHead:
     until, present = start, 0
     tombstones: dict[bytes, int] = {}
     keys: set[bytes] = set()
-    for header, position in iter_complete_batches(data):
+    for header, batch in _iter_intact_batches(data):
         # The start offset may lie within the first batch.
         start = min(start, header.base_offset)
         until = header.last_offset + 1
         present += header.records
         if header.is_control_batch or header.is_compressed:
             continue
-        for record in iter_records(header, data[position : position + header.size]):
+        for record in iter_records(header, batch):
             key = record.key or b""
             keys.add(key)
             tombstones.pop(key, None)
             if not record.has_value and not header.is_transactional:
                 tombstones[key] = record.offset
     return LogHead(until, until - start - present, tombstones, frozenset(keys))
+
+
+def _iter_intact_batches(data: bytes) -> Iterator[tuple[BatchHeader, bytes]]:
+    """Yield the batches before the first that is cut off or damaged. Kafka serves its files unchecked."""
+    position = 0
+    with contextlib.suppress(CorruptBatch):
+        while True:
+            header = parse_batch_header(data, position)
+            yield header, data[position : position + header.size]
+            position += header.size

@@ -36,6 +36,39 @@ def test_transactions_survive_the_death_of_a_leader(tmp_path: Path) -> None:
     assert code == 0, output
 
 
+def run_one_broker(folder: Path, workload: str, *faults: Fault, settings: str = "") -> tuple[int, str]:
+    settings += " replication.factor=1 min.insync.replicas=1"
+    return run(folder, "kafka", workload, *faults, settings=settings, nodes=1)
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("version", ["4.4.0", "3.9.1"])
+def test_a_topic_is_compacted_with_the_default_settings(tmp_path: Path, version: str) -> None:
+    fault = Fault(at_ms=2_000, kind="clock", selector="b1", duration_ms=1_000, params={"offset_ms": 2_000})
+    code, output = run_one_broker(tmp_path, "compacted-kv", fault, settings=f"kafka.version={version}")
+    assert code == 0, output
+    assert " WARN " in (tmp_path / "latest" / "b1.log").read_text()
+
+
+@pytest.mark.campaign
+def test_a_share_group_survives_a_lost_response(tmp_path: Path) -> None:
+    params = {"request": "Produce"}
+    fault = Fault(at_ms=5_000, kind="lose-response", selector="b1", duration_ms=2_000, params=params)
+    code, output = run_one_broker(tmp_path, "messages", fault)
+    assert code == 0, output
+
+
+@pytest.mark.campaign
+def test_a_spare_replaces_a_lost_broker(tmp_path: Path) -> None:
+    faults = (
+        Fault(at_ms=1_000, kind="admin", selector="b2", duration_ms=2_000, params={"action": "reassign"}),
+        Fault(at_ms=4_000, kind="replace", selector="b1", duration_ms=2_000),
+    )
+    code, output = run(tmp_path, "kafka", "produce", *faults, settings="spares=1")
+    assert code == 0, output
+    assert "2 faults that took effect" in output
+
+
 @pytest.mark.parametrize(
     ("words", "said"),
     [

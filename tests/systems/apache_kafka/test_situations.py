@@ -52,6 +52,7 @@ def test_only_missing_offsets_show_a_compaction():
     whole = encode_log((5, b"a", b"1"), (6, b"a", b"2"), (7, b"b", b"1"))
     assert read_log_head(whole, 5)[:2] == (8, 0)
     assert read_log_head(whole[:-1], 5)[:2] == (7, 0)
+    assert read_log_head(whole[:-1] + b"\xff", 5)[:2] == (7, 0), "a damaged batch"
     assert read_log_head(encode_log((6, b"a", b"2"), (9, b"b", b"1")), 5)[:2] == (10, 3)
 
 
