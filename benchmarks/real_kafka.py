@@ -54,7 +54,9 @@ LIMITS = {
     ),
     "tombstones-replica": Limit(
         "log.cleaner.delete.retention.ms",
-        "--workload compacted-kv --set absence.party=replica --time-limit 35",
+        # A key comes back only if it had a value before the absence, and a delete was its last write.
+        "--workload compacted-kv --set absence.party=replica --time-limit 30 --set compacted-kv.keys=40 "
+        "--set compacted-kv.uses=8 --set compacted-kv.delete.share=0.4",
         "tombstone-expired",
     ),
 }

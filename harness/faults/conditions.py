@@ -61,7 +61,9 @@ CONDITIONS: Mapping[str, Definition] = {
         ("count",),
     ),
     "served": Definition(
-        "`count` operations of every client have succeeded since a fault last started or ended.", ("count",)
+        "`count` operations of every client that is not idle have succeeded since a fault last started or "
+        "ended.",
+        ("count",),
     ),
     "admin-running": Definition("An admin action was requested and has not returned."),
     "triggered": Definition("Every fault that waits for a file operation has reached it."),
@@ -202,8 +204,7 @@ class ConditionWaiter:
                 case "writes":
                     return observer.writes >= condition.count
                 case "served":
-                    slots = range(len(self._site.topology.clients))
-                    return all(observer.served[slot] >= condition.count for slot in slots)
+                    return min(observer.served.values(), default=0) >= condition.count
                 case "leader-changed":
                     return observer.has_leader_changed(condition.of)
                 case "triggered":

@@ -84,7 +84,7 @@ class FaultObserver:
         self.writes = 0
         """The writes that were sent and acknowledged since a fault last started or ended."""
         self.served: Counter[int] = Counter()
-        """The successful operations of each client slot since a fault last started or ended."""
+        """The successful operations of each slot that was active since a fault last started or ended."""
         self.admin_actions: set[int] = set()
         """The schedule positions of the admin actions in progress."""
         self.previous: tuple[str, ...] = ()
@@ -132,8 +132,8 @@ class FaultObserver:
         ]
         slots = len(self._cluster.topology.clients)
         for op in self._ops[self._ops_read :]:
-            if op.type == "ok" and isinstance(op.process, int) and slots:
-                self.served[op.process % slots] += 1
+            if isinstance(op.process, int) and slots:
+                self.served[op.process % slots] += op.type == "ok"
             if op.process == NEMESIS or op.f in READ_ONLY_FUNCTIONS:
                 continue
             if op.type == "invoke":

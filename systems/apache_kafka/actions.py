@@ -11,6 +11,7 @@ from ..broker.leadership import POLL_S
 from ..broker.protocol.messages import build_request
 from .admin import TIMEOUT, Admin, Partition, Rejected
 from .membership import list_broker_ids, take_replicas
+from .versions import read_kafka_version
 
 API_VERSIONS, CREATE_PARTITIONS, UPDATE_FEATURES = 18, 37, 57
 UPGRADE = 1
@@ -28,7 +29,7 @@ async def run_action(cluster: Cluster, action: str, node: str) -> Evidence:
     config = cluster.started_with(node).config
     admin = Admin(cluster)
     if action == "raise-features":
-        return await _raise_features(admin)
+        return await _raise_features(admin, _choose_api_version(cluster))
     if info.role != "broker":
         return Evidence(False, f"{node} is not a broker")
     try:
@@ -86,8 +87,14 @@ async def _count_partitions(admin: Admin) -> dict[str, int]:
     return {topic.name: len(topic.partitions) for topic in topics if not topic.is_internal}
 
 
-async def _raise_features(admin: Admin) -> Evidence:
-    supported, levels = await _read_features(admin)
+def _choose_api_version(cluster: Cluster) -> int:
+    """Return the version of ApiVersions to send. Version 3 omits the features that can be turned off."""
+    oldest = min(read_kafka_version(cluster.started_with(name).config) for name in cluster.members)
+    return 4 if oldest >= (3, 9) else 3
+
+
+async def _raise_features(admin: Admin, version: int) -> Evidence:
+    supported, levels = await _read_features(admin, version)
     raised: dict[str, int] = {}
     rejections = []
     # The other features depend on the metadata version.
@@ -104,16 +111,16 @@ async def _raise_features(admin: Admin) -> Evidence:
     if not raised:
         return Evidence(False, rejections[0] if rejections else "every feature is at its highest level")
     while True:
-        _, now = await _read_features(admin)
+        _, now = await _read_features(admin, version)
         if all(now.get(name, 0) >= level for name, level in raised.items()):
             changes = (f"{name} from {levels.get(name, 0)} to {level}" for name, level in raised.items())
             return Evidence(True, f"raised {', '.join(changes)}")
         await asyncio.sleep(POLL_S)
 
 
-async def _read_features(admin: Admin) -> tuple[dict[str, int], dict[str, int]]:
+async def _read_features(admin: Admin, version: int) -> tuple[dict[str, int], dict[str, int]]:
     """Return the highest level of each feature that one broker supports, and the levels in force."""
-    request = build_request(API_VERSIONS, 3, client_software_name="chaos", client_software_version="1")
+    request = build_request(API_VERSIONS, version, client_software_name="chaos", client_software_version="1")
     response = await admin.call_next(request)
     return (
         {each.name: each.max_version for each in response.supported_features},

@@ -95,6 +95,7 @@ class LoseResponse(DelayRequest):
     """Delivers one request per sender and target, and resets the connection when the response arrives."""
 
     name = RESPONSE_LOSS
+    undo = f"heal-{RESPONSE_LOSS}"
     description = "lose the response to each sender's next request of one type, so that it is sent again"
     parameters = (REQUEST, SENDER)
     begins = "the response of {who} to the next {request} request of each {sender} is lost"
