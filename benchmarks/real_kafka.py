@@ -122,7 +122,7 @@ def main() -> int:
     parser.add_argument("--side", choices=SIDES)
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--out", type=Path, default=Path("chaos-runs/real-kafka"))
-    asked = parser.parse_args()
+    asked = parser.parse_intermixed_args()
     failed = False
     for is_right, cells in (compare_limits if asked.table == "limits" else run_workloads)(asked.names, asked):
         print(
