@@ -13,7 +13,7 @@ import org.apache.kafka.common.serialization.*;
 public class ShareDriver {
     record Node(String role, String host, int port) {}
 
-    record Request(long id, String op, String client, List<Node> nodes, String queue, String message, List<Long> receipt) {}
+    record Request(long id, String op, String client, List<Node> nodes, String queue, String message) {}
 
     static final Gson JSON = new Gson();
     static final Map<String, Object> config = new HashMap<>();
@@ -43,12 +43,11 @@ public class ShareDriver {
                 if (records.isEmpty()) {
                     consumers.computeIfAbsent(r.queue, ShareDriver::subscribe).poll(Duration.ofMillis(50)).forEach(records::add);
                 }
-                var next = records.poll();
-                return next == null ? null : Map.of("message", next.value(), "receipt", List.of(next.partition(), next.offset()));
+                return records.isEmpty() ? null : Map.of("message", records.peek().value());
             }
             case "ack" -> {
                 var consumer = consumers.get(r.queue);
-                consumer.acknowledge(r.queue, r.receipt.get(0).intValue(), r.receipt.get(1), AcknowledgeType.ACCEPT);
+                consumer.acknowledge(fetched.get(r.queue).remove());
                 var error = consumer.commitSync(Duration.ofSeconds(5)).values().iterator().next();
                 if (error.isPresent()) throw error.get();
             }
