@@ -25,6 +25,11 @@ VERSIONS = (JARS.version, "3.9.1")
 SIDES = ("above", "below")
 KAFKA = "--system kafka --set kafka.log.level=INFO --set ready.timeout.ms=300000"
 ONE_BROKER = "--nodes 1 --set replication.factor=1 --set min.insync.replicas=1 --set absence.party=consumer"
+# A tombstone expires only if it stays the last record of its key, so these keys are soon left alone.
+DELETES = (
+    "--workload compacted-kv --set compacted-kv.keys=40 --set compacted-kv.uses=8 "
+    "--set compacted-kv.delete.share=0.4"
+)
 
 
 class Limit(NamedTuple):
@@ -49,14 +54,12 @@ LIMITS = {
     ),
     "tombstones-consumer": Limit(
         "log.cleaner.delete.retention.ms",
-        f"{ONE_BROKER} --workload compacted-kv --time-limit 25",
+        f"{ONE_BROKER} {DELETES} --time-limit 25",
         "tombstone-expired",
     ),
     "tombstones-replica": Limit(
         "log.cleaner.delete.retention.ms",
-        # A key comes back only if it had a value before the absence, and a delete was its last write.
-        "--workload compacted-kv --set absence.party=replica --time-limit 30 --set compacted-kv.keys=40 "
-        "--set compacted-kv.uses=8 --set compacted-kv.delete.share=0.4",
+        f"{DELETES} --set absence.party=replica --time-limit 30",
         "tombstone-expired",
     ),
 }
