@@ -207,7 +207,7 @@ def _wait_for_work(faults: list[Fault]) -> list[Fault]:
 
     departure, *steps = faults
     departure = msgspec.structs.replace(
-        departure, start_when=(*departure.start_conditions, expect("served", 3))
+        departure, start_when=(*departure.start_conditions, expect("served", 10))
     )
     if not any(step.kind == AWAY for step in steps):
         return [departure, *steps]

@@ -1,4 +1,4 @@
-"""What a fetch from the start of a compacted log shows about the work of the cleaner."""
+"""What the start of a compacted log shows about the work of the cleaner."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ..broker.log.records import iter_records
 
 
 class LogHead(NamedTuple):
-    """The complete batches of one fetch from the log's start offset."""
+    """The complete batches from the log's start offset."""
 
     until: int
     """The offset after the last batch."""
@@ -34,7 +34,7 @@ def read_log_head(data: bytes, start: int) -> LogHead:
     until, present = start, 0
     tombstones: dict[bytes, int] = {}
     keys: set[bytes] = set()
-    for header, batch in _iter_intact_batches(data):
+    for header, batch in iter_intact_batches(data):
         # The start offset may lie within the first batch.
         start = min(start, header.base_offset)
         until = header.last_offset + 1
@@ -50,7 +50,7 @@ def read_log_head(data: bytes, start: int) -> LogHead:
     return LogHead(until, until - start - present, tombstones, frozenset(keys))
 
 
-def _iter_intact_batches(data: bytes) -> Iterator[tuple[BatchHeader, bytes]]:
+def iter_intact_batches(data: bytes) -> Iterator[tuple[BatchHeader, bytes]]:
     """Yield the batches before the first that is cut off or damaged. Kafka serves its files unchecked."""
     position = 0
     with contextlib.suppress(CorruptBatch):

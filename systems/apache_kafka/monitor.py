@@ -14,7 +14,7 @@ from ..broker.leadership import METADATA
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 from ..broker.protocol.channel import Channel
 from ..broker.protocol.messages import build_request, to_kio_duration
-from .compaction import LogHead, read_log_head
+from .compaction import LogHead, iter_intact_batches, read_log_head
 from .events import Aborted, Compacted, GroupMembers, Leaderless, LogStarts, Serving, TombstonesExpired
 
 FETCH, LIST_OFFSETS, OFFSET_FETCH, DESCRIBE_GROUPS, LIST_GROUPS = 1, 2, 9, 15, 16
@@ -101,14 +101,23 @@ class Monitor:
                     yield event
 
     async def _poll_compacted_log(self, topic: str, index: int, start: int) -> AsyncIterator[Event]:
-        fetched = await self._fetch(topic, index, start)
-        if fetched is None:
-            return
+        data, offset, is_whole = b"", start, False
+        # A fetch returns the records of only one segment.
+        while len(data) < HEAD_BYTES and not is_whole:
+            fetched = await self._fetch(topic, index, offset)
+            if fetched is None:
+                return
+            batches = list(iter_intact_batches(fetched.records or b""))
+            if not batches:
+                break
+            data += b"".join(batch for _, batch in batches)
+            offset = batches[-1][0].last_offset + 1
+            is_whole = offset >= fetched.high_watermark
         name = f"{topic}/{index}"
-        head = read_log_head(fetched.records or b"", start)
+        head = read_log_head(data, start)
         if head.removed and self._has_changed(Compacted, name, head.removed):
             yield Compacted(name, head.until, head.removed)
-        if head.until >= fetched.high_watermark:
+        if is_whole:
             expired = head.list_expired(self._logs.get(name, head))
             self._logs[name] = head
             # Retention may have deleted the others.
