@@ -184,6 +184,80 @@ def test_dry_run_follows_profiles_overrides_and_replicas(ledger, monkeypatch):
     assert kills == ["kill:api", "kill:cache-1", "kill:cache-2"]
 
 
+def test_a_crash_signal_is_a_finding(ledger, monkeypatch):
+    monkeypatch.setenv("VARIANT", "segfault")
+    code, summary = ledger.run("--only", "reset:api:store")
+    assert code == 1
+    assert summary["findings"][0]["finding"]["signature"] == "crash:api.SIGSEGV@reset.api.store"
+
+
+def test_tolerant_forbids_failures_during_a_fault(ledger):
+    code, summary = ledger.run("--only", "kill:store", "--tolerant")
+    assert code == 1
+    assert summary["findings"][0]["finding"]["anomaly"] == "failed-test"
+
+
+@pytest.mark.parametrize(
+    ("variant", "expected"),
+    [pytest.param("safe", [], marks=pytest.mark.campaign), ("no-fsync", ["nonlinearizable"])],
+)
+def test_power_loss_with_a_model_and_a_test_service(ledger, engine, monkeypatch, variant, expected):
+    if obstacle := explain_missing_power(engine):
+        pytest.skip(f"volumes cannot lose power, because {obstacle}")
+    monkeypatch.setenv("VARIANT", variant)
+    options = ["--run", "tester", "--model", "set", "--only", "power", "--set", "disk.image.mb=64"]
+    code, summary = ledger.run(*options, test=[])
+    assert [group["finding"]["anomaly"] for group in summary["findings"]] == expected
+    assert code == len(expected)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.campaign)])
+def test_nothing_remains_after_a_signal(ledger, engine, number):
+    test = ["--", "sh", "-c", "touch started; sleep 600"]
+    with subprocess.Popen([*CHAOS, "compose", *test]) as process:
+        while not Path("started").exists():
+            assert process.poll() is None
+            time.sleep(0.1)
+        process.send_signal(number)
+    if number == signal.SIGKILL:
+        assert list_leftovers(engine, process.pid)
+        assert invoke("doctor", "--clean").exit_code == 0
+    else:
+        assert process.returncode == 130
+    assert list_leftovers(engine, process.pid) == []
+
+
+def test_a_suite_runs_outages_on_two_instances_with_parallel_tests(ledger):
+    command = ["sh", "-c", f"{shlex.join(ledger.test[1:-1])} $PORT"]
+    Path("chaos.toml").write_text(
+        f'[[compose]]\nname = "ledger"\ncommand = {json.dumps(command)}\nport-variables = ["PORT"]\n'
+        'jobs = 2\nparallel = 2\noutage = "2s"\nonly = ["outage:store", "silence:store"]\n'
+    )
+    done = invoke("ci")
+    assert done.exit_code == 0, done.output
+    assert "ledger: the project recovered in 2 of 2 scenarios" in done.stdout
+
+
+def test_a_schedule_runs_for_each_value_of_a_variable(ledger):
+    fault = {"at_ms": 0, "kind": "kill", "selector": "store", "duration_ms": 500}
+    Path("faults.json").write_text(json.dumps({"faults": [fault]}))
+    code, sweep = ledger.run("--schedule", "faults.json", "--vary", "VARIANT=safe", *ledger.check)
+    assert (code, [(cell["row"], cell["verdicts"]) for cell in sweep["cells"]]) == (
+        0,
+        [("VARIANT=safe", {"valid": 1})],
+    )
+
+
+def test_a_nemesis_injects_its_faults(ledger):
+    code, summary = ledger.run("--nemesis", "pause", "--time-limit", "8s", "--junit", "results.xml")
+    assert (code, summary["verdict"]) == (0, "valid")
+    assert '"f":"pause"' in Path(summary["runs"][0]["dir"], "history.jsonl").read_text()
+    assert [case.get("name") for case in ElementTree.parse("results.xml").iter("testcase")] == [
+        "verdict",
+        "seed 0",
+    ]
+
+
 @pytest.mark.campaign
 class TestSlowly:
     """More variants and situations, which `make check-compose` runs."""
@@ -284,27 +358,6 @@ class TestSlowly:
         code, summary = ledger.run(*options, test=test)
         assert (code, summary["findings"][0]["finding"]["anomaly"]) == (1, "failed-check")
 
-    def test_a_crash_signal_is_a_finding(self, ledger, monkeypatch):
-        monkeypatch.setenv("VARIANT", "segfault")
-        code, summary = ledger.run("--only", "reset:api:store")
-        assert code == 1
-        assert summary["findings"][0]["finding"]["signature"] == "crash:api.SIGSEGV@reset.api.store"
-
-    def test_tolerant_forbids_failures_during_a_fault(self, ledger):
-        code, summary = ledger.run("--only", "kill:store", "--tolerant")
-        assert code == 1
-        assert summary["findings"][0]["finding"]["anomaly"] == "failed-test"
-
-    @pytest.mark.parametrize(("variant", "expected"), [("safe", []), ("no-fsync", ["nonlinearizable"])])
-    def test_power_loss_with_a_model_and_a_test_service(self, ledger, engine, monkeypatch, variant, expected):
-        if obstacle := explain_missing_power(engine):
-            pytest.skip(f"volumes cannot lose power, because {obstacle}")
-        monkeypatch.setenv("VARIANT", variant)
-        options = ["--run", "tester", "--model", "set", "--only", "power", "--set", "disk.image.mb=64"]
-        code, summary = ledger.run(*options, test=[])
-        assert [group["finding"]["anomaly"] for group in summary["findings"]] == expected
-        assert code == len(expected)
-
     def test_a_service_without_a_shell(self, ledger):
         Path("bare").mkdir()
         Path("bare/Dockerfile").write_text('FROM scratch\nCOPY serve /\nCMD ["/serve"]\n')
@@ -383,21 +436,6 @@ class TestSlowly:
         extras = [row["name"] for row in summary["scenarios"] if row["target"] is None]
         assert "+" in extras[0]
         assert extras[1].endswith("s")
-
-    @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-    def test_nothing_remains_after_a_signal(self, ledger, engine, number):
-        test = ["--", "sh", "-c", "touch started; sleep 600"]
-        with subprocess.Popen([*CHAOS, "compose", *test]) as process:
-            while not Path("started").exists():
-                assert process.poll() is None
-                time.sleep(0.1)
-            process.send_signal(number)
-        if number == signal.SIGKILL:
-            assert list_leftovers(engine, process.pid)
-            assert invoke("doctor", "--clean").exit_code == 0
-        else:
-            assert process.returncode == 130
-        assert list_leftovers(engine, process.pid) == []
 
 
 @pytest.mark.campaign

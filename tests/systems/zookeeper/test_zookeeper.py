@@ -19,7 +19,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Path, workload: str) -> None:
     code, output = run(tmp_path, "zookeeper", workload, cut_off("leader(zookeeper)"))
