@@ -37,6 +37,7 @@ from .ownership import (
     find_stale_generation_commits,
     find_unfenced_commits,
     find_zombie_processing,
+    split_at_deletions,
 )
 from .positions import find_position_jumps
 from .progress import find_stuck_rebalance
@@ -76,7 +77,7 @@ class GroupChecker(Checker):
             ),
             *find_unsent_records(effects, seen),
             *find_offset_regressions(every),
-            *find_double_owners(every),
+            *(each for life in split_at_deletions(every, history) for each in find_double_owners(life)),
             *find_stale_generation_commits(every),
             *find_unfenced_commits(every),
             *(

@@ -16,10 +16,14 @@ new group.
 
 from __future__ import annotations
 
+import math
+from bisect import bisect_left
 from collections.abc import Sequence
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.formatting import format_seconds
+from ...harness.api.history.history import History
+from ...harness.api.wall_time import find_absences
 from ..violations import Violation, deduplicate_operations
 from .turns import (
     Commit,
@@ -30,6 +34,21 @@ from .turns import (
     find_processing,
     group_poll_cycles_by_process,
 )
+
+
+def split_at_deletions(turns: Sequence[Turn], history: History) -> list[list[Turn]]:
+    """Split the poll cycles at each absence of the consumers that began before any commit was acknowledged.
+
+    The coordinator deletes a group without members and offsets, and its generations then restart at 1.
+    """
+    commits = (commit for turn in turns for commit in turn.commits if commit.outcome == "ok")
+    first_ns = min((commit.operation.invoke.time for commit in commits), default=math.inf)
+    absences = (each for each in find_absences(history) if each.party == "consumer")
+    cuts = [each.start_ns for each in absences if each.start_ns < first_ns]
+    lives: list[list[Turn]] = [[] for _ in range(len(cuts) + 1)]
+    for turn in turns:
+        lives[bisect_left(cuts, turn.operation.invoke.time)].append(turn)
+    return lives
 
 
 def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:

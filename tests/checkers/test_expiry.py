@@ -214,3 +214,16 @@ def test_a_missed_tombstone_is_blamed_on_the_limit_only_if_that_passed(kind, tar
 def test_an_absence_does_not_excuse_a_replica_that_was_present():
     late = resurrect(2 * DAY_MS, "away", ["client-4"], "fresh", final_at="b1")
     assert blamed(late) == {("compaction-resurrected-key", None)}
+
+
+@pytest.mark.parametrize(
+    ("is_away", "has_committed", "is_dual"), [(True, False, False), (True, True, True), (False, False, True)]
+)
+def test_generations_restart_if_a_group_without_offsets_was_empty(is_away, has_committed, is_dual):
+    scene = Scene()
+    commit = {"offsets": [[P, 0]], "generation": 1, "outcome": "ok"}
+    scene.do(1, "consume", value=[], member="a", generation=1, assigned=[P], commits=[commit] * has_committed)
+    if is_away:
+        scene.fault("away", ["client-1"], party="consumer")()
+    scene.do(2, "consume", value=[], member="b", generation=1, assigned=[P])
+    assert ("dual-ownership" in {each.name for each in scene.check("group", "group").anomalies}) is is_dual
