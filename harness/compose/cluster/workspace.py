@@ -157,7 +157,7 @@ class Workspace:
 
 
 def remove_hook_containers(client: Any, project: str) -> None:
-    """Remove the containers of a run's project that lack its label, as those of `pre_start` hooks do."""
+    """Remove the containers of a run's project that lack its label, as those of pre-start hooks do."""
     from docker.errors import NotFound
 
     with convert_docker_errors("remove the containers of a run"):

@@ -291,7 +291,7 @@ def _mask_identifier(match: re.Match[str]) -> str:
 
 
 def _mask_table(match: re.Match[str]) -> str:
-    """Like `_mask_identifier`, but keep a name such as `b2b_orders` or `order-items` if it has no number."""
+    """Like `_mask_identifier`, but keep a name such as "b2b_orders" or "order-items" if it has no number."""
     kept = mask_words(match[1] or match[2] or match[3] or "")
     return kept if kept and "*" not in kept else _mask_identifier(match)
 
