@@ -83,6 +83,7 @@ CMD ["sh", "-c", "id -un >> $STATE_DIR/$NAME && exec python3 at_least_once.py"]
 
 @pytest.mark.timeout(300)
 @pytest.mark.heavy
+@pytest.mark.campaign
 def test_a_compose_service_is_killed_and_keeps_its_state(tmp_path: Path) -> None:
     if (
         not shutil.which("docker")
