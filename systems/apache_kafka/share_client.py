@@ -197,13 +197,18 @@ class _Member:
             raise DefiniteFailure(error.name)
         if partition is None or not partition.acquired_records:
             return None
-        acquired = partition.acquired_records[0]
+        acquired = [
+            offset
+            for each in partition.acquired_records
+            for offset in range(each.first_offset, each.last_offset + 1)
+        ]
         batches = MemoryRecords(partition.records or b"")
-        while batches.has_next():
+        while len(acquired) == 1 and batches.has_next():
             for record in batches.next_batch():
-                if acquired.first_offset <= record.offset <= acquired.last_offset:
+                if record.offset == acquired[0]:
                     return Delivery(record.value.decode(), record.offset)
-        return None
+        # The broker has counted deliveries that the history cannot show, so the outcome is unknown.
+        raise ConnectionError(f"asked for one record, but acquired the offsets {acquired}")
 
     async def accept(self, offset: int) -> None:
         if self._leader is None:
