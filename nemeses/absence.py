@@ -46,7 +46,9 @@ DRAIN_MS = 1_000
 CHECKS = 2
 """How many of its periodic checks the system gets after each step. The first may have begun too early."""
 WRITES = 250
-"""The writes that a real server must get during an absence, both before and after time advances."""
+"""The writes that a real server must get during an absence, before time advances."""
+WRITES_AFTER = 3 * WRITES
+"""The writes after that. Kafka cleans a log again only once the new records outweigh those that it kept."""
 WORK_TIMEOUT_MS = 30_000
 BETWEEN_MS = 2_000
 """The time for which a party works after its return, before the next one leaves."""
@@ -213,7 +215,7 @@ def _wait_for_work(faults: list[Fault]) -> list[Fault]:
         return [departure, *steps]
     writes = expect("writes", WRITES)
     return [
-        msgspec.structs.replace(departure, end_when=writes),
+        msgspec.structs.replace(departure, end_when=expect("writes", WRITES_AFTER)),
         *(msgspec.structs.replace(step, start_when=writes) if step.kind == AWAY else step for step in steps),
     ]
 
