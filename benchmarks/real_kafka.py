@@ -1,4 +1,4 @@
-"""Runs Apache Kafka for the tables of `docs/guides/apache-kafka.md`, and exits with 1 if a row is wrong.
+"""Runs Apache Kafka for the tables of the manual, and exits with 1 if a row is wrong.
 
     python benchmarks/real_kafka.py limits [CASE ...]        compares each limit with the simulator
     python benchmarks/real_kafka.py workloads [WORKLOAD ...] runs each workload under kill+partition
