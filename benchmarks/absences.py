@@ -18,6 +18,9 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 
+PROFILES = {("quorum", "set-rmw"): "raft"}
+"""Without compare-and-set, this workload loses updates even without a fault."""
+
 
 def count_symptoms(seeds: range) -> None:
     seen: Counter[str] = Counter()
@@ -55,6 +58,7 @@ def count_false_alarms(seeds: range, systems: list[str], workloads: list[str], t
             spec = Spec(
                 system=system,
                 workload=workload,
+                profile=PROFILES.get((system, workload), ""),
                 nemesis="absence",
                 seed=seed,
                 time_limit_ms=time_limit_ms,

@@ -94,7 +94,15 @@ def _build_replication_raise(
         before, after, lagging=can_miss_writes(earlier), risk=RiskName.REPLICATION_CHANGE
     )
     spec = earlier.build_spec(nodes=[max(count, after) for count in local.replicas])
-    return replace(failure, scenarios=(scenario,), cluster=spec)
+    failure = replace(failure, scenarios=(scenario,), cluster=spec)
+    if (
+        local.size > local.replicas[0]
+        or local.count_needed("read.quorum") + earlier.count_needed("write.quorum") > local.size
+    ):
+        return failure
+    return replace(
+        failure, doubts={"lost": "a read need not reach any replica that acknowledged an earlier write"}
+    )
 
 
 def _build_late_repair(configuration: Configuration, cluster: Cluster) -> ScenarioGroup:

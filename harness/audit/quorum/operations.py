@@ -17,6 +17,7 @@ CHANGE_MS = 3_000
 JOIN_MS = 1_200
 """About how long one node takes to join."""
 USUAL_REPLICAS = 3
+JITTER = {"latency_ms": 1, "jitter_ms": 10}
 
 
 def build_join(cluster: Cluster) -> ScenarioGroup:
@@ -90,6 +91,8 @@ def raise_replication(before: int, after: int, *, lagging: bool = False, **more:
     scenario = build_scenario(
         f"a node has missed writes when {description}",
         away,
+        # Otherwise the old replicas, which are asked first, would nearly always respond first.
+        Fault(at_ms=raised.at_ms, kind="slow", selector="all", duration_ms=4_000, params=JITTER),
         raised,
         settings=settings | {"hinted.handoff.enabled": False},
         **more,
