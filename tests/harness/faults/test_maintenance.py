@@ -130,7 +130,7 @@ def test_an_upgrade_leads_somewhere_else(tmp_path: Path) -> None:
             "postgres",
             "append",
             "membership",
-            "\\(join, leave, replace\\); systems that can: etcd, nats, quorum",
+            "\\(join, leave, replace\\); systems that can: etcd, kafka, nats, quorum",
         ),
     ],
 )
