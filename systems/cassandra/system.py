@@ -67,6 +67,7 @@ class CassandraSystem(CqlSystem):
     node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000})
 
     changes = frozenset({"join", "leave"})
+    only_on_request = changes
     admin_actions: Mapping[str, str] = {
         "repair": "runs `nodetool repair --full`",
         "cleanup": "runs `nodetool cleanup`, which drops the data that the node no longer owns",
