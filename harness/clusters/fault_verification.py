@@ -86,6 +86,13 @@ class FaultVerifier:
             node, what, is_clock_offset_within_tolerance, "clock_off_ms"
         )
 
+    async def read_clock(self, node: ReportingNode) -> float:
+        """Return a node's Unix time in seconds. Raises `TimeoutError` if the node does not report it."""
+        report = await self._request_node_state_report(node)
+        if report is None:
+            raise TimeoutError(f"no answer within {REPORT_TIMEOUT_S:g} s")
+        return time.time() + float(report["clock_off_ms"]) / 1000
+
     async def _verify_fault_from_node_report(
         self, node: ReportingNode, what: str, holds: Callable[[NodeReport], bool], seen: str
     ) -> Evidence:

@@ -86,13 +86,6 @@ def run_scenario(scenario: Scenario[T], cluster: Cluster) -> T:
             loop.close()
 
 
-async def _read_jvm_clock(node: NodeHandle) -> float:
-    clock: float | str = await node.ask("read_jvm_clock")
-    if isinstance(clock, str):
-        raise ConnectionError(clock)
-    return clock
-
-
 class RealCluster(Generic[Node]):
     """Base implementation of `Cluster` for real processes. Each backend's subclass creates the nodes and
     the network links.
@@ -514,7 +507,7 @@ class RealCluster(Generic[Node]):
             return await self._news.proofs.verify_clock_offset_and_rate(there, asked, since_ns)
         if not there.hears():
             return Evidence(True, f"the clock of {node} is {offset_ms / 1000:+.3f} s ahead, once it runs")
-        read = partial(_read_jvm_clock, there) if self._system.jars is not None else None
+        read = partial(self._news.proofs.read_clock, there) if self._system.jars is not None else None
         evidence = await faketime.verify_clock_offset(
             self._system, self, node, offset_ms=offset_ms, read=read
         )

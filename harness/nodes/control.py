@@ -50,6 +50,7 @@ class Arm(msgspec.Struct, frozen=True, tag="arm"):
 class Report(msgspec.Struct, frozen=True, tag="report"):
     """A control request that asks a node to report its clock and disk state. The node replies with a
     `REPORTED` event that has the same `number` and the fields `clock_off_ms`, `disk_full` and `fsync_ms`.
+    The supervisor of a Java server reports only the clock.
     """
 
     number: int

@@ -18,6 +18,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -35,7 +36,7 @@ from .end_with_parent import become_subreaper, resume_self_when_parent_exits
 from .faketime import SETTING as FAKETIME
 from .faketime import FakedClock
 from .forked_module import ForkedModule, can_fork
-from .jvm_clock import LISTEN_OPTION
+from .jvm_clock import LISTEN_OPTION, read_jvm_clock
 from .node_file import read_node_environment_file
 from .process import ControlProtocol, NodeEventWriter, parse_environment_path
 from .server_options import NOBODY, USER, parse_arguments, parse_environment
@@ -118,9 +119,12 @@ async def _supervise_server_process(
     version: str,
 ) -> int:
     def apply_clock_request(request: control.Request) -> None:
-        # Clock changes are the only control requests that apply to a third-party server.
+        # Only the control requests that concern the clock apply to a third-party server.
         if isinstance(request, control.Clock) and clock is not None:
             clock.set(request)
+        elif isinstance(request, control.Report) and isinstance(program, subprocess.Popen):
+            reports.add(task := asyncio.ensure_future(_report_jvm_clock(program.pid, request, events)))
+            task.add_done_callback(reports.discard)
 
     def send_stop_signal_to_server() -> None:
         stopping.set()
@@ -128,10 +132,11 @@ async def _supervise_server_process(
 
     loop = asyncio.get_running_loop()
     stopping = asyncio.Event()
+    events = NodeEventWriter(file)
+    reports: set[asyncio.Task[None]] = set()
     stop_signal = getattr(node, "ends_by", signal.SIGTERM)
     loop.add_signal_handler(signal.SIGTERM, send_stop_signal_to_server)
     await loop.connect_read_pipe(lambda: ControlProtocol(apply_clock_request, kill_descendants), sys.stdin)
-    events = NodeEventWriter(file)
     host, port = file.peers[file.name]
     events.write_event(STARTED, Listening(host, port, file.incarnation, version).fields())
     watching = asyncio.ensure_future(poll_node_and_emit_state_changes(node, events))
@@ -151,6 +156,13 @@ async def _supervise_server_process(
         if clock is not None and clock.is_drifting:
             clock.update()
         await asyncio.sleep(POLL_INTERVAL_S / 4)
+
+
+async def _report_jvm_clock(pid: int, request: control.Report, events: NodeEventWriter) -> None:
+    """Answer a request for the clock of a Java server, unless the server does not respond."""
+    with contextlib.suppress(OSError):
+        offset_ms = (await read_jvm_clock(pid) - time.time()) * 1000
+        events.write_event(control.REPORTED, {"number": request.number, "clock_off_ms": offset_ms})
 
 
 async def poll_node_and_emit_state_changes(node: ExternalNode, events: NodeEventWriter) -> None:
