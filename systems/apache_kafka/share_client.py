@@ -29,6 +29,8 @@ from .admin import Admin
 FIND_COORDINATOR, ALTER_CONFIGS, HEARTBEAT, SHARE_FETCH, SHARE_ACKNOWLEDGE = 10, 44, 76, 78, 79
 GROUP_RESOURCE = 32
 ACCEPT = 1
+RECORD_LIMIT = 1
+"""The acquire mode in which `max_records` is a strict limit (KIP-1206)."""
 WAIT_MS = 20
 NOT_ACKNOWLEDGED = (
     ErrorCode.invalid_record_state,
@@ -192,7 +194,9 @@ class _Member:
     async def fetch(self) -> Delivery | None:
         """Acquire the next record. Its offset is the receipt."""
         limits = {"max_wait": to_kio_duration(WAIT_MS), "min_bytes": 1, "max_records": 1, "batch_size": 1}
-        error, partition = await self._call_leader(SHARE_FETCH, [], **limits, forgotten_topics_data=[])
+        error, partition = await self._call_leader(
+            SHARE_FETCH, [], **limits, share_acquire_mode=RECORD_LIMIT, forgotten_topics_data=[]
+        )
         if error:
             raise DefiniteFailure(error.name)
         if partition is None or not partition.acquired_records:
@@ -229,7 +233,7 @@ class _Member:
         assert leader is not None
         partitions = [{"partition_index": 0, "acknowledgement_batches": batches}]
         fields |= {"topics": [{"topic_id": self._topic_id, "partitions": partitions}], **self._identity}
-        request = build_request(api_key, 1, share_session_epoch=self._session_epoch, **fields)
+        request = build_request(api_key, 2, share_session_epoch=self._session_epoch, **fields)
         response = await self._brokers.call(leader, request, self._queue)
         partition = next((each for topic in response.responses for each in topic.partitions), None)
         error = response.error_code or (partition.error_code if partition else ErrorCode.none)
