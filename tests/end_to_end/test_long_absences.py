@@ -72,3 +72,8 @@ def test_time_stays_advanced_for_clients_and_after_a_clock_fault():
     [log] = [each for each in result.results if each.checker == "log"]
     assert result.verdict == "valid"
     assert 0 < log.measures["final_records"] < log.measures["acknowledged"]
+
+
+def test_an_absence_of_all_clients_is_tested_by_their_return():
+    result = run("txn", 6, {"absence.party": "producer", "absence.within": True, "txn.stall.probability": 0})
+    assert (result.verdict, result.faults["overlapping"]) == ("valid", 1)

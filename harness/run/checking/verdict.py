@@ -19,6 +19,7 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext, Checker
 from ...api.errors import UserError
+from ...api.expiry import AWAY
 from ...api.failures import FAILED_RECOVERY, STALL, Failure, has_accepted_end
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
@@ -430,7 +431,9 @@ def _idle_network_faults(windows: Sequence[FaultWindow], history: History) -> li
 
 
 def _count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -> int:
-    """Count the faults that overlap at least one client operation in time."""
+    """Count the faults that overlap at least one client operation in time. Clients that are away have none,
+    so such a fault counts if an operation follows it.
+    """
     if not windows:
         return 0
     starts = [op.start for op in history.operations]
@@ -438,9 +441,10 @@ def _count_overlapping_faults(windows: Sequence[FaultWindow], history: History) 
     for op in history.operations:
         end = op.completion.time if op.completion is not None else history.end_ns
         latest_end.append(max(end, latest_end[-1]) if latest_end else end)
+    away = {get_fault_index_in_schedule(op.value) for op in history.injected_faults if op.f == AWAY}
     felt: set[int] = set()
     for window in windows:
-        before = bisect_left(starts, window.end_ns)
+        before = len(starts) if window.fault in away else bisect_left(starts, window.end_ns)
         if before and latest_end[before - 1] >= window.start_ns:
             felt.add(window.fault)
     return len(felt)
