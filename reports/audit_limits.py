@@ -133,6 +133,8 @@ def describe_conditions(limits: Iterable[Limit]) -> str:
 def describe_shortfall(limit: LimitResult) -> str:
     """Return a clause that says why a limit does not allow what is needed, or may not."""
     stated = f"the limit {limit.name} is {format_value(limit)} ({format_setting(limit)})"
+    if limit.after_ms == 0:
+        stated = f"the limit {limit.name} is 0 ({format_setting(limit)})"
     if limit.is_endless:
         stated = f"no setting limits {limit.name}"
     if limit.outcome == "unmet":

@@ -42,8 +42,9 @@ BY_CONFIGURATION = {
     ("set-full", "stale-read"),
     ("deletes", "stale-read"),
     ("divergence", "under-replication"),
+    ("total-queue", "over-delivered"),
 }
-"""Shown below, and in test_fresh_reads.py."""
+"""Shown below, in test_fresh_reads.py, and in the tests of the delivery limit."""
 
 
 @pytest.mark.parametrize("name", CHECKERS)

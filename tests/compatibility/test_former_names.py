@@ -101,6 +101,6 @@ def test_modules_run_by_their_former_names(tmp_path: Path, former: str) -> None:
     assert f"chaos: `{former}` is `chaos_harness." in run.stderr
 
 
-def test_an_interpreter_that_asks_for_no_such_name_imports_nothing_of_chaos(tmp_path: Path) -> None:
+def test_an_interpreter_that_asks_for_no_such_name_imports_only_the_startup_hook(tmp_path: Path) -> None:
     run = said("import sys; print([name for name in sys.modules if 'chaos' in name])", tmp_path)
-    assert run.stdout == "[]\n"
+    assert run.stdout == "['_chaos_harness_start']\n"

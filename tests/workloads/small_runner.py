@@ -49,6 +49,9 @@ class System:
     def client(self, capability: str, cluster: Any, host: str, config: Mapping[str, Any]) -> Any:
         return self.server.face(capability)
 
+    async def create_queues(self, cluster: Any, names: Any, config: Mapping[str, Any]) -> None:
+        return None
+
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         return self.capabilities
 

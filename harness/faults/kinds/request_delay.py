@@ -99,7 +99,7 @@ class LoseResponse(DelayRequest):
     description = "lose the response to each sender's next request of one type, so that it is sent again"
     parameters = (REQUEST, SENDER)
     begins = "the response of {who} to the next {request} request of each {sender} is lost"
-    befell = "a response of {who} was lost"
+    befell = "{who} sent a response that was lost"
     ends = "responses of {who} are no longer lost"
     counted = "responses lost"
 
