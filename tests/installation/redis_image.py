@@ -7,11 +7,14 @@ from pathlib import Path
 
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 
-NAME = "chaos-test-redis"
+NAME = "shop-base"
+"""The default of the projects, which a replay uses because their stored runs left `BASE_IMAGE` unset."""
 
 
 def build_redis_image(engine, directory):
-    """Return the image's name. Nothing is pulled or downloaded."""
+    """Return the image's name. Nothing is pulled, and an existing image of that name is kept."""
+    if engine.images.list(name=NAME):
+        return NAME
     for name in ("redis-server", "redis-cli"):
         program = shutil.which(name)
         linked = subprocess.check_output(["ldd", program], text=True)
