@@ -192,7 +192,10 @@ def test_a_crash_signal_is_a_finding(ledger, monkeypatch):
 
 
 def test_tolerant_forbids_failures_during_a_fault(ledger):
-    code, summary = ledger.run("--only", "kill:store", "--tolerant")
+    # The ledger's own test retries, so it fails only if the store happens to start slowly.
+    started = "$(docker inspect -f '{{.State.StartedAt}}' $(docker compose ps -aq store))"
+    script = f'before={started}; {shlex.join(ledger.test[1:])} && test "$before" = "{started}"'
+    code, summary = ledger.run("--only", "kill:store", "--tolerant", test=["--", "sh", "-c", script])
     assert code == 1
     assert summary["findings"][0]["finding"]["anomaly"] == "failed-test"
 
