@@ -31,11 +31,9 @@ class Expiry(msgspec.Struct, frozen=True, kw_only=True):
     setting: str
     party: Party
     forgets: str
-    """What the system forgets, as a plural noun such as `tombstones`."""
+    """The data that the system forgets, as a plural noun such as `tombstones`."""
     consequence: str = ""
-    """What follows if the party returns too late, such as `deleted keys come back`. Empty if that does no
-    harm.
-    """
+    """The harm if the party returns too late, such as `deleted keys come back`. Empty if there is none."""
     after_ms: float | None = None
     """The longest absence that is always safe, or None for a limit on size."""
     after_bytes: int | None = None
