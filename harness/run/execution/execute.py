@@ -305,13 +305,15 @@ def check_and_explain(
     if recording.phases.read_back_ns is None:
         result.unread_because = list_accepted_ends(recording.failures, spec.accept) or msgspec.UNSET
     result.situations = system.count_situations(recording.events)
-    result.promise = system.describe_guarantee(spec.config)
-    result.guarantees_anything = system.guarantees_anything(spec.config)
+    # A stored run lacks the settings that later releases have added.
+    config = {setting.name: setting.default for setting in system.settings} | spec.config
+    result.promise = system.describe_guarantee(config)
+    result.guarantees_anything = system.guarantees_anything(config)
     if recording.excess is not None:
         result.excess = recording.excess
         result.results = blame_schedule(result.results, recording.excess, history)
     result.remarks += (
-        *system.get_verdict_notes(spec, history, result.anomalies),
+        *system.get_verdict_notes(msgspec.structs.replace(spec, config=config), history, result.anomalies),
         *describe_strict_power_loss(spec.config, history, result.anomalies),
         *recording.remarks,
     )

@@ -1,5 +1,6 @@
 """`chaos compose` on a real engine, with the project in `ledger/`."""
 
+import atexit
 import json
 import os
 import shlex
@@ -17,6 +18,7 @@ import pytest
 
 from chaos_harness.harness.adapters.single_file.compose_command import find_compose_command
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
+from chaos_harness.harness.clusters.local.ports import PortReservations
 from chaos_harness.harness.clusters.run_id import LABEL
 from chaos_harness.harness.compose.checklist import confirmation, state, table
 from chaos_harness.harness.compose.cluster.workspace import explain_missing_power
@@ -27,8 +29,12 @@ LEDGER = Path(__file__).with_name("ledger")
 
 
 def find_free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
+    """Reserve a port outside the ephemeral range, so that no other test takes it between two projects."""
+    return PORTS.reserve_free_ports(1)[0]
+
+
+PORTS = PortReservations()
+atexit.register(PORTS.close)
 
 
 def list_leftovers(engine, pid):
