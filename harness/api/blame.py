@@ -83,7 +83,7 @@ def _assign_blame_to_anomaly(anomaly: Anomaly, costs: Iterable[Cost]) -> Anomaly
 
 def collect_permitted_anomalies(history: History, context: CheckContext) -> tuple[Cost, ...]:
     """Collect the anomalies that the run's settings permit, in order of precedence: those of the limits that
-    have passed, the workload's declarations, and the system's.
+    passed when time advanced, the workload's declarations, and the system's.
     """
     systems = _load_or_infer_plugin("systems", context.system, context.config)
     workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
@@ -100,13 +100,20 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
     config = dict(context.config)
     for workload in workloads:
         config |= workload.get_overridden_settings(_fill_default_settings(workload, context.config))
-    passed = (cost for system in systems for cost in _list_passed_limits(system, config, history))
-    declared = (
+    passed = [cost for system in systems for cost in _list_passed_limits(system, config, history)]
+    declared = [
         cost
         for a in (*workloads, *systems)
         for cost in a.get_permitted_anomalies(_fill_default_settings(a, context.config), strain)
+    ]
+    if WallTime(history).advanced_ms:
+        return (*passed, *declared)
+    # A limit of seconds passes in every run, so it must not excuse an anomaly merely by its name.
+    proven = (
+        msgspec.structs.replace(cost, permits=tuple(p for p in cost.permits if isinstance(p, Cause)))
+        for cost in passed
     )
-    return (*passed, *declared)
+    return (*declared, *(cost for cost in proven if cost.permits))
 
 
 def _list_passed_limits(system: Any, given: Mapping[str, Any], history: History) -> Iterator[Cost]:
