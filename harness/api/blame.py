@@ -93,18 +93,16 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
         clocks_moved=any(fault.f == "clock" and fault.type == "ok" for fault in history.injected_faults),
         lasted_ms=WallTime(history).measure_ms(0, history.end_ns),
         requires=frozenset[str]().union(*(w.requires for w in workloads)),
-        offers=frozenset[str]().union(
-            *(s.offers(_fill_default_settings(s, context.config)) for s in systems)
-        ),
+        offers=frozenset[str]().union(*(s.offers(fill_default_settings(s, context.config)) for s in systems)),
     )
     config = dict(context.config)
     for workload in workloads:
-        config |= workload.get_overridden_settings(_fill_default_settings(workload, context.config))
+        config |= workload.get_overridden_settings(fill_default_settings(workload, context.config))
     passed = [cost for system in systems for cost in _list_passed_limits(system, config, history)]
     declared = [
         cost
         for a in (*workloads, *systems)
-        for cost in a.get_permitted_anomalies(_fill_default_settings(a, context.config), strain)
+        for cost in a.get_permitted_anomalies(fill_default_settings(a, context.config), strain)
     ]
     if WallTime(history).advanced_ms:
         return (*passed, *declared)
@@ -120,7 +118,7 @@ def _list_passed_limits(system: Any, given: Mapping[str, Any], history: History)
     """Yield the system's time limits that a party may have exceeded, the shortest first. A replica must have
     been down or cut off for that long, whereas a client can fall behind by itself.
     """
-    config = _fill_default_settings(system, given)
+    config = fill_default_settings(system, given)
     lasted_ms = WallTime(history).measure_ms(0, history.end_ns)
     down_ms = max((each.ms for each in find_absences(history) if each.party == "replica"), default=0)
     timed = (expiry for expiry in system.list_expiries(config) if expiry.after_ms is not None)
@@ -156,7 +154,7 @@ def _guess_plugins_from_settings(
     return tuple(known[max(known)]) if any(known) else ()
 
 
-def _fill_default_settings(plug_in: Any, config: Mapping[str, Any]) -> dict[str, Any]:
+def fill_default_settings(plug_in: Any, config: Mapping[str, Any]) -> dict[str, Any]:
     """Return `config` with the plug-in's defaults added for missing settings."""
     return {setting.name: setting.default for setting in plug_in.settings} | dict(config)
 

@@ -89,7 +89,7 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     untested: tuple[str, ...] = ()
     """The common operations that no scenario tests."""
     notes: tuple[str, ...] = ()
-    """What a reader of any verdict must know, as clauses."""
+    """Notes that accompany every verdict, as clauses."""
     cassandra: cassandra_config.Configuration | None = None
     """The counterpart of `configuration`, which is Kafka's, in an audit of Cassandra or ScyllaDB."""
 

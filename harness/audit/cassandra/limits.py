@@ -30,7 +30,7 @@ HINTS, WINDOW, GRACE = "hinted_handoff_enabled", "max_hint_window", "gc_grace_se
 def list_limits(
     configuration: Configuration, cluster: Cluster, tables: tuple[str, ...]
 ) -> Iterator[LimitTest]:
-    # A remote replica stands in only where no local one can be spared.
+    # A remote replica is used only if no local one can be spared.
     local = cluster.keep_local()
     cluster = local if can_miss_writes(local) else cluster
     grace_ms, grace_setting = int(cluster.config["gc.grace.ms"]), name_grace_setting(configuration)

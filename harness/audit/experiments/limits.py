@@ -45,7 +45,7 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     name: str
-    """Who is away, as `--tolerate` spells it, such as `consumer-away`."""
+    """The name of the limit in `--tolerate`, such as `consumer-away`."""
     setting: str = ""
     origin: Origin = Origin()
     after_ms: int | None = None
@@ -53,7 +53,7 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     """How much may be written meanwhile. With a known write rate, `after_ms` follows from it."""
     harm: Harm = "lost"
     consequence: str = ""
-    """What happens afterwards, as a clause."""
+    """The consequence of exceeding the limit, as a clause."""
     topics: tuple[str, ...] = ()
     """The topics or tables that it applies to. Empty if it applies to all."""
     conditions: tuple[Condition, ...] = ()

@@ -20,6 +20,7 @@ from types import FrameType
 
 import msgspec
 
+from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
 from ...api.credentials import require_login
 from ...api.disk_settings import DISK_LOG_KEEP
@@ -306,7 +307,7 @@ def check_and_explain(
         result.unread_because = list_accepted_ends(recording.failures, spec.accept) or msgspec.UNSET
     result.situations = system.count_situations(recording.events)
     # A stored run lacks the settings that later releases have added.
-    config = {setting.name: setting.default for setting in system.settings} | spec.config
+    config = fill_default_settings(system, spec.config)
     result.promise = system.describe_guarantee(config)
     result.guarantees_anything = system.guarantees_anything(config)
     if recording.excess is not None:

@@ -1,4 +1,4 @@
-"""What a reader finds in one file, whatever its format.
+"""The contents of one file, whatever its format.
 
 These values contain the text of the files, including secrets, and never leave this package.
 """
