@@ -81,7 +81,8 @@ check-long: $(VENV)/installed
 # The tests that are too slow for CI. SHARD=2/6 runs the second of six parts, and RESUME=1 omits the tests that have
 # passed since the last start without it. It needs what `.ci/run campaign` installs, and fails if a test is skipped.
 PASSED := .pytest_cache/campaign-passed.txt
-CAMPAIGN = $(PYTEST) --no-skips --timeout 1800 --passed $(PASSED) $(if $(SHARD),--shard $(SHARD))
+# Without the `=`, pytest would take an existing file for the path to test, and would not load tests/conftest.py.
+CAMPAIGN = $(PYTEST) --no-skips --timeout 1800 --passed=$(PASSED) $(if $(SHARD),--shard $(SHARD))
 campaign: $(VENV)/installed
 	$(if $(RESUME),,rm -f $(PASSED))
 	status=0; \

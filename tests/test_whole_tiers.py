@@ -64,3 +64,13 @@ def test_shards_resume_with_the_tests_that_have_not_passed(run, tmp_path):
     (tmp_path / "repaired").touch()
     assert run(*options, "--shard", "2/2") == (0, {"repaired": "PASSED"})
     assert run(*options) == (0, {})
+
+
+def test_the_make_target_accepts_a_list_of_passed_tests(tmp_path):
+    passed = tmp_path / "passed.txt"
+    passed.touch()
+    # `--markers` ends pytest after it has read its options.
+    variables = [f"PASSED={passed}", "RESUME=1", "SHARD=1/2", f"PYTEST={sys.executable} -m pytest --markers"]
+    command = ["make", "--assume-old=.venv/installed", "campaign", *variables]
+    done = subprocess.run(command, cwd=Path(__file__).parents[1], capture_output=True, text=True)
+    assert (done.returncode, done.stdout.count("@pytest.mark.campaign")) == (0, 2), done.stderr
