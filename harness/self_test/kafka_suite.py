@@ -362,7 +362,7 @@ def build_spec(
 
 
 def choose_second_run(guarantee: Guarantee, outcome: Outcome) -> Guarantee | None:
-    """Return a more patient run if a slow library or a busy machine may explain the outcome of the first."""
+    """Return a longer run if a slow library, a busy machine or chance may explain the first outcome."""
     if list_violations(guarantee, outcome) == ("client-stuck",):
         return extend_recovery(guarantee)
     undecided = {result.checker for result in outcome.result.results if result.verdict is Verdict.UNKNOWN}
@@ -372,8 +372,16 @@ def choose_second_run(guarantee: Guarantee, outcome: Outcome) -> Guarantee | Non
         # A slow restart has shortened the last quiet period.
         patient = extend_recovery(guarantee)
         return msgspec.structs.replace(patient, seconds=patient.seconds + RECOVERY_S)
-    if "fencing" not in undecided or guarantee.faults:
+    if "fencing" not in undecided:
         return None
+    if guarantee.faults:
+        # Each pause began between two transactions, which is a matter of chance.
+        later = (
+            msgspec.structs.replace(fault, at_ms=fault.at_ms + guarantee.seconds * 1000)
+            for fault in guarantee.faults
+        )
+        faults = (*guarantee.faults, *later)
+        return msgspec.structs.replace(guarantee, seconds=2 * guarantee.seconds, faults=faults)
     # Stalls grow with the timeout, which gives each successor more time to start.
     settings = {**guarantee.settings, "transaction.timeout.ms": 2 * COMMON["transaction.timeout.ms"]}
     return msgspec.structs.replace(guarantee, seconds=2 * guarantee.seconds, settings=settings)

@@ -81,6 +81,8 @@ def test_a_setting_of_the_user_can_be_blamed():
         ("fencing", "fencing", None, 48),
         ("fencing", "fencing", "eos-duplicate", None),
         ("fencing", "log", None, None),
+        ("group-fencing", "fencing", None, 68),
+        ("group-fencing", "fencing", "eos-duplicate", None),
         ("recovery", "client-progress", "client-stuck", 116),
         ("recovery", "client-progress", None, 131),
         ("recovery", "client-progress", "lost-write", None),
@@ -94,6 +96,13 @@ def test_second_run(name, checker, anomaly, seconds):
         GUARANTEES[name], Outcome(None, RunResult(verdict=checked.verdict, results=(checked,)), None)
     )
     assert (second and second.seconds) == seconds
+
+
+def test_pauses_that_missed_every_transaction_are_doubled():
+    checked = Result(checker="fencing", verdict=Verdict.UNKNOWN)
+    outcome = Outcome(None, RunResult(verdict=checked.verdict, results=(checked,)), None)
+    second = choose_second_run(GUARANTEES["group-fencing"], outcome)
+    assert [fault.at_ms for fault in second.faults] == [8_000, 23_000, 42_000, 57_000]
 
 
 def test_extended_recovery_lengthens_only_the_quiet_periods():
