@@ -104,7 +104,7 @@ def test_other_output_ends_the_run(tmp_path):
     ("mistake", "expected", "message"),
     [
         ("exit 7", 3, "exited with code 7"),
-        ("sleep 600", 0, "did not respond to"),
+        ("sleep 600", 1, "did not respond to"),
         ("echo reconnecting", 2, "not JSON"),
         ('echo "$line"', 2, "responded twice"),
         ("head -c 17000000 /dev/zero", 2, "more than 16 MiB"),
@@ -123,6 +123,7 @@ def test_misbehaviour_in_mid_run(tmp_path, mistake, expected, message):
     code, output = chaos(tmp_path, options, shlex.join(["bash", str(script)]))
     assert code == expected, output
     assert message in output and "my last words" in output and "Traceback" not in output
+    assert ("stall:client-library" in output) == (code == 1)
     assert "fail" not in {op["type"] for op in read_history(tmp_path)}
     commands = (each.info["cmdline"] or () for each in psutil.process_iter(["cmdline"]))
     assert [words for words in commands if any(str(tmp_path) in word for word in words)] == []

@@ -22,8 +22,8 @@ WORKLOADS = [
     name
     for name, workload in registry.load_available("workloads")
     # The operators would take a value of `storage` for a collection. Its checker is compared with brute
-    # force instead.
-    if type(workload).__module__.startswith("chaos_harness.") and name != "storage"
+    # force instead. `compose` records the results of a user's commands, which have no values to corrupt.
+    if type(workload).__module__.startswith("chaos_harness.") and name not in ("storage", "compose")
 ]
 
 

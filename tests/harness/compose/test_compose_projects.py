@@ -22,6 +22,7 @@ from chaos_harness.harness.clusters.local.ports import PortReservations
 from chaos_harness.harness.clusters.run_id import LABEL
 from chaos_harness.harness.compose.checklist import confirmation, state, table
 from chaos_harness.harness.compose.cluster.workspace import explain_missing_power
+from chaos_harness.harness.compose.testing.reach import UNREACHED
 from tests.command_line import CHAOS, invoke
 
 pytestmark = [pytest.mark.real, pytest.mark.heavy]
@@ -392,7 +393,10 @@ class TestSlowly:
             listener={"image": BASE_NAME, "command": ["bash", "-c", listen]},
         )
         _, summary = ledger.run("--only", "cut:listener:ticker")
-        assert [(row["status"], row["strikes"]) for row in summary["scenarios"]] == [("passed", 3)]
+        [row] = summary["scenarios"]
+        assert row["strikes"] == 3
+        # The tests use neither service, so their success says nothing about the fault.
+        assert (row["status"], row["reason"]) == ("not-tested", UNREACHED)
 
     def test_the_users_own_instance_is_untouched(self, ledger):
         ledger.extend(store={"container_name": f"ledger-store-{ledger.port}"})
