@@ -365,8 +365,8 @@ def _choose_typical_finding(
         return next((pair for pair in explained if pair[1] is not None), explained[0])
     if IGNORED_HTTP_ERROR in causes:
         # A call that never reached the sink leaves no event, so ignoring its error looks like an
-        # early commit.
-        causes[IGNORED_HTTP_ERROR] += causes.pop("committed-first", 0)
+        # early commit or a skipped input.
+        causes[IGNORED_HTTP_ERROR] += causes.pop("committed-first", 0) + causes.pop("left-out", 0)
     [(most, _)] = causes.most_common(1)
     return next(pair for pair in explained if pair[1] is not None and pair[1].cause == most)
 

@@ -68,14 +68,21 @@ def test_a_rewind_within_a_transaction_is_blamed_on_a_rebalance_if_there_was_one
     assert doubled.cause == cause
 
 
-def test_an_ignored_http_error_is_named_even_after_many_losses_without_a_recorded_call() -> None:
+@pytest.mark.parametrize(
+    ("ending", "hit"),
+    [("13 reads 149, 14 writes 1", 3), ("9 writes 1, 9.1 commits 150", 50)],
+    ids=["crash", "no crash"],
+)
+def test_an_ignored_http_error_is_named_even_after_many_losses_without_a_recorded_call(
+    ending: str, hit: int
+) -> None:
     call = {"method": "POST", "path": "/bills", "how": "503"}
     failed = [
         NodeEvent(2 * S, "recorder", FAILED_CALL, call | {"body": f"chaos-{n}"}) for n in range(130, 150)
     ]
-    seen = [*events("0 reads 0, 1 writes 0"), *failed, *events("2.9 commits 149, 13 reads 149, 14 writes 1")]
+    seen = [*events("0 reads 0, 1 writes 0"), *failed, *events(f"2.9 commits 149, {ending}")]
     inputs = " ".join(map(str, range(1, 151)))
-    [lost] = run(inputs, "1 150", events=seen, hit=3).anomalies
+    [lost] = run(inputs, "1 150", events=seen, hit=hit).anomalies
     assert (lost.affected, lost.cause) == (148, "ignored-http-error")
 
 
