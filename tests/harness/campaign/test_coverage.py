@@ -117,7 +117,8 @@ REACHING = [
 @pytest.mark.parametrize(("name", "situation", "words"), REACHING, ids=[f"{n}-{s}" for n, s, _ in REACHING])
 def test_suggested_test_reaches_the_situation(name: str, situation: str, words: str) -> None:
     spec, runs = planned(name, words)
-    seeds = run_spec_with_each_seed(spec, range(runs), root=None)
+    # The first seed usually suffices, so a second process would double the cost.
+    seeds = run_spec_with_each_seed(spec, range(runs), root=None, cores=1)
     assert any(run.situations[situation] for run in seeds)
 
 
