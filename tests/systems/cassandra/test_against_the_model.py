@@ -72,8 +72,8 @@ def test_a_repair_within_the_grace_period_keeps_rows_deleted(tmp_path):
 @pytest.mark.parametrize("bootstrap", [False, True])
 def test_reads_miss_rows_after_a_join_without_bootstrap(tmp_path, bootstrap):
     def faults(prefix):
-        served = Condition("writes", count=200)
-        return (Fault(at_ms=15_000, kind="join", selector="spares", duration_ms=1_000, end_when=served),)
+        # The nodes stay until the end, because a duration or a condition could pass during a slow join.
+        return (Fault(at_ms=15_000, kind="join", selector="spares"),)
 
     model = find_anomalies(tmp_path, faults, 45, real=False, spares=2, **{"auto.bootstrap": bootstrap})
     real = find_anomalies(tmp_path, faults, 180, real=True, spares=2, auto_bootstrap=bootstrap)
