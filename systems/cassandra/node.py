@@ -14,7 +14,7 @@ from ...harness.nodes.external_base import JavaNode
 from ..clients.cql.client import CqlSession, SchemaCreator
 from ..clients.cql.system import ANSWER_MS
 from .nodetool import MAIN_CLASS, NodetoolRunner
-from .system import JARS, SERVER_SETTINGS
+from .system import JARS, SERVER_SETTINGS, has_fixed_ring
 
 JDK_INTERNALS = {
     "exports": ("java.lang.ref", "jdk.internal.misc", "jdk.internal.ref"),
@@ -23,7 +23,6 @@ JDK_INTERNALS = {
 """The internal JDK packages that Cassandra needs access to."""
 JMX_EXPORTS = ("java.rmi/sun.rmi.registry", "java.management.rmi/com.sun.jmx.remote.internal.rmi")
 FAST_START_PROPERTIES = {
-    "ring_delay_ms": 1_000,
     "skip_wait_for_gossip_to_settle": 0,
     # For a node that was down when the tables were created. The default is one minute.
     "schema_pull_interval_ms": 1_000,
@@ -82,6 +81,8 @@ class CassandraNode(JavaNode):
             "foreground": "yes",
             "jmx.local.port": self._nodetool.port,
         } | FAST_START_PROPERTIES
+        if has_fixed_ring(file.topology):
+            fields["ring_delay_ms"] = 1_000
         properties = [f"-Dcassandra.{name}={value}" for name, value in fields.items()]
         return self.build_java_command(
             *insides, *properties, "org.apache.cassandra.service.CassandraDaemon", memory_mb=512

@@ -12,7 +12,7 @@ from ...harness.api.failures import IntentionalExit
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope
 from ...harness.api.system import Change
-from ...harness.api.topology import NodeInfo
+from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ..clients.cql.system import CLIENT_SETTINGS, CqlSystem
@@ -22,6 +22,7 @@ server = Scope("server")
 JARS = Jars("cassandra", "5.0.9", ("org.apache.cassandra:cassandra-all:{}", "org.slf4j:slf4j-simple:2.0.17"))
 HINT_DELAY_MS = 4_000
 """A coordinator stores a hint only after the write has timed out, which takes two seconds."""
+CHANGE_TIMEOUT_MS = 300_000
 SERVER_SETTINGS = (
     server("hinted_handoff_enabled", True, "Whether nodes store hints for replicas that are down"),
     server("max_hint_window_in_ms", 10_800_000, "How long nodes store hints for a replica", minimum=0),
@@ -42,6 +43,15 @@ SERVER_SETTINGS = (
         choices=("stop", "stop_paranoid", "best_effort", "ignore"),
     ),
 )
+
+
+def has_fixed_ring(topology: Topology) -> bool:
+    """Return True if no node may join or leave, which allows a shorter ring delay than Cassandra's 30 s.
+
+    Gossip must spread each change of the ring within that delay, or a node takes over ranges without
+    their data.
+    """
+    return not any(node.spare for node in topology.nodes)
 
 
 class CassandraSystem(CqlSystem):
@@ -73,9 +83,17 @@ class CassandraSystem(CqlSystem):
         "cleanup": "runs `nodetool cleanup`, which drops the data that the node no longer owns",
     }
 
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        if str(given.get("spares", 0)) == "0":
+            return {}
+        # A join waits for the ring delay more than once, and the run may end in the middle of it.
+        return {f"{phase}.timeout.ms": CHANGE_TIMEOUT_MS for phase in ("membership", "recovery")}
+
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None
     ) -> Evidence:
+        if has_fixed_ring(cluster.topology):
+            return Evidence(False, "the ring delay is too short for a safe change: add --set spares=1")
         if change == "leave":
             return await run_nodetool(cluster, node, "decommission")
         # A node joins by itself, and accepts clients only afterwards.

@@ -76,7 +76,7 @@ def test_reads_miss_rows_after_a_join_without_bootstrap(tmp_path, bootstrap):
         return (Fault(at_ms=15_000, kind="join", selector="spares"),)
 
     model = find_anomalies(tmp_path, faults, 45, real=False, spares=2, **{"auto.bootstrap": bootstrap})
-    real = find_anomalies(tmp_path, faults, 180, real=True, spares=2, auto_bootstrap=bootstrap)
+    real = find_anomalies(tmp_path, faults, 220, real=True, spares=2, auto_bootstrap=bootstrap)
     if bootstrap:
         assert model == real == set()
     else:

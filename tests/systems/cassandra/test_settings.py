@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -87,3 +89,16 @@ def test_compare_and_set_needs_lightweight_transactions() -> None:
 
 def test_disk_failure_policy_is_that_of_the_shipped_configuration() -> None:
     assert parse_settings_and_fill_defaults(SERVER_SETTINGS, {})["disk_failure_policy"] == "stop"
+
+
+def test_a_ring_with_a_short_delay_refuses_to_change() -> None:
+    ring = SimpleNamespace(topology=SimpleNamespace(nodes=[CassandraSystem.node]))
+    evidence = asyncio.run(CassandraSystem().administer(ring, "leave", "c1"))
+    assert evidence.verified is False
+    assert "--set spares=1" in evidence.detail
+
+
+@pytest.mark.parametrize(("spares", "timeout_ms"), [("0", None), ("1", 300_000)])
+def test_a_join_has_time_for_the_ring_delay(spares, timeout_ms) -> None:
+    defaults = CassandraSystem().get_dependent_defaults({"spares": spares})
+    assert defaults.get("membership.timeout.ms") == timeout_ms
