@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Sequence
+from itertools import accumulate
 from typing import Any
 
 import msgspec
 
+from ...api.expiry import AWAY
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.history.history import History
 from ...api.history.ops import Op
@@ -77,6 +81,48 @@ def effective_spans(history: History) -> list[FaultWindow]:
         for begun in active.values()
         if begun.effective
     ]
+
+
+def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -> int:
+    """Count the faults that overlap at least one client operation in time.
+
+    Clients that are away have no operations, so such a fault counts if an operation follows it. A killed node
+    is down for longer than its window, so a kill also counts if an operation failed while it was being
+    confirmed, or overlaps the restart.
+    """
+    if not windows:
+        return 0
+    starts = [op.start for op in history.operations]
+    ends = [op.completion.time if op.completion else history.end_ns for op in history.operations]
+    latest_ends = list(accumulate(ends, max))
+    failures = sorted(end for op, end in zip(history.operations, ends, strict=True) if op.outcome != "ok")
+
+    def overlaps(start_ns: int, end_ns: int | None) -> bool:
+        before = len(starts) if end_ns is None else bisect_left(starts, end_ns)
+        return before > 0 and latest_ends[before - 1] >= start_ns
+
+    away = {get_fault_index_in_schedule(op.value) for op in history.injected_faults if op.f == AWAY}
+    felt = {w.fault for w in windows if overlaps(w.start_ns, None if w.fault in away else w.end_ns)}
+    for action in _list_actions(history, "restart"):
+        if overlaps(action.start_ns, action.end_ns):
+            felt.add(action.fault)
+    kills = (name for name, kind in fault_kinds().items() if kind.leaves == "stopped")
+    for action in _list_actions(history, *kills):
+        if bisect_left(failures, action.start_ns) < bisect_right(failures, action.end_ns):
+            felt.add(action.fault)
+    return len(felt & {window.fault for window in windows})
+
+
+def _list_actions(history: History, *names: str) -> Iterator[FaultWindow]:
+    """Yield the time span of each successful action of the nemesis that has one of these names."""
+    invoked: dict[tuple[int, str], int] = {}
+    for op in history.injected_faults:
+        if op.f in names:
+            position = get_fault_index_in_schedule(op.value)
+            if op.type == "invoke":
+                invoked[position, op.f] = op.time
+            elif op.type == "ok":
+                yield FaultWindow(position, invoked.get((position, op.f), op.time), op.time)
 
 
 def _mark_overlapping(ended: _Begun, active: list[_Begun], now_ns: int) -> None:

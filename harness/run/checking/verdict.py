@@ -9,7 +9,6 @@ regardless.
 from __future__ import annotations
 
 import traceback
-from bisect import bisect_left
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -19,7 +18,6 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext, Checker
 from ...api.errors import UserError
-from ...api.expiry import AWAY
 from ...api.failures import FAILED_RECOVERY, STALL, Failure, has_accepted_end
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
@@ -37,8 +35,8 @@ from ..execution.workers import PHASE_ENDED
 from ..recording import HEAL_TIMEOUT, NODE_EXITED, RECOVERY_TIMEOUT, Phases, Problem
 from .failure_results import add_failures
 from .fault_windows import FaultWindow as FaultWindow
+from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
-from .fault_windows import get_fault_index_in_schedule
 from .tested import Tested
 
 FORMAT_VERSION = 1
@@ -186,7 +184,7 @@ def compute_verdict(
         results = [ignore_low_coverage(result) for result in results]
     ops = _sum_counts(1, history.outcome_counts)
     windows = effective_spans(history)
-    overlapping = _count_overlapping_faults(windows, history)
+    overlapping = count_overlapping_faults(windows, history)
     faults = {
         "scheduled": scheduled or 0,
         "fired": len(
@@ -428,23 +426,3 @@ def _idle_network_faults(windows: Sequence[FaultWindow], history: History) -> li
         for kind, faults in began.items()
         if not bitten & faults.keys()
     ]
-
-
-def _count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -> int:
-    """Count the faults that overlap at least one client operation in time. Clients that are away have none,
-    so such a fault counts if an operation follows it.
-    """
-    if not windows:
-        return 0
-    starts = [op.start for op in history.operations]
-    latest_end: list[int] = []
-    for op in history.operations:
-        end = op.completion.time if op.completion is not None else history.end_ns
-        latest_end.append(max(end, latest_end[-1]) if latest_end else end)
-    away = {get_fault_index_in_schedule(op.value) for op in history.injected_faults if op.f == AWAY}
-    felt: set[int] = set()
-    for window in windows:
-        before = len(starts) if window.fault in away else bisect_left(starts, window.end_ns)
-        if before and latest_end[before - 1] >= window.start_ns:
-            felt.add(window.fault)
-    return len(felt)

@@ -57,6 +57,26 @@ def test_an_operation_open_over_a_fault_overlaps_it() -> None:
 
 
 @pytest.mark.parametrize(
+    ("fault", "repair", "during", "outcome", "overlapping"),
+    [
+        ("kill", "restart", "kill", "info", 1),
+        ("kill", "restart", "kill", "ok", 0),  # The node was still alive.
+        ("kill", "restart", "restart", "ok", 1),
+        ("pause", "resume", "resume", "ok", 0),
+    ],
+)
+def test_a_killed_node_is_down_until_it_has_restarted(fault, repair, during, outcome, overlapping) -> None:
+    story = Story().adds(15)
+    value = {"fault": 0, "targets": ["n1"], "verified": True}
+    for action in (fault, repair):
+        story.say("nemesis", "invoke", action, value)
+        if action == during:
+            story.adds(1, outcome)
+        story.say("nemesis", "ok", action, value)
+    assert story.read(SEEN[:15]).judged(scheduled=1).faults["overlapping"] == overlapping
+
+
+@pytest.mark.parametrize(
     ("story", "scheduled", "reason"),
     [
         (Story().adds(20).read(SEEN), 0, "the nemesis scheduled no fault"),
