@@ -419,6 +419,8 @@ All nodes, one random node, a minority of the nodes, or a majority |
 The brokers with that role for a partition |
 | `isr(orders/0)`, `outside-isr(orders/0)` | \
 The replicas inside or outside the partition's in-sync replica set |
+| `successor(orders/0)` | \
+The first in-sync follower in the order of the replicas, which Kafka elects if the leader fails |
 | `coordinator(ID)`, `group-coordinator(GROUP)` | \
 The coordinator of a transactional ID or of a consumer group |
 | `controller` | The active controller |

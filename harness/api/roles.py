@@ -16,8 +16,9 @@ class RoleTracker:
     """A view of the cluster that tracks which node holds each role, such as leader or controller, from the
     events that nodes report.
 
-    Supports the selectors `leader`, `followers`, `replicas`, `isr` and `outside-isr` of a subject, and
-    `controller`. The change with the highest epoch wins, regardless of the order in which events arrive.
+    Supports the selectors `leader`, `followers`, `successor`, `replicas`, `isr` and `outside-isr` of a
+    subject, and `controller`. The change with the highest epoch wins, regardless of the order in which events
+    arrive.
     """
 
     def __init__(self, declared: Sequence[type[Event]] = ()) -> None:
@@ -60,4 +61,6 @@ class RoleTracker:
                 return tuple(node for node in held.replicas if node not in held.in_sync)
             case "followers":
                 return tuple(node for node in held.replicas if node != held.holder)
+            case "successor":
+                return tuple(node for node in self.select("followers", argument) if node in held.in_sync)[:1]
         raise KeyError(function)

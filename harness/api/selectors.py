@@ -8,7 +8,8 @@ A selector is resolved against the cluster's state when the fault starts. It is 
   `majority(SELECTOR)`
 - a union `SELECTOR+SELECTOR` or a set difference `SELECTOR-SELECTOR`
 - a function of a log: `leader(orders/0)`, `followers(orders/0)`, `isr(orders/0)`, `replicas(orders/0)`,
-  `outside-isr(orders/0)`, `coordinator(TXN)`, `group-coordinator(GROUP)`, `controller`
+  `outside-isr(orders/0)`, `successor(orders/0)`, `coordinator(TXN)`, `group-coordinator(GROUP)`,
+  `controller`
 - a function of a store: `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` and, with consensus, `leader(KEY)`
 - a function of the run's past: `previous`, `faulty`, `healed`, `most-behind`, `former-leader(orders/0)`
 
@@ -36,6 +37,7 @@ _WORD = re.compile(r"[A-Za-z0-9_.]+(?:-[A-Za-z0-9_.]+)*")
 FUNCTIONS = (
     "leader",
     "followers",
+    "successor",
     "isr",
     "replicas",
     "outside-isr",

@@ -65,6 +65,7 @@ CONDITIONS: Mapping[str, Definition] = {
         "ended.",
         ("count",),
     ),
+    "started": Definition("Every node that a fault has restarted accepts connections."),
     "admin-running": Definition("An admin action was requested and has not returned."),
     "triggered": Definition("Every fault that waits for a file operation has reached it."),
     "logged": Definition(
@@ -209,6 +210,8 @@ class ConditionWaiter:
                     return observer.has_leader_changed(condition.of)
                 case "triggered":
                     return not (self._site.armed or self._site.lock.locked())
+                case "started":
+                    return not observer.starting
                 case "admin-running":
                     return bool(observer.admin_actions)
             nodes = self._resolve(condition)

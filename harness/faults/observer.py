@@ -87,6 +87,8 @@ class FaultObserver:
         """The successful operations of each slot that was active since a fault last started or ended."""
         self.admin_actions: set[int] = set()
         """The schedule positions of the admin actions in progress."""
+        self.starting: set[int] = set()
+        """The schedule positions of the faults that are ending, which includes the restart of their nodes."""
         self.previous: tuple[str, ...] = ()
         """The targets of the latest fault that had any."""
         self._cluster = cluster
@@ -165,7 +167,9 @@ class FaultObserver:
                     self.admin_actions.add(position)
             elif ended := self._active.pop(position, None):
                 self._healed = ended[1]
+                self.starting.add(position)
             return
+        self.starting.discard(position)
         self.admin_actions.discard(position)
         if not is_start:
             for node in targets:

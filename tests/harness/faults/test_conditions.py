@@ -185,3 +185,18 @@ def test_invalid_condition(condition, message):
 def test_fault_without_conditions_is_stored_as_before():
     stored = b'{"at_ms":0,"kind":"kill","selector":"n1","duration_ms":null,"params":{}}'
     assert msgspec.json.encode(msgspec.json.decode(stored, type=Fault)) == stored
+
+
+def test_started_waits_until_a_restart_is_complete():
+    async def listen():
+        await asyncio.sleep(3.99)
+        return Evidence(True)
+
+    async def begin_restart(node):
+        return listen()
+
+    scene = Scene()
+    scene.cluster.begin_restart = begin_restart
+    pause = when(fault("pause", "n2", 2000), Condition("started"))
+    calls, _ = play(fault("kill", "n1", 0, 1000), pause, scene=scene)
+    assert (5.0, "pause n2") in calls

@@ -41,6 +41,7 @@ def test_selectors_follow_the_newest_epoch_and_not_the_latest_event() -> None:
     assert view.select("leader", "t/0") == ("b2",)
     assert view.select("followers", "t/0") == ("b1", "b3")
     assert view.select("isr", "t/0") == ("b2", "b3")
+    assert view.select("successor", "t/0") == ("b3",)
     assert view.select("outside-isr", "t/0") == ("b1",)
     assert view.select("leader", "unknown/0") == ()
     with pytest.raises(KeyError):
