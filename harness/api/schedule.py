@@ -67,7 +67,7 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     condition: str
     of: str = ""
-    """The selector of the nodes, or the partition or group, that the condition is about."""
+    """The selector of the nodes, or the log, that the condition is about."""
     count: int = 1
     pattern: str = ""
     timeout_ms: int = 60_000
@@ -75,6 +75,8 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     """What happens at the deadline: the fault is left out, it starts anyway, or no further fault starts. A
     fault that waits to end always ends at the deadline.
     """
+    delay_ms: int = 0
+    """How much longer to wait once the condition holds."""
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

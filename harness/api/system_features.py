@@ -16,6 +16,7 @@ from .error_response import ErrorInjector
 from .expiry import Expiry
 from .external_server import ExternalServer
 from .failures import IntentionalExit
+from .logs import ReplicatedLog
 from .node import Address, NodeEvent
 from .permitted_anomalies import Cost, Strain
 from .request_delay import RequestMatcher
@@ -349,6 +350,18 @@ class Observation:
         from the workload. For example, `{"leader": ("etcd",)}` allows `leader(etcd)`.
         """
         return {}
+
+    def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
+        """Return the replicated logs that the run uses, so that faults can aim at their leaders and
+        followers. Override it to add those that the workload does not name, such as a coordinator's.
+        """
+        return map(ReplicatedLog, topology.subjects.get("leader", ()))
+
+    def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
+        """Return the timeouts that decide how the cluster reacts to a fault, if a workload uses these
+        `capabilities`. The durations of faults follow from them and from the failover time.
+        """
+        return ()
 
     def count_situations(self, events: Sequence[NodeEvent]) -> dict[str, int]:
         """Count how often the run reached each noteworthy situation that the system declares, including

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from .expiry import Expiry
+from .logs import ReplicatedLog
 
 Link = tuple[str, str]
 """A directed link as (source, target). Each end is the name of a node or client host."""
@@ -59,6 +60,24 @@ class Topology(msgspec.Struct, frozen=True):
     """The client hosts of the workload's parties `consumer` and `producer`, as far as it has them."""
     expiries: tuple[Expiry, ...] = ()
     """The system's expiry settings that affect this workload."""
+    declared_logs: tuple[ReplicatedLog, ...] = ()
+    """See `logs`."""
+    timeouts_ms: tuple[int, ...] = ()
+    """The timeouts that decide how the system and this workload's clients react to a fault."""
+    omitted_kinds: tuple[str, ...] = ()
+    """The optional kinds of fault of a nemesis that this run leaves out, so that it can draw others."""
+
+    @property
+    def logs(self) -> tuple[ReplicatedLog, ...]:
+        """The replicated logs that the run uses. Unless the system declares others, they are the subjects of
+        `leader`.
+        """
+        return self.declared_logs or tuple(map(ReplicatedLog, self.subjects.get("leader", ())))
+
+    @property
+    def client_logs(self) -> tuple[ReplicatedLog, ...]:
+        """The logs whose leaders serve clients: all but that of the controllers."""
+        return tuple(log for log in self.logs if log.serves_clients)
 
     @property
     def applications(self) -> tuple[NodeInfo, ...]:

@@ -12,6 +12,7 @@ import msgspec
 from ..api import registry
 from ..api.errors import UserError
 from ..api.schedule import Schedule as Faults
+from ..run.planning.logs import add_logs
 from ..run.planning.nemesis_selection import FaultPlanner
 from ..run.planning.plan import Plan, resolve_plan
 from ..testing.pytest_options import merge_run_options
@@ -57,6 +58,7 @@ def build_cluster_setup(system: str, topics: Mapping[str, int], options: Mapping
             **_targetable_partitions(topics),
         },
     )
+    topology = add_logs(topology, loaded, plan.spec.config, loaded.capabilities)
     return ClusterSetup(msgspec.structs.replace(plan, topology=topology), spec.nemesis, topics)
 
 

@@ -22,7 +22,9 @@ from .observer import FaultObserver
 
 POLL_S = 0.05
 FAST_POLL_S = 0.005
-"""The polling interval for conditions that aim a fault at a short activity of a server."""
+"""The polling interval for conditions that aim a fault at a short activity of a server, or at an exact time
+after it.
+"""
 
 
 class Definition(NamedTuple):
@@ -53,7 +55,13 @@ CONDITIONS: Mapping[str, Definition] = {
         ("of", "count"),
     ),
     "leader-changed": Definition(
-        "The partition or group `of` (default: any) has another leader than when the latest fault started.",
+        "The log `of` (default: any that serves clients) has another leader than when the latest fault "
+        "started.",
+        ("of",),
+    ),
+    "isr-changed": Definition(
+        "The log `of` (default: any that serves clients) has another in-sync set than when a fault last "
+        "started or ended.",
         ("of",),
     ),
     "writes": Definition(
@@ -86,6 +94,8 @@ def validate_condition(condition: Condition, topology: Topology) -> None:
             raise UserError(f"the condition '{name}' does not use '{key}': remove it")
     if condition.count < 1 or condition.timeout_ms < 0:
         raise UserError(f"the condition '{name}': count must be at least 1, and timeout_ms at least 0")
+    if condition.delay_ms < 0:
+        raise UserError(f"the condition '{name}': delay_ms must be at least 0")
     if name == "logged":
         if not condition.pattern:
             raise UserError("the condition 'logged' needs a regular expression in 'pattern'")
@@ -93,9 +103,9 @@ def validate_condition(condition: Condition, topology: Topology) -> None:
             re.compile(condition.pattern)
         except (re.error, OverflowError, RecursionError) as error:
             raise UserError(f"pattern {condition.pattern!r} is not a regular expression: {error}") from None
-    subjects = topology.subjects.get("leader", ())
-    if name == "leader-changed" and subjects and condition.of not in ("", *subjects):
-        raise make_unknown_name_error("partition or group", condition.of, subjects)
+    logs = [log.name for log in topology.logs]
+    if name in ("leader-changed", "isr-changed") and logs and condition.of not in ("", *logs):
+        raise make_unknown_name_error("partition or group", condition.of, logs)
 
 
 def get_selector(condition: Condition) -> str:
@@ -107,8 +117,10 @@ def get_selector(condition: Condition) -> str:
 def explain_unobservable(condition: Condition, system: System, topology: Topology, backend: str) -> str:
     """Return why the condition cannot be observed in this test, or an empty string if it can."""
     match condition.condition:
-        case "leader-changed" if not (topology.subjects.get("leader") and system.reports_leaders):
+        case "leader-changed" if not (topology.logs and system.reports_leaders):
             return "the system reports no leaders (a single-file adapter does so with `role`)"
+        case "isr-changed" if not any(log.lag_ms and condition.of in ("", log.name) for log in topology.logs):
+            return f"{condition.of or 'the system'} has no in-sync set"
         case "admin-running" if not system.admin_actions:
             return "the system has no admin actions"
         case "logged" if not registry.get_backend(backend).has_server_logs:
@@ -159,7 +171,7 @@ class ConditionWaiter:
             # If the harness has fallen behind the schedule, an earlier fault may be about to be armed.
             await asyncio.sleep(FAST_POLL_S)
         if test is not None:
-            is_brief = condition.condition in ("logged", "admin-running", "triggered")
+            is_brief = condition.delay_ms or condition.condition in ("logged", "admin-running", "triggered")
             return await wait_until(test, timeout_s, FAST_POLL_S if is_brief else POLL_S)
         began_ns = self._site.cluster.now_ns()
         is_healthy = await wait_until_healthy(self._site, timeout_s)
@@ -208,6 +220,8 @@ class ConditionWaiter:
                     return min(observer.served.values(), default=0) >= condition.count
                 case "leader-changed":
                     return observer.has_leader_changed(condition.of)
+                case "isr-changed":
+                    return observer.has_in_sync_set_changed(condition.of)
                 case "triggered":
                     return not (self._site.armed or self._site.lock.locked())
                 case "started":

@@ -102,6 +102,8 @@ class FaultObserver:
         self._active: dict[int, tuple[str, tuple[str, ...]]] = {}
         self._healed: tuple[str, ...] = ()
         self._past_leaders = [self._get_leaders()]
+        self._past_in_sync: dict[str, frozenset[str]] = {}
+        """The in-sync sets when a fault last started or ended."""
         self._log_offsets: dict[Path, int] = {}
         self._skip_log_lines()
 
@@ -160,6 +162,7 @@ class FaultObserver:
         self._writing.clear()
         self.served.clear()
         if type == "invoke":
+            self._past_in_sync = self._get_in_sync_sets("")
             if is_start:
                 self._past_leaders.append(self._get_leaders())
                 self._skip_log_lines()
@@ -220,31 +223,41 @@ class FaultObserver:
         return all(node in held.in_sync for held in self._roles.held.values() if node in held.replicas)
 
     def has_leader_changed(self, subject: str) -> bool:
-        """Return True if the subject, or any if it is empty, has another leader than when the latest fault
-        started.
+        """Return True if the log has another leader than when the latest fault started. An empty name stands
+        for any log that serves clients.
         """
         before = self._past_leaders[-1]
-        return any(
-            leader and leader != before[name]
-            for name, leader in self._get_leaders().items()
-            if subject in ("", name)
-        )
+        return any(self._get_leader(name) not in ((), before[name]) for name in self._list_logs(subject))
+
+    def has_in_sync_set_changed(self, subject: str) -> bool:
+        """Return True if the log has another in-sync set than when a fault last started or ended."""
+        before = self._past_in_sync
+        return any(now != before.get(name, now) for name, now in self._get_in_sync_sets(subject).items())
+
+    def _list_logs(self, subject: str) -> list[str]:
+        logs = self._cluster.topology.logs
+        return [log.name for log in logs if log.name == subject or (not subject and log.serves_clients)]
+
+    def _get_in_sync_sets(self, subject: str) -> dict[str, frozenset[str]]:
+        held = {name: self._roles.held.get(("leader", name)) for name in self._list_logs(subject)}
+        return {name: frozenset(each.in_sync) for name, each in held.items() if each}
+
+    def _get_leader(self, log: str) -> tuple[str, ...]:
+        try:
+            return self._view.select("leader", log)
+        except (RoleUnknownError, KeyError):
+            return ()
 
     def _get_leaders(self) -> dict[str, tuple[str, ...]]:
-        leaders: dict[str, tuple[str, ...]] = {}
-        for subject in self._cluster.topology.subjects.get("leader", ()):
-            leaders[subject] = ()
-            with contextlib.suppress(RoleUnknownError, KeyError):
-                leaders[subject] = self._view.select("leader", subject)
-        return leaders
+        return {log.name: self._get_leader(log.name) for log in self._cluster.topology.logs}
 
     def _find_former_leader(self, subject: str) -> tuple[str, ...]:
-        current = self._get_leaders()
+        current = {name: self._get_leader(name) for name in self._list_logs(subject)}
         changes = (
-            leader
+            leaders[name]
             for leaders in reversed(self._past_leaders)
-            for name, leader in leaders.items()
-            if subject in ("", name) and leader and leader != current[name]
+            for name, leader in current.items()
+            if leaders[name] not in ((), leader)
         )
         return next(changes, ())
 

@@ -115,7 +115,10 @@ class Pacer:
         try:
             for condition in gate.conditions:
                 assert self._waiter is not None, "a schedule with conditions has an observer"
-                if self.is_stopped or self._waiter.holds_now(condition):
+                if self.is_stopped:
+                    continue
+                if self._waiter.holds_now(condition):
+                    await self._delay(gate, condition)
                     continue
                 gate.is_waiting = True
                 if CONDITIONS[condition.condition].awaits_recovery:
@@ -126,11 +129,18 @@ class Pacer:
                 self.is_stopped |= wait.outcome == "stop"
                 if wait.outcome in ("skip", "stop"):
                     return False
+                if wait.outcome == "held":
+                    await self._delay(gate, condition)
             return True
         finally:
             if gate.is_waiting:
                 gate.is_waiting, gate.delay_s = False, self._measure_delay(gate)
             self._open_gate(position, edge)
+
+    async def _delay(self, gate: _Gate, condition: Condition) -> None:
+        if condition.delay_ms:
+            gate.is_waiting = True
+            await asyncio.sleep(condition.delay_ms / 1000)
 
     async def _wait(self, waiter: ConditionWaiter, condition: Condition, wait: Wait) -> None:
         began_s = self._loop.time()

@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.history.history import History as History
     from chaos_harness.harness.api.history.ops import Op as Op
     from chaos_harness.harness.api.history.ops import Operation as Operation
+    from chaos_harness.harness.api.logs import ReplicatedLog as ReplicatedLog
     from chaos_harness.harness.api.nemesis import Nemesis as Nemesis
     from chaos_harness.harness.api.node import NodeEnvironment as NodeEnvironment
     from chaos_harness.harness.api.node import NodeEvent as NodeEvent
@@ -115,6 +116,7 @@ HOMES = {
     "harness.api.fault_kind": "FaultKind Parameter fault_kinds",
     "harness.adapters.external_system": "ExternalSystem",
     "harness.api.generators": "BySlot Context Generator Once Phases Rate Repeat Stateless Until Wait",
+    "harness.api.logs": "ReplicatedLog",
     "harness.api.nemesis": "Nemesis",
     "harness.api.node": "NodeEnvironment NodeEvent",
     "harness.api.results": "Anomaly Blame Result Verdict",

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
 from ...harness.api.cluster import Cluster
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Expiry
+from ...harness.api.logs import ReplicatedLog
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
 from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
-from .observation.view import BrokerView
+from .observation.view import BrokerView, list_logs, list_voters
 from .permitted_anomalies import list_losses_without_elr, list_permitted_anomalies
 from .profiles import PROFILES
 from .protocol.error_injection import KafkaErrorInjector
@@ -68,7 +69,19 @@ class KafkaSystem(System):
             )
 
     def view(self, topology: Topology) -> ClusterView:
-        return BrokerView(self.declared_events)
+        return BrokerView(self.declared_events, list_voters(topology))
+
+    def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
+        return list_logs(topology, config)
+
+    def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
+        names = ["replica.lag.time.max.ms", "request.timeout.ms"]
+        if "groups" in capabilities:
+            is_classic = config["group.protocol"] == "classic"
+            names.append("session.timeout.ms" if is_classic else "group.consumer.session.timeout.ms")
+        if "log-transactions" in capabilities:
+            names.append("transaction.timeout.ms")
+        return [int(config[name]) for name in names if name in config]
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         from ..clients.kafka.client import create_client

@@ -116,7 +116,10 @@ class CompactedKv(Workload):
         self._views: dict[int, View] = {}
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-        return {"leader": tuple(str(p) for p in _list_compacted_topic_partitions(config))}
+        leaders = {"leader": tuple(str(p) for p in _list_compacted_topic_partitions(config))}
+        slots = range(self.default_concurrency)
+        ids = tuple(name for slot in slots if (name := _get_transactional_id(slot, len(slots), config)))
+        return {**leaders, "coordinator": ids} if ids else leaders
 
     def get_overridden_settings(self, config: Mapping[str, Any]) -> Mapping[str, Value]:
         return {"log.cleanup.policy": config["compacted-kv.policy"]}
@@ -144,10 +147,7 @@ class CompactedKv(Workload):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
-        transactional = slot < _count_writer_clients(test.concurrency) * float(
-            test.config["compacted-kv.transaction.share"]
-        )
-        putter = _TableWriter(log, f"table-{slot}" if transactional else None)
+        putter = _TableWriter(log, _get_transactional_id(slot, test.concurrency, test.config))
         isolation = str(test.config.get("isolation.level", "read_committed"))
         viewer = _ViewReader(
             log,
@@ -187,6 +187,11 @@ class CompactedKv(Workload):
 
 def _list_compacted_topic_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
     return list_partitions(TOPIC, int(config["compacted-kv.partitions"]))
+
+
+def _get_transactional_id(slot: int, concurrency: int, config: Mapping[str, Any]) -> str | None:
+    writers = _count_writer_clients(concurrency) * float(config["compacted-kv.transaction.share"])
+    return f"table-{slot}" if slot < writers else None
 
 
 def _count_writer_clients(concurrency: int) -> int:

@@ -13,6 +13,7 @@ from ...api.fault_kind import fault_kinds
 from ...api.generators import is_unthrottled
 from ...api.history.history import History
 from ...api.history.ops import Operation
+from ...api.logs import ReplicatedLog
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
 from ...api.wall_time import Absence
@@ -114,11 +115,15 @@ def count_faults_by_kind(
     return tallies
 
 
-def describe_unknown_subjects(history: History, subjects: Mapping[str, Sequence[str]]) -> Iterator[str]:
+def describe_unknown_subjects(
+    history: History, subjects: Mapping[str, Sequence[str]], logs: Sequence[ReplicatedLog] = ()
+) -> Iterator[str]:
     """Yield a note for each selector that matched no node, and names an unknown partition or group.
 
     Such a name cannot be rejected beforehand, because clients may create topics and groups during the run.
     """
+    if logs:
+        subjects = {**subjects, "leader": [log.name for log in logs]}
     missed = (op for op in history.injected_faults if op.type == "fail" and op.value.get("targets") == [])
     for selector in dict.fromkeys(str(op.value.get("selector")) for op in missed):
         for function, subject in re.findall(r"([a-z]+(?:-[a-z]+)*)\(\s*([^()\s]+)\s*\)", selector):

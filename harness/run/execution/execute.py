@@ -182,7 +182,7 @@ def execute_and_check_planned_run(
         run_control=partial(_run_without_flaws, plan, interrupt, strict=strict) if can_repeat else None,
     )
     result.tested = _summarize_faults_reads_and_load(plan, history, recording)
-    result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects))
+    result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects, plan.topology.logs))
     result.remarks += tuple(describe_limits(plan, result.tested.absences or (), result.anomalies))
     if recording.scenarios:
         effective = {window.fault for window in effective_spans(history)}

@@ -41,6 +41,7 @@ from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
 from .episodes import Episode, build_schedule_from_fault_groups
 from .high_load import choose_event_loop, validate_load_options
+from .logs import add_logs
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
 from .overtime import OVERTIME, wait_for_writes_between_episodes
 from .random_settings import draw_random_settings
@@ -163,6 +164,7 @@ def resolve_plan(spec: Spec) -> Plan:
     system.check_backend(spec.backend, expanded)
     workload.validate(topology, expanded)
     topology = add_expiries(topology, system, workload, config)
+    topology = add_logs(topology, system, config, workload.get_required_capabilities(config))
     validate_final_reads_setting(spec, system, workload, config)
     validate_load_options(spec, workload, config)
     has_own_command = registry.is_adapter_file_path(spec.system) or topology.applications

@@ -63,6 +63,20 @@ def test_wait_postpones_later_starts_and_ends():
     assert waits == [(1, "start", "held")]
 
 
+@pytest.mark.parametrize(
+    ("elected_s", "kill_s"), [(1.5, 2.7), (4.99, 5.7), (20, 8.0)], ids=["at once", "later", "never"]
+)
+def test_delay_counts_from_when_the_condition_holds(elected_s, kill_s):
+    elected = Condition("leader-changed", delay_ms=700, timeout_ms=6000, otherwise="continue")
+    calls, _ = play(
+        fault("pause", "leader", 1000, 2000),
+        when(fault("kill", "n3", 2000, 500), elected),
+        at={elected_s: elect},
+    )
+    assert calls[1] == (kill_s, "kill n3")
+    assert calls[-1] == (kill_s + 1, "resume n1")
+
+
 @pytest.mark.parametrize(("duration_ms", "kill_s"), [(1000, 6.0), (None, 3.0)])
 def test_end_condition_postpones_only_with_a_duration(duration_ms, kill_s):
     pause = when(fault("pause", "leader", 1000, duration_ms), end=Condition("leader-changed"))
