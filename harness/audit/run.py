@@ -129,9 +129,12 @@ class Audit:
         check_needs(scenarios, self._needs, self.limits)
         self._every = self.subject.list_failures({})
         chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
-        for name in scenarios:
-            if name not in chosen and any(failure.name == name for failure in self._every):
-                raise UserError(f"--tolerate {name}: --only leaves this scenario out: add it to --only")
+        known = [failure.name for failure in self._every]
+        self._notes = tuple(
+            f"the verdict does not cover --tolerate {name}, because --only leaves it out"
+            for name in dict.fromkeys(scenarios)
+            if name in known and name not in chosen
+        )
         self._failures = [failure for failure in self._every if failure.name in chosen]
         self._tolerated = tuple(
             name
@@ -210,7 +213,7 @@ class Audit:
             limits=merge_limits(limit for each in assessments for limit in each.limits),
             side_effects=effects,
             untested=self.subject.list_untested(),
-            notes=self.subject.list_notes(),
+            notes=(*self._notes, *self.subject.list_notes()),
             system=self.system,
             backend=self.backend,
             seed=request.seed,

@@ -37,7 +37,6 @@ def list_failures(
         ("missing.properties", "missing.properties"),
         ("server.properties --tolerate two-broker-down", "two-brokers-down"),
         ("server.properties --only lost-disc", "lost-disk"),
-        ("server.properties --tolerate two-brokers-down --only lost-disk", "add it to --only"),
         ("server.properties --system kafka --on sim", "cannot be simulated"),
         ("server.properties --system quorum", "no configuration files"),
         ("server.properties --role producer", "--role"),
@@ -72,6 +71,13 @@ def test_a_bad_suite_entry_gets_one_error(entry: str, message: str) -> None:
     assert result.exit_code == 2
     assert "chaos.toml" in result.stderr
     assert message in result.stderr
+
+
+def test_only_may_leave_out_a_scenario_that_must_be_tolerated() -> None:
+    arguments = "server.properties --tolerate two-brokers-down --only lost-disk --budget 0.001s"
+    result = CliRunner().invoke(chaos, ["audit", *arguments.split(), "--jobs", "1"])
+    assert result.exit_code == 3
+    assert "does not cover --tolerate two-brokers-down" in result.output
 
 
 def test_power_loss_is_simulated_even_for_apache_kafka() -> None:
