@@ -14,11 +14,9 @@ class Shard(NamedTuple):
     number: int = 1
     total: int = 1
 
-    def select(self, items: Sequence[T], *, after: int = 0) -> Sequence[T]:
-        """Return every Nth item, which balances the parts if neighbours take similar times. `after` is the
-        number of items that precede these in the whole.
-        """
-        return items[(self.number - 1 - after) % self.total :: self.total]
+    def select(self, items: Sequence[T]) -> Sequence[T]:
+        """Return every Nth item, which balances the parts if neighbours take similar times."""
+        return items[self.number - 1 :: self.total]
 
     def select_seeds(self, seeds: range) -> range:
         """Return consecutive seeds, so that `--seed` and `--seeds` can repeat the part."""

@@ -9,7 +9,6 @@ import os
 import time
 from collections import Counter
 from collections.abc import Iterable
-from itertools import accumulate
 from pathlib import Path
 
 import click
@@ -88,11 +87,10 @@ def command(
     series = _apply_suite_defaults(series, asked, path)
     shard, jobs, as_json = series.shard or Shard(), series.jobs, series.as_json
     tests = run.select_tests_for_shard(asked.tests, *shard)
-    # The entries of all kinds are counted through, or the first shard would get the first of each kind.
-    earlier = accumulate(map(len, (asked.tests, asked.audits, asked.compose)))
-    audits = shard.select(load_suite_audits(asked, path), after=next(earlier))
-    projects = shard.select(load_suite_projects(asked, path), after=next(earlier))
-    programs = shard.select(load_suite_programs(asked, path), after=next(earlier))
+    # Each kind is counted separately, because a job may rely on its entries, for example by having Docker.
+    audits = shard.select(load_suite_audits(asked, path))
+    projects = shard.select(load_suite_projects(asked, path))
+    programs = shard.select(load_suite_programs(asked, path))
     folder = path.parent / asked.corpus
     if asked.corpus != suite.CORPUS and not folder.is_dir() and not record:
         raise UserError(

@@ -228,12 +228,11 @@ def test_a_suite_resumes_if_the_budget_ends_before_an_entry_of_another_kind(runs
     assert runs.seeds == [0]
 
 
-def test_shards_divide_the_entries_of_all_kinds_together(runs):
+def test_shards_count_each_kind_of_entry_separately(runs):
     with Path("chaos.toml").open("a") as file:
         file.write(PROGRAM)
-    for shard, name in (("1/2", "t"), ("2/2", "p")):
-        invoke("ci", "--shard", shard, "--budget", "0.001s", "--junit", "results.xml")
-        assert list(read_junit()) == [name]
+    invoke("ci", "--shard", "1/2", "--budget", "0.001s", "--junit", "results.xml")
+    assert list(read_junit()) == ["t", "p"]
 
 
 def test_a_budget_that_allows_no_run_is_unknown(runs):
