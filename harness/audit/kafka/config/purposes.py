@@ -24,6 +24,12 @@ _CONVENTIONS: tuple[tuple[str, PurposeName, str], ...] = (
         "events",
         "the name of a repartition topic of Kafka Streams",
     ),
+    # Its store keeps duplicates within a window, so Kafka Streams sets cleanup.policy=delete itself.
+    (
+        r".+-(?:KSTREAM-(?:JOIN|OUTER)(?:THIS|OTHER)-\d+|(?:this|other)-join)-store-changelog",
+        "cache",
+        "the name of a changelog of a join of two streams",
+    ),
     (r".+-changelog", "state", _CHANGELOG),
     (
         r"(?:.*[._-])?(?:connect|mirrormaker2)(?:-cluster)?[._-](?:offsets?|configs?|status(?:es)?)",
@@ -79,6 +85,7 @@ def find_cleanup_risk(files: Files, topic: str | None, values: Mapping[str, Valu
             RiskName.EXPIRING_STATE,
             policy.origin if policy.entry else values[RETENTION_MS if is_timed else RETENTION_BYTES].origin,
             f"{topic} holds state ({evidence}), but retention deletes the only value of a key {when}",
-            "Set cleanup.policy=compact on that topic",
+            "Set cleanup.policy=compact on that topic"
+            + (", unless its store has windows" if purpose.reason == _CHANGELOG else ""),
         )
     return None
