@@ -6,7 +6,6 @@ import contextlib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from pathlib import Path
 from typing import cast, get_args
 
 from ....api.errors import UserError, make_unknown_name_error
@@ -36,6 +35,7 @@ from .rules import (
     parse_value,
 )
 from .schema import Definition, Member, apply_statements, group_tables
+from .script_order import get_sort_key
 
 LABELS: Mapping[Product, str] = {"cassandra": "Cassandra", "scylla": "ScyllaDB"}
 ROUTES = (
@@ -110,7 +110,7 @@ def read_files(
     _check_options(options, product)
     loaded = {path: sources.get(path) or read_config_file_text(path) for path in options.paths}
     # The order of the command line must not matter, and a shell lists V10 before V2.
-    ordered = sorted(loaded.values(), key=lambda source: _order_naturally(source.path))
+    ordered = sorted(loaded.values(), key=lambda source: get_sort_key(source.path))
     documents = [document for source in ordered for document in _read(source, options, product)]
     apply_profiles(documents, options)
     apply_permission(documents)
@@ -138,12 +138,6 @@ def parse_change(change: Change) -> dict[str, Entry]:
             raise UserError(f"{given}: expected {describe_expected(spelling, name)}")
         entries[name] = Entry(RULES[name].role, name, value, Origin(source=option), spelling)
     return entries
-
-
-def _order_naturally(path: str) -> tuple[list[str], str]:
-    """Return a key that sorts files by their names, with numbers in their numeric order."""
-    parts = re.split(r"([0-9]+)", Path(path).name)
-    return [part.zfill(40) if part.isdecimal() else part for part in parts], path
 
 
 def _drop_unused(documents: list[Document], product: Product) -> None:

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from ....api.errors import UserError, make_unknown_name_error
 from ...model import Origin
 from .document import EVERYWHERE, Ambiguity, Entry, Statement
 from .formats.cql import is_system_keyspace
 from .rules import REPLICATION, RULES, STRATEGY, list_names
+from .script_order import is_before
 
 _DESCRIBE = "pass the output of DESCRIBE KEYSPACE"
-_MIGRATION = re.compile(r"[Vv]?[0-9]")
-"""The start of a file name that gives a script its place among the others."""
+_NUMBER = f"number the files, as in V1__create.cql, or {_DESCRIBE}"
 
 
 @dataclass
@@ -61,7 +59,7 @@ def apply_statements(statements: Sequence[Statement]) -> dict[str, Definition]:
     created = {name for name in created if not is_system_keyspace(name)}
     default = created.pop() if len(created) == 1 else ""
     keyspaces: dict[str, Definition] = {}
-    for statement in _put_creations_first(statements, default):
+    for statement in _put_creations_first(_doubt_drops(statements, default), default):
         name = statement.keyspace or default
         if statement.verb == "drop":
             if statement.table is None:
@@ -77,6 +75,28 @@ def apply_statements(statements: Sequence[Statement]) -> dict[str, Definition]:
             mode = Entry("table", "tombstone_gc", "repair", Origin(source="default with tablets"))
             target.entries.setdefault(mode.name, mode)
     return keyspaces
+
+
+def _doubt_drops(statements: Sequence[Statement], default: str) -> list[Statement]:
+    """Leave out each `DROP` that may come before or after a `CREATE` in another file.
+
+    What it drops is then audited, but is too doubtful to make the verdict `invalid`.
+    """
+    kept: list[Statement | None] = list(statements)
+    for place, drop in enumerate(statements):
+        for other, each in enumerate(statements if drop.verb == "drop" else ()):
+            is_dropped = (each.keyspace or default) == (drop.keyspace or default) and drop.table in (
+                None,
+                each.table,
+            )
+            if each.verb == "create" and is_dropped and not _are_ordered(drop.origin, each.origin):
+                name = ".".join(filter(None, (drop.keyspace or default, drop.table)))
+                problem = f"nothing shows whether {name} is dropped before or after another file creates it"
+                names = [entry.name for entry in each.entries] + [REPLICATION] * (each.factors is not None)
+                safest = {name: (RULES[name].safest,) for name in names if name in RULES}
+                ambiguity = Ambiguity(drop.origin, problem, _NUMBER, safest)
+                kept[place], kept[other] = None, replace(each, ambiguities=[*each.ambiguities, ambiguity])
+    return [each for each in kept if each]
 
 
 def _put_creations_first(statements: Sequence[Statement], default: str) -> list[Statement]:
@@ -155,16 +175,20 @@ def _alter(target: Definition, statement: Statement) -> None:
             entries[REPLICATION] = replace(weakest, origin=statement.origin)
     for name, entry in entries.items():
         earlier = target.altered.get(name)
-        if name in RULES and earlier and earlier.value != entry.value and not _are_ordered(earlier, entry):
+        if (
+            name in RULES
+            and earlier
+            and earlier.value != entry.value
+            and not _are_ordered(earlier.origin, entry.origin)
+        ):
             problem = f"{earlier.origin} gives {name} another value, and nothing shows which came last"
-            option = f"number the files, as in V1__create.cql, or {_DESCRIBE}"
-            target.ambiguities.append(Ambiguity(entry.origin, problem, option, {name: (earlier.value,)}))
+            target.ambiguities.append(Ambiguity(entry.origin, problem, _NUMBER, {name: (earlier.value,)}))
     target.altered |= entries
 
 
-def _are_ordered(first: Entry, second: Entry) -> bool:
-    paths = {entry.origin.file or "" for entry in (first, second)}
-    return len(paths) == 1 or all(_MIGRATION.match(Path(path).name) for path in paths)
+def _are_ordered(first: Origin, second: Origin) -> bool:
+    one, other = first.file or "", second.file or ""
+    return one == other or is_before(one, other) or is_before(other, one)
 
 
 def _merge_factors(target: Definition, statement: Statement, was_simple: bool) -> dict[str, Entry]:

@@ -51,6 +51,7 @@ def _work_in_temporary_directory(tmp_path, monkeypatch):
 
 def write(files, **options):
     for name, text in files.items():
+        Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_bytes(text.encode())
     return ReadOptions(tuple(files), **options)
 
@@ -495,3 +496,36 @@ def test_a_snapshot_has_the_settings_of_the_system_tables():
     assert found.server.commitlog_sync_period_ms == 10_000
     with pytest.raises(UserError, match="damaged"):
         read({"cluster.json": text[:-9]})
+
+
+def set_factor(factor):
+    return KEYSPACE.replace("CREATE", "ALTER").replace("3", str(factor))
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "is_certain"),
+    [
+        ("V2__a.cql", "V2.1__b.cql", True),
+        ("V2__a.cql", "V2_1__b.cql", True),
+        ("V2.9__b.cql", "V2.10__a.cql", True),
+        ("002_a.down.cql", "002_a.up.cql", True),
+        ("v1/002_a.cql", "v2/003_b.cql", True),
+        ("v2/001_b.cql", "v1/002_a.cql", False),
+        ("prod/002_a.cql", "test/002_a.cql", False),
+    ],
+)
+def test_names_decide_the_order_of_scripts(earlier, later, is_certain):
+    found = read({**SAFE, later: set_factor(1), earlier: set_factor(3)})
+    assert found.data_centers[0].replicas == 1
+    assert [item.safer for item in found.unresolved] == [{"replication_factor": "3"}] * (not is_certain)
+
+
+@pytest.mark.parametrize("dropped", ["KEYSPACE IF EXISTS k", "TABLE k.t"])
+@pytest.mark.parametrize("name", ["clean.cql", "wipe.cql"])
+def test_a_script_that_may_have_run_first_drops_nothing(name, dropped):
+    create, drop = f"{KEYSPACE}{TABLE} WITH gc_grace_seconds = 0;", f"DROP {dropped};"
+    found = read({**SAFE, "schema.cql": create, name: drop})
+    assert found.topic_groups == (("k.t",),)
+    assert [(item.weaker, [*item.safer]) for item in found.unresolved] == [({}, ["gc_grace_seconds"])]
+    numbered = read({"cassandra.yaml": SAFE["cassandra.yaml"], "1.cql": create, "2.cql": drop})
+    assert numbered.table.gc_grace_seconds == 864_000
