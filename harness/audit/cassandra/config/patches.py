@@ -224,8 +224,9 @@ def _has_tablets(resolution: Resolution) -> bool:
 def _list_steps(before: Resolution, after: Resolution) -> Iterator[dict[str, int]]:
     """Yield the factors after each `ALTER KEYSPACE`.
 
-    A quorum of several new replicas would miss every write, so each step adds one to a data center. With
-    tablets, ScyllaDB rejects a step that changes several data centers.
+    A quorum of several new replicas would miss every write, so each step adds one to a data center. A new
+    strategy moves replicas too, so it is a step of its own. With tablets, ScyllaDB rejects a step that
+    changes several data centers.
     """
     wanted = {name: int(entry.value) for name, entry in after.factors.items()}
     lowest = min(int(entry.value) for entry in before.factors.values())
@@ -233,7 +234,7 @@ def _list_steps(before: Resolution, after: Resolution) -> Iterator[dict[str, int
         name: min(count, int(before.factors[name].value) if name in before.factors else lowest)
         for name, count in wanted.items()
     }
-    if factors == wanted:
+    if factors == wanted or before.values[STRATEGY].value != after.values[STRATEGY].value:
         yield factors
     while short := [name for name in wanted if factors[name] < wanted[name]]:
         factors = factors | {

@@ -529,3 +529,9 @@ def test_a_script_that_may_have_run_first_drops_nothing(name, dropped):
     assert [(item.weaker, [*item.safer]) for item in found.unresolved] == [({}, ["gc_grace_seconds"])]
     numbered = read({"cassandra.yaml": SAFE["cassandra.yaml"], "1.cql": create, "2.cql": drop})
     assert numbered.table.gc_grace_seconds == 864_000
+
+
+def test_a_fix_changes_the_strategy_before_the_factor():
+    change = {"replication_strategy": "NetworkTopologyStrategy", "replication_factor": "3"}
+    (patch,) = build_patches(load({**SAFE, "schema.cql": SIMPLE}), change)
+    assert [command[-4] for command in patch.commands[::2]] == ["2", "3"]
