@@ -535,3 +535,8 @@ def test_a_fix_changes_the_strategy_before_the_factor():
     change = {"replication_strategy": "NetworkTopologyStrategy", "replication_factor": "3"}
     (patch,) = build_patches(load({**SAFE, "schema.cql": SIMPLE}), change)
     assert [command[-4] for command in patch.commands[::2]] == ["2", "3"]
+
+
+def test_a_comment_enables_no_failover():
+    text = f"# max-nodes-per-remote-dc = 2\n{FAILOVER.format(0, 'true')}"
+    assert not read({**SAFE, "application.conf": text}).remote_failover

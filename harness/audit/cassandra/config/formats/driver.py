@@ -17,7 +17,7 @@ from .levels import LOCAL_DATA_CENTER, find_mention, make_ambiguity, read_level
 ROOT = "datastax-java-driver"
 CONSISTENCY = f"{ROOT}.basic.request.consistency"
 _DATA_CENTER = f"{ROOT}.basic.load-balancing-policy.local-datacenter"
-_REMOTE_NODES = re.compile(r'max-nodes-per-remote-dc"?\s*[=:]\s*+(?!"?0\b)')
+_REMOTE_NODES = re.compile(r'(?m)^(?![ \t]*(?:#|//)).*max-nodes-per-remote-dc"?\s*[=:]\s*+(?!"?0\b)')
 """The parser leaves out numbers."""
 _AKKA = re.compile(r"(?:akka|pekko)\.persistence\.")
 
