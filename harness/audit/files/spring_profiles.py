@@ -16,6 +16,7 @@ from .placeholders import expand_placeholders, has_placeholder
 from .spring import Property
 
 _FILE_PROFILE = re.compile(r"(?:application|bootstrap)-(.+)")
+_LOADED_BY_NAME = re.compile(r"(?:application|bootstrap)(?:-.+)?")
 _IMPORTS = ("spring.config.import", "spring.config.additional-location")
 _EXTERNAL = re.compile(
     r"spring\.(?:config\.(?:import|additional|location|name)|cloud\.(?:\w+\.)?(?:config|vault)\.)"
@@ -51,6 +52,7 @@ class Profiles:
         self, files: Sequence[SpringFile], environment: Mapping[str, str], options: ReadOptions
     ) -> None:
         self._options = options
+        self._files = files
         self.names, self.is_declared = _list_active_profiles(files, environment, options)
         sections = [(file, section) for file in files for section in file.sections]
         self._active = [
@@ -96,7 +98,26 @@ class Profiles:
             if profile in self.names
             else 0
         )
-        return 2 * position + file.path.endswith(".properties")
+        folder = Path(file.path).parent
+        is_outside = folder.name == "config" and any(
+            Path(each.path).parent == folder.parent for each in self._files
+        )
+        return 4 * position + 2 * is_outside + file.path.endswith(".properties")
+
+    def get_application(self, file: SpringFile) -> str:
+        """Return a name that is equal for the files that one application layers.
+
+        Spring finds only its usual names in a directory, so a file with another name is another application.
+        """
+        path = Path(file.path)
+        if not (_LOADED_BY_NAME.fullmatch(path.stem) or path.name in self._imports):
+            return str(path.with_suffix(""))
+        return str(path.parent.parent if path.parent.name == "config" else path.parent)
+
+    def is_overlay(self, file: SpringFile) -> bool:
+        """Return True if the application of `file` has only the files of profiles."""
+        own = self.get_application(file)
+        return all(_get_file_profile(each) for each in self._files if self.get_application(each) == own)
 
     def find_unread_imports(self, section: SpringSection) -> list[Origin]:
         passed = {Path(path).name for path in self._options.paths}

@@ -177,7 +177,8 @@ class Program:
     runs_all_mirrors: bool = False
     """Whether it also stands for the checkpoint and heartbeat connectors of its flow."""
     is_spring: bool = False
-    is_environment: bool = False
+    is_overlay: bool = False
+    """Whether it amends the files of an application without showing which, as variables do."""
 
 
 class Mount(NamedTuple):
@@ -304,6 +305,8 @@ class Document:
     spreads_over_racks: bool = False
     """Whether an operator gives the brokers racks that the file does not name."""
     programs: list[Program] = field(default_factory=list)
+    application: str = ""
+    """Equal for the files that one Spring application layers."""
 
     def set_version(self, version: tuple[int, int], origin: Origin) -> None:
         """Record a version of Kafka. The oldest one decides which features the cluster has."""

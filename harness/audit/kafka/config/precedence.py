@@ -7,7 +7,6 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from math import inf
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ....api.errors import UserError, make_unknown_name_error
@@ -91,6 +90,7 @@ class Precedence:
         self._entries: dict[tuple[Rule, str | None], list[Entry]] = defaultdict(list)
         self._position: dict[Entry, int] = {}
         self._formats = {document.path: document.format for document in files.documents}
+        self._applications = {each.path: each.application for each in files.documents if each.application}
         self._durability: dict[str, tuple[int, ...]] = {}
         self._nodes: dict[Component, list[str]] = defaultdict(list)
         configured: set[tuple[Component, str | None]] = set()
@@ -154,7 +154,7 @@ class Precedence:
         path = entry.origin.file or ""
         form = self._formats.get(path, "compose") if path else ""
         if form == "spring":
-            return form, str(Path(path).parent)
+            return form, self._applications.get(path, path)
         return form, "" if form == "compose" else path
 
     def _get_safety_sort_key(self, rule: Rule, entry: Entry) -> tuple[bool, float, str]:
@@ -235,6 +235,7 @@ class Precedence:
 
             def resolve(name: str) -> str:
                 value = self.resolve_value(RULES[name], resolution)
+                resolution.values[name] = value
                 inherited.append(value.entry is None or value.entry.level < Level.TOPIC)
                 return value.text
 
@@ -250,6 +251,7 @@ class Precedence:
             keeps_records = all(retains) or "delete" not in resolve("log.cleanup.policy")
             cleanup = {name: self.resolve_value(RULES[name], resolution) for name in CLEANUP_SETTINGS}
             risk = find_cleanup_risk(self.files, topic, cleanup)
+            resolution.ambiguities += self._find_rival_assignments(resolution)
             self._durability[topic] = (
                 replicas > 1,
                 min(replicas, min_isr, 2),
@@ -276,7 +278,7 @@ class Precedence:
 
     def _find_rival_assignments(self, resolution: Resolution) -> Iterator[Ambiguity]:
         """Yield an ambiguity for each safety setting that another program's file overrides."""
-        for name in (name for name in RULES if name in SCALES):
+        for name in (name for name in resolution.values if name in SCALES):
             rule = RULES[name]
             winner = resolution.values[name].entry
             if winner is None or winner.origin.file is None:
@@ -284,7 +286,11 @@ class Precedence:
             for entry in self._entries.get((rule, winner.topic), ()):
                 if (
                     self.are_stacked(entry, winner)
-                    or entry.is_understood
+                    # Apart from Spring, a program has fixed rules for the precedence of its files.
+                    or (
+                        entry.is_understood
+                        and not {entry.origin.file, winner.origin.file} <= {*self._applications}
+                    )
                     or entry.origin.file is None
                     or (entry.level, entry.node) != (winner.level, winner.node)
                 ):

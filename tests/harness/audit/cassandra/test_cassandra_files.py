@@ -540,3 +540,16 @@ def test_a_fix_changes_the_strategy_before_the_factor():
 def test_a_comment_enables_no_failover():
     text = f"# max-nodes-per-remote-dc = 2\n{FAILOVER.format(0, 'true')}"
     assert not read({**SAFE, "application.conf": text}).remote_failover
+
+
+@pytest.mark.parametrize(
+    ("name", "level"),
+    [
+        ("b/application.properties", "ONE"),
+        ("a/application.properties", "QUORUM"),
+        ("b/application-prod.properties", "QUORUM"),
+    ],
+)
+def test_one_spring_application_does_not_override_another(name, level):
+    files = {"a/application.yml": f"{SPRING}: ONE", name: f"{SPRING}=QUORUM"}
+    assert read(files, profiles=("prod",)).read_consistency == level

@@ -12,6 +12,7 @@ def write_files(tmp_path, monkeypatch):
 
     def write(files, **options):
         for name, content in files.items():
+            Path(name).parent.mkdir(exist_ok=True)
             Path(name).write_bytes(content if isinstance(content, bytes) else content.encode())
         return ReadOptions(tuple(files), **options)
 

@@ -329,3 +329,53 @@ class NoRuns:
     def run_trials(self, trials, seeds):
         assert not trials
         return []
+
+
+def write_streams(name, factor):
+    return f"spring.kafka.streams.application-id={name}\nspring.kafka.streams.replication-factor={factor}\n"
+
+
+SERVICE = "  {0}:\n    environment:\n      - SPRING_KAFKA_STREAMS_APPLICATIONID={0}\n"
+RAISED = "spring.kafka.streams.replication-factor=3"
+
+
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize(
+    ("files", "expected", "is_open"),
+    [
+        ({"a.properties": write_streams("a", 1), "b.properties": write_streams("b", 3)}, "all 1", False),
+        (
+            {"a.yml": "spring.kafka.producer.acks: 1", "b.yml": "spring.kafka.producer.acks: all"},
+            "1 3",
+            False,
+        ),
+        (
+            {"application.properties": write_streams("a", 1), "application-prod.properties": RAISED},
+            "all 3",
+            False,
+        ),
+        (
+            {"application.properties": write_streams("a", 1), "config/application.properties": RAISED},
+            "all 3",
+            False,
+        ),
+        (
+            {"a/application.properties": write_streams("a", 1), "b/application-prod.properties": RAISED},
+            "all 3",
+            True,
+        ),
+        (
+            {
+                "application.properties": write_streams("a", 1),
+                "compose.yml": f"services:\n{SERVICE.format('b')}{SERVICE.format('c')}"
+                "      - SPRING_KAFKA_STREAMS_REPLICATIONFACTOR=3\n",
+            },
+            "all 1",
+            False,
+        ),
+    ],
+)
+def test_only_the_files_of_one_spring_application_are_layered(read, files, expected, is_open, step):
+    found = read(dict([*files.items()][::step]), profiles=("prod",))
+    assert f"{found.chaos_settings['acks']} {found.replication_factor}" == expected
+    assert bool(found.unresolved) == is_open

@@ -41,7 +41,7 @@ def apply_profiles(documents: Sequence[Document], options: ReadOptions) -> None:
     profiles = Profiles(spring, options.variables, options)
     spring[0].assumptions += profiles.assumptions
     latest: dict[tuple[str, str], list[Entry]] = {}
-    layers = {document.path: profiles.get_layer(document) for document in spring}
+    by_path = {document.path: document for document in spring}
     for document in sorted(spring, key=profiles.get_layer):
         for section in document.sections:
             document.ambiguities += _find_ambiguities(section, profiles)
@@ -52,9 +52,7 @@ def apply_profiles(documents: Sequence[Document], options: ReadOptions) -> None:
                 document.entries += entries
                 if profiles.is_active(section):
                     for earlier in latest.get(key, ()):
-                        # Neither of two files in one layer overrides the other: they can be two applications.
-                        path = earlier.origin.file or document.path
-                        if path == document.path or layers[path] < layers[document.path]:
+                        if _overrides(profiles, document, by_path[earlier.origin.file or document.path]):
                             earlier.ignored = f"overridden by {each.origin}"
                     latest[key] = entries + [old for old in latest.get(key, ()) if not old.ignored]
                     if not key[1].startswith("repositories."):
@@ -64,6 +62,13 @@ def apply_profiles(documents: Sequence[Document], options: ReadOptions) -> None:
             document.ambiguities.append(make_ambiguity(origin, problem, "pass it too"))
     _check_prefixes(latest, spring[0])
     _combine_with_driver(latest, documents, spring[0])
+
+
+def _overrides(profiles: Profiles, later: Document, earlier: Document) -> bool:
+    """Return False for two files that can belong to different applications."""
+    is_related = profiles.get_application(later) == profiles.get_application(earlier)
+    is_above = profiles.get_layer(later) > profiles.get_layer(earlier)
+    return later is earlier or (is_above and (is_related or profiles.is_overlay(later)))
 
 
 def _split_key(key: str) -> tuple[str, str] | None:

@@ -56,7 +56,7 @@ def read_program_variables(variables: Sequence[Assignment], process: str, add: A
     for entry in (entry for each in streams for entry in (*each.settings, *each.shared)):
         entry.level = Level.ENVIRONMENT
     return [
-        *(replace(each, is_environment=True) for each in streams),
+        *(replace(each, is_overlay=True) for each in streams),
         *read_worker_variables(variables, f"process {process}", add),
     ]
 

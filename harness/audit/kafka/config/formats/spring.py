@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from pathlib import Path
 
 from ....files.source import Edit, Source
 from ....files.spring import Section, split_sections
@@ -34,9 +33,8 @@ def read_spring_boot_config_file(source: Source, options: ReadOptions, *, is_yam
         make_slots = partial(_make_slots, section, roles)
         document.entries += entries
         document.slots += make_slots(0)
-        # The files of one application are in one directory.
         programs = read_streams_properties(
-            ((each.key, each) for each in section.assignments), str(Path(source.path).parent), section.add
+            ((each.key, each) for each in section.assignments), source.path, section.add
         )
         document.programs += programs
         entries = entries + [entry for each in programs for entry in (*each.settings, *each.shared)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from ....files.placeholders import expand_placeholders
 from ....files.spring_profiles import Profiles, find_external_source, list_other_keys
@@ -27,6 +28,11 @@ def apply_profiles(documents: Sequence[Document], options: ReadOptions) -> None:
     profiles = Profiles(spring, _merge_environments(documents) | dict(options.variables), options)
     for document in spring:
         document.slots = []
+        document.application = profiles.get_application(document)
+        document.programs = [
+            replace(each, identity=document.application, is_overlay=profiles.is_overlay(document))
+            for each in document.programs
+        ]
         layer = profiles.get_layer(document)
         for section in document.sections:
             is_active = profiles.is_active(section)

@@ -49,20 +49,29 @@ def apply_programs(files: Files) -> None:
 def _merge(parts: Sequence[Program]) -> list[Program]:
     """Join the parts of each program, such as the sections and the variables of a Spring application."""
     merged: dict[tuple[str, str], Program] = {}
-    of_files = {
-        part.identity for part in parts if part.is_spring and part.settings and not part.is_environment
-    }
+    of_files = sorted(
+        {part.identity for part in parts if part.is_spring and part.settings and not part.is_overlay}
+    )
+    # Each Compose service runs the files with variables of its own.
+    services: dict[str, Program] = {}
     for part in parts:
-        # Variables do not show which directory has the files of their application.
-        for identity in sorted(of_files) if part.is_environment and of_files else [part.identity]:
-            first = merged.get((part.kind, identity))
-            is_first_active = first is not None and any(not entry.ignored for entry in first.settings)
-            merged[part.kind, identity] = replace(
-                first if first and is_first_active else part,
-                settings=[*(first.settings if first else ()), *part.settings],
-                shared=[*(first.shared if first else ()), *part.shared],
-            )
-    return list(merged.values())
+        if part.is_overlay and of_files and part.name and part.settings:
+            services[part.name] = _join(services.get(part.name), part)
+            continue
+        for identity in of_files if part.is_overlay and of_files else [part.identity]:
+            merged[part.kind, identity] = _join(merged.get((part.kind, identity)), part)
+    amended = [merged.pop(("streams", identity)) for identity in of_files] if services else []
+    return [*merged.values(), *(_join(each, service) for each in amended for service in services.values())]
+
+
+def _join(first: Program | None, part: Program) -> Program:
+    if first is None:
+        return part
+    return replace(
+        first if any(not entry.ignored for entry in first.settings) else part,
+        settings=[*first.settings, *part.settings],
+        shared=[*first.shared, *part.shared],
+    )
 
 
 def _hide_shared_settings(files: Files, program: Program) -> None:

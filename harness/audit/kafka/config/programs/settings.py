@@ -17,8 +17,8 @@ from ..names import list_setting_names_for_role
 
 FACTOR = "replication.factor"
 _NAME = re.compile(r"[\w.>-]{1,120}", re.ASCII)
-_RANK_STEP = 10
-"""Leaves room for the specificity that a format gives to its entries."""
+_RANK_STEP = 100
+"""Leaves room for the specificity and the layer that a format gives to its entries."""
 
 
 class Settings:
