@@ -18,6 +18,7 @@ from .defaults import (
     CLIENT_LABELS,
     FLUSH,
     MIN_ISR,
+    OFFSET_RESET,
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
@@ -307,11 +308,35 @@ class Precedence:
                     may_be_unreported=True,
                 )
 
+    def _find_other_groups(self, resolution: Resolution) -> Iterator[Ambiguity]:
+        """Yield an ambiguity for each group whose own files leave `auto.offset.reset` at its default."""
+        winner = resolution.values[OFFSET_RESET].entry
+        if winner is None or winner.level != Level.FILE or winner.is_understood:
+            return
+        groups = {
+            self._get_stack(entry): entry
+            for entry in self._position
+            if (entry.role, entry.name, entry.level) == ("consumer", "group.id", Level.FILE)
+            and not entry.ignored
+        }
+        own = groups.get(self._get_stack(winner))
+        stated = {self._get_stack(entry) for entry in self._entries[RULES[OFFSET_RESET], None]}
+        for stack, entry in groups.items():
+            if own and stack not in stated and entry.value != own.value:
+                yield Ambiguity(
+                    entry.origin,
+                    f"this group does not set {OFFSET_RESET}, and {winner.origin} configures another group",
+                    "set it here too, or audit the files separately",
+                    {OFFSET_RESET: ("latest",)},
+                    only_weakens=True,
+                )
+
     def resolve(self, topic: str | None) -> Resolution:
         resolution = Resolution(self.files, topic)
         for name, rule in RULES.items():
             resolution.values[name] = self.resolve_value(rule, resolution)
         resolution.ambiguities += self._find_rival_assignments(resolution)
+        resolution.ambiguities += self._find_other_groups(resolution)
         return resolution
 
     def resolve_value(self, rule: Rule, resolution: Resolution) -> Value:

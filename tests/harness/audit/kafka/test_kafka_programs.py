@@ -379,3 +379,12 @@ def test_only_the_files_of_one_spring_application_are_layered(read, files, expec
     found = read(dict([*files.items()][::step]), profiles=("prod",))
     assert f"{found.chaos_settings['acks']} {found.replication_factor}" == expected
     assert bool(found.unresolved) == is_open
+
+
+@pytest.mark.parametrize(
+    ("text", "is_open"),
+    [("group.id=a", True), ("group.id=b", False), ("group.id=a\nauto.offset.reset=none", False)],
+)
+def test_one_group_does_not_vouch_for_another(read, text, is_open):
+    found = read({"a-consumer": text, "b-consumer": "group.id=b\nauto.offset.reset=earliest"})
+    assert [item.weaker for item in found.unresolved] == [{"auto.offset.reset": "latest"}] * is_open
