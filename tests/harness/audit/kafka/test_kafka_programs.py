@@ -102,6 +102,10 @@ def read(prepare):
         ),
         ({"mm2": MIRROR}, "replication.factor=2"),
         ({"mm2": MIRROR + "replication.factor=1\na->b.replication.factor=3"}, "replication.factor=3"),
+        (
+            {"mm2": "clusters=a,b\na.bootstrap.servers=k\nenabled=true\noffset.storage.replication.factor=3"},
+            "replication.factor=2",
+        ),
         ({"mm2": MIRROR + "b.producer.acks=1"}, "acks=1"),
         (
             {"mm2": MIRROR + "replication.factor=3\ncheckpoints.topic.replication.factor=1"},

@@ -46,7 +46,8 @@ def detect_program(keys: Sequence[str]) -> ProgramKind | None:
 
 
 def is_mirror(keys: Sequence[str]) -> bool:
-    return any(map(_FLOW_KEY.match, keys))
+    has_clusters = "clusters" in keys and any(key.endswith(".bootstrap.servers") for key in keys)
+    return has_clusters or any(map(_FLOW_KEY.match, keys))
 
 
 def is_shared_with_clients(keys: Sequence[str]) -> bool:
