@@ -273,6 +273,11 @@ POOL = RESOURCE.format(
     [
         ("c.json", connector(), "depends on mode"),
         ("c.json", connector("ASink", **{"errors.tolerance": "all"}), "drops every record that fails"),
+        (
+            "c.json",
+            connector(**{"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "failed"}),
+            "drops every record that fails",
+        ),
         ("mm2", MIRROR + "offset.lag.max=7", "offset.lag.max=7"),
         (
             "k.yml",

@@ -174,6 +174,11 @@ def _is_sink(connector: Settings) -> bool:
     return "Sink" in kind or bool(connector.find("topics") or connector.find("topics.regex"))
 
 
+def _has_dead_letters(connector: Settings) -> bool:
+    # A source connector accepts the setting, and ignores it.
+    return _is_sink(connector) and bool(connector.get_text(f"{_DEAD_LETTERS}name"))
+
+
 def _add_connector(programs: Programs, connector: Settings, *, has_worker: bool) -> None:
     label = _describe(connector)
     programs.topics += _list_connector_topics(connector)
@@ -198,10 +203,8 @@ def _add_connector(programs: Programs, connector: Settings, *, has_worker: bool)
             + (f", which depends on {', '.join(keys[:MAX_NAMED_KEYS])}{more}" if keys else "")
         )
         programs.untested.append(f"what {label} does with the records")
-    if connector.get_text("errors.tolerance").lower() == "all" and not connector.get_text(
-        f"{_DEAD_LETTERS}name"
-    ):
-        skips = "errors.tolerance=all without a dead letter queue drops every record that fails"
+    if connector.get_text("errors.tolerance").lower() == "all" and not _has_dead_letters(connector):
+        skips = "errors.tolerance=all without a sink's dead letter queue drops every record that fails"
         problem += f"; {skips}"
         programs.conditions.append(f"no record fails in {label}, because {skips}")
     origin = connector.program.origin
@@ -230,7 +233,7 @@ def _list_connector_topics(connector: Settings) -> Iterator[CreatedTopic]:
             entries = connector.select_factor(key, INTERNAL_FACTOR)
             entries.append(connector.make_default("topic", "cleanup.policy", "compact", ""))
             yield CreatedTopic(f"{topic} of {name}", label, entries, None)
-    if connector.get_text(f"{_DEAD_LETTERS}name"):
+    if _has_dead_letters(connector):
         topic = connector.get_name(f"{_DEAD_LETTERS}name", f"dead letters of {name}")
         entries = connector.select_factor(_DEAD_LETTERS + FACTOR, INTERNAL_FACTOR)
         yield CreatedTopic(topic, label, entries, None, "events")
