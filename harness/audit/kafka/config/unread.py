@@ -6,17 +6,20 @@ They can configure anything, so the verdict cannot be `valid` until the user has
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ....api.errors import UserError
 from ...files.source import Source
 from ...files.yaml_tree import Tree
 from ...model import Origin
-from .defaults import MIN_ISR, OFFSET_RESET, REPLICATION
+from .defaults import MIN_ISR, OFFSET_RESET, REPLICATION, find_any_definition
 from .document import Ambiguity, Document
 from .names import accepting_roles, explain_irrelevance
 
-_KAFKA = re.compile(r"kafka|strimzi|confluent|debezium|bootstrap[._-]?servers|:\d?909[2-4]\b", re.IGNORECASE)
+_ADDRESS = re.compile(r":\d?909[2-4]\b")
+_KAFKA = re.compile(
+    rf"kafka|strimzi|confluent|debezium|bootstrap[._-]?servers|{_ADDRESS.pattern}", re.IGNORECASE
+)
 _COMMENT = re.compile(r"^\s*(?:[#!;]|//).*|\s#.*")
 _INERT_KINDS = re.compile(
     r"Kafka(?:User|Rebalance|Access)|Namespace|Service(?:Account|Monitor)?|Ingress|Route|NetworkPolicy|Secret"
@@ -79,20 +82,51 @@ def find_unread_resources(resources: Iterable[Tree]) -> Iterator[Ambiguity]:
             yield make_unread(origin, f"this {kind if kind.isalnum() and len(kind) < 60 else 'resource'}")
 
 
-def find_unread_keys(document: Document, sources: Iterable[Source]) -> Iterator[Ambiguity]:
-    """Yield an ambiguity if a file is mostly that of a framework, whose own keys for Kafka are unknown."""
-    known = [entry for entry in document.entries if accepting_roles(entry.name)]
-    if document.format == "spring" and not (document.entries or document.programs):
-        keys = {key: each.origin for section in document.sections for key, each in section.properties.items()}
-    elif document.format == "properties" and 2 * len(known) < len(document.entries):
-        keys = {entry.spelling: entry.origin for entry in document.entries if not accepting_roles(entry.name)}
-    else:
-        return
-    texts = [source.text for source in sources]
-    for key, origin in keys.items():
+def find_unread_keys(document: Document, sources: Mapping[str, Source]) -> Iterator[Ambiguity]:
+    """Yield an ambiguity if a file was accepted for its format, but uses Kafka in a way that is unknown."""
+    texts = [source.text for source in sources.values()]
+    for key, origin in _list_foreign_keys(document, sources[document.path]):
         is_harmless = key.startswith(("logging.", "log4j", "spring.cloud.stream.")) or (
             "broker" in document.roles and explain_irrelevance(key)
         )
-        if "kafka" in key.lower() and not is_harmless and not any(f"${{{key}" in text for text in texts):
+        if not is_harmless and not any(f"${{{key}" in text for text in texts):
             yield make_unread(origin, "the keys of this framework")
             return
+    if document.format == "compose" and not (document.entries or document.programs or document.node_groups):
+        # An override file has no images, and ZooKeeper's and Spring's services are understood.
+        for service in document.services:
+            is_known = "zookeeper" in service.image or any(
+                key.startswith("SPRING_") for key in service.variables
+            )
+            if service.image and not is_known and find_kafka(sources[document.path]):
+                yield make_unread(service.origin, "the configuration of this service")
+                return
+
+
+def _list_foreign_keys(document: Document, source: Source) -> list[tuple[str, Origin]]:
+    """Return the keys that concern Kafka, in a file of which the readers understood little or nothing."""
+    if document.format in ("spring", "env") and not (document.entries or document.programs):
+        places = [
+            *(
+                (key, each.value, each.origin)
+                for part in document.sections
+                for key, each in part.properties.items()
+            ),
+            *((key, value, find_kafka(source)) for key, value in document.environment),
+        ]
+        return [
+            (key, origin)
+            for key, value, origin in places
+            if origin and ("kafka" in key.lower() or _ADDRESS.search(value))
+        ]
+    foreign = [entry for entry in document.entries if not accepting_roles(entry.name)]
+    if document.format != "properties" or 2 * len(foreign) <= len(document.entries):
+        return []
+    # A framework shares only the settings of its connection with a plain client.
+    is_plain = any(find_any_definition(each.name) for each in document.entries)
+    return [
+        (entry.spelling, entry.origin)
+        for entry in foreign
+        if "kafka" in entry.spelling.lower()
+        or not (is_plain or document.programs or explain_irrelevance(entry.name))
+    ]

@@ -87,11 +87,7 @@ def _list_ambiguities(resolution: Resolution) -> list[Ambiguity]:
     ambiguities = [
         *(ambiguity for document in files.documents for ambiguity in document.ambiguities),
         *files.unread,
-        *(
-            each
-            for document in files.documents
-            for each in find_unread_keys(document, files.sources.values())
-        ),
+        *(each for document in files.documents for each in find_unread_keys(document, files.sources)),
         *files.programs.ambiguities,
         *resolution.ambiguities,
         *find_unread_mentions(files),

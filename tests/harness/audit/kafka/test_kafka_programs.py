@@ -293,6 +293,11 @@ POOL = RESOURCE.format(
         ("a.properties", "mp.messaging.outgoing.a.connector=smallrye-kafka\n", "Quarkus"),
         ("a.yml", "spring.profiles.active: a\ncamel.component.kafka.brokers: k\n", "framework"),
         ("a.properties", "client.id=a\nsink.type=a\nsink.kafka.semantic=none\n", "framework"),
+        ("ksql.properties", "bootstrap.servers=k\nksql.service.id=a\nksql.sink.partitions=1\n", "framework"),
+        ("a.yml", "spring.profiles.active: a\nmessaging.brokers: k:9092\n", "framework"),
+        ("a.env", "SPRING_PROFILES_ACTIVE=a\nOUTPUT_KAFKA_URL=k\n", "framework"),
+        ("c.yml", "services:\n  a: {image: logstash, links: [kafka], volumes: ['./a:/b']}\n", "service"),
+        ("ksql-server.properties", "listeners=http://a\nksql.service.id=a\nksql.udfs=b\n", "framework"),
         ("fluent.conf", "<match **>\n  @type kafka2\n</match>\n", "format"),
     ],
 )
@@ -316,6 +321,8 @@ def test_set_settles_an_unread_file_only_with_all_its_settings(read):
     "text",
     [
         DEPLOYMENT.format("db:5432") + "# not Kafka\n",
+        "services:\n  kafka: {volumes: ['data:/data']}\n",
+        "bootstrap.servers: k\nacks: all\ntopic: a\nthreads: 1\ninput: b\n",
         RESOURCE.format("KafkaUser", "  authentication: {type: tls}\n"),
         POOL + "apiVersion: v1\nkind: ConfigMap\ndata:\n  kafka-metrics-config.yml: a\n",
     ],
