@@ -33,6 +33,8 @@ class Ambiguity(NamedTuple):
     """The values that each setting could have. An empty tuple stands for any plausible value."""
     outranks_options: bool = False
     """Whether it still applies if the user gives the setting with an option."""
+    is_unread: bool = False
+    """Whether it counts even if no value can be weaker, until options give all of its settings."""
 
 
 @dataclass(eq=False)

@@ -12,7 +12,7 @@ from ....api.errors import UserError, make_unknown_name_error
 from ...files.assignments import parse_properties
 from ...files.source import Source, read_config_file_text, without_colors
 from ...model import Change, Origin, ReadOptions, RiskName
-from .document import Document, Entry, Format
+from .document import Ambiguity, Document, Entry, Format
 from .formats.cluster_snapshot import read_snapshot
 from .formats.cql import read_cql
 from .formats.detection import CLUSTER_FORMATS, detect_format, find_scylla, is_yaml, mentions_cassandra
@@ -36,6 +36,7 @@ from .rules import (
 )
 from .schema import Definition, Member, apply_statements, group_tables
 from .script_order import get_sort_key
+from .unread import find_unread_keys, make_unread
 
 LABELS: Mapping[Product, str] = {"cassandra": "Cassandra", "scylla": "ScyllaDB"}
 ROUTES = (
@@ -58,6 +59,8 @@ class Files:
     groups: list[list[Member]]
     evidence: Origin | None = None
     """The place that shows the product, or None if the user has named it."""
+    unread: tuple[Ambiguity, ...] = ()
+    """The doubts about the files that no reader has understood."""
 
     def find_group(self, table: str | None) -> list[Member]:
         """Return the group of `table`, or the weakest one. It is empty if no file has a schema."""
@@ -111,8 +114,17 @@ def read_files(
     loaded = {path: sources.get(path) or read_config_file_text(path) for path in options.paths}
     # The order of the command line must not matter, and a shell lists V10 before V2.
     ordered = sorted(loaded.values(), key=lambda source: get_sort_key(source.path))
-    documents = [document for source in ordered for document in _read(source, options, product)]
+    parsed = {source.path: _read(source, options, product) for source in ordered}
+    documents = [document for each in parsed.values() for document in each]
+    unread = []
+    for source in (source for source in ordered if not parsed[source.path]):
+        if not documents or (doubt := make_unread(source)) is None:
+            raise UserError(
+                f"{source.path}:1: no {LABELS[product]} settings in a format that chaos reads: {ROUTES}"
+            )
+        unread.append(doubt)
     apply_profiles(documents, options)
+    unread += find_unread_keys(documents)
     apply_permission(documents)
     exclude_write_levels(documents, product)
     _drop_unused(documents, product)
@@ -121,7 +133,7 @@ def read_files(
     if options.brokers is not None:
         overrides["nodes"] = Entry("cluster", "nodes", str(options.brokers), Origin(source="--nodes"))
     groups = group_tables(keyspaces.values(), options.topic)
-    return Files(options, product, loaded, documents, overrides, keyspaces, groups, evidence)
+    return Files(options, product, loaded, documents, overrides, keyspaces, groups, evidence, tuple(unread))
 
 
 def parse_change(change: Change) -> dict[str, Entry]:
@@ -198,7 +210,5 @@ def _read(source: Source, options: ReadOptions, product: Product) -> list[Docume
             )
             is_relevant = True
         case _:
-            is_relevant = False
-    if is_relevant:
-        return [document]
-    raise UserError(f"{source.path}:1: no {LABELS[product]} settings in a format that chaos reads: {ROUTES}")
+            return []
+    return [document] if is_relevant else []

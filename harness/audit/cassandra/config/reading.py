@@ -86,7 +86,8 @@ def choose_bound(configuration: Configuration, *, safest: bool) -> dict[str, str
 
 def _list_files(files: Files) -> Iterator[ConfigFile]:
     for path in files.sources:
-        documents = [each for each in files.documents if each.path == path]
+        if not (documents := [each for each in files.documents if each.path == path]):
+            continue
         roles = tuple("schema" if each.role == "keyspace" else each.role for each in documents)
         reason = "given with --format" if path in files.options.formats else "content"
         yield ConfigFile(path, documents[0].format, roles, reason)
@@ -99,11 +100,14 @@ def _list_unresolved(resolution: Resolution) -> Iterator[Unresolved]:
         files.options.ignored, [*(each.origin.file for each in ambiguities), *files.sources]
     )
     found: dict[tuple[Origin, str], tuple[str, dict[str, str], dict[str, str]]] = {}
+    unread = set()
     for each in ambiguities:
         _, weaker, safer = found.setdefault((each.origin, each.problem), (each.option, {}, {}))
         for name, values in each.values.items():
             if name in resolution.overrides and not each.outranks_options:
                 continue
+            if each.is_unread:
+                unread.add((each.origin, each.problem))
             rule = RULES[name]
             current = rule.rank(resolution.values[name].value)
             plausible = sorted(values or (rule.weakest, rule.safest), key=rule.rank)
@@ -112,9 +116,11 @@ def _list_unresolved(resolution: Resolution) -> Iterator[Unresolved]:
             if rule.rank(plausible[-1]) > current:
                 safer[name] = plausible[-1]
     for (origin, problem), (option, weaker, safer) in found.items():
-        if (weaker or safer) and origin not in ignored:
-            ignore = f" (--ignore {origin} skips this line)" if origin.line else ""
-            yield Unresolved(origin, problem, option + ignore, weaker, safer)
+        is_unread = (origin, problem) in unread
+        if (weaker or safer or is_unread) and origin not in ignored:
+            effect = "leaves it out of the verdict" if is_unread else "skips this line"
+            ignore = f" (--ignore {origin} {effect})" if origin.line else ""
+            yield Unresolved(origin, problem, option + ignore, weaker, safer, is_unread)
 
 
 def _list_assumptions(resolution: Resolution) -> Iterator[str]:

@@ -87,6 +87,7 @@ class Resolution:
         yield from (entry.ambiguity for entry in entries if entry.ambiguity and not entry.ignored)
         yield from (ambiguity for each in self.files.documents for ambiguity in each.ambiguities)
         yield from (ambiguity for each in definitions for ambiguity in each.ambiguities)
+        yield from self.files.unread
         # An audit without files asks about the defaults.
         if self.files.documents:
             yield from self._find_missing_inputs()

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ....api.errors import UserError
+from ...files.mentions import find_line
 from ...files.source import Source
 from ...files.yaml_tree import Tree
 from ...model import Origin
@@ -17,10 +18,9 @@ from .document import Ambiguity, Document
 from .names import accepting_roles, explain_irrelevance
 
 _ADDRESS = re.compile(r":\d?909[2-4]\b")
-_KAFKA = re.compile(
+KAFKA = re.compile(
     rf"kafka|strimzi|confluent|debezium|bootstrap[._-]?servers|{_ADDRESS.pattern}", re.IGNORECASE
 )
-_COMMENT = re.compile(r"^\s*(?:[#!;]|//).*|\s#.*")
 _INERT_KINDS = re.compile(
     r"Kafka(?:User|Rebalance|Access)|Namespace|Service(?:Account|Monitor)?|Ingress|Route|NetworkPolicy|Secret"
     r"|(?:Cluster)?Role(?:Binding)?|Pod(?:Monitor|DisruptionBudget)|PrometheusRule|Certificate|Kustomization"
@@ -56,10 +56,7 @@ def make_unread(origin: Origin, what: str) -> Ambiguity:
 
 def find_kafka(source: Source, lines: Iterable[int] | None = None) -> Origin | None:
     """Return the first line that mentions Kafka outside a comment."""
-    for number in range(1, len(source.lines) + 1) if lines is None else lines:
-        if _KAFKA.search(_COMMENT.sub("", source.lines[number - 1])):
-            return Origin(source.path, number)
-    return None
+    return find_line(source, KAFKA, lines)
 
 
 def list_resources(roots: Iterable[Tree]) -> Iterator[Tree]:

@@ -384,7 +384,7 @@ def test_an_altered_keyspace_keeps_its_earlier_factor():
         ("status.txt", "Datacenter: dc\nUN  10.0.0.1  1 GiB  16", "2: this node has no host ID"),
         ("application.conf", f"a = {SECRET}\n{LEVEL} = QUOROM", "2: .* is `QUOROM`"),
         ("application.conf", f'{LEVEL} = ONE\npassword = "{SECRET}', "2: invalid HOCON"),
-        ("compose.yaml", "services:\n  db:\n    image: cassandra:5", "1: no Cassandra settings"),
+        ("compose.yaml", "services:\n  db:\n    image: postgres", "1: no Cassandra settings"),
     ],
 )
 def test_bad_input_names_its_file_and_line(name, text, message):
@@ -553,3 +553,27 @@ def test_a_comment_enables_no_failover():
 def test_one_spring_application_does_not_override_another(name, level):
     files = {"a/application.yml": f"{SPRING}: ONE", name: f"{SPRING}=QUORUM"}
     assert read(files, profiles=("prod",)).read_consistency == level
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "is_client"),
+    [
+        ("values.yaml", "image:\n  repository: bitnami/cassandra\n", False),
+        ("dc.yaml", "apiVersion: a\nkind: CassandraDatacenter\n", False),
+        ("spark-defaults.conf", "spark.cassandra.connection.host = a\n", False),
+        ("q/application.properties", "quarkus.cassandra.contact-points=a\n", True),
+        ("m/application.yml", "cassandra:\n  default:\n    basic: {session-name: a}\n", True),
+    ],
+)
+def test_a_file_that_was_not_understood_is_never_safe(name, text, is_client):
+    files = {**SAFE, name: text}
+    (item,) = read(files).unresolved
+    assert (item.origin.file, item.is_unread) == (name, True)
+    assert (
+        read(files, ignored=(name,)).unresolved == read(files, ignored=(str(item.origin),)).unresolved == ()
+    )
+    levels = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
+    assert bool(read(files, overrides=levels).unresolved) != is_client
+    if not is_client:
+        with pytest.raises(UserError, match="no Cassandra settings"):
+            read_files(ReadOptions((name,)), {}, "cassandra")
