@@ -132,7 +132,7 @@ class Risk(msgspec.Struct, frozen=True):
     """The settings that remove the risk, if there are any."""
     accepted: bool = False
     advisory: bool = False
-    """True if every configuration has the risk. It is always named, but does not change the verdict."""
+    """True if the risk is only named, and does not change the verdict, as when every configuration has it."""
 
 
 class Need(msgspec.Struct, frozen=True):

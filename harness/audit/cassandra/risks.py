@@ -18,6 +18,7 @@ RISKS = {
     RiskName.SEED_NODE: RiskKind(of_group=True, can_be_harmless=True),
     RiskName.REPLICATION_CHANGE: RiskKind(of_group=True, can_be_harmless=True),
     RiskName.SHORT_GRACE: RiskKind(),
+    RiskName.CASCADING_DELETION: RiskKind(),
     RiskName.REMOTE_FAILOVER: RiskKind(of_group=True),
     RiskName.SCYLLA_DIFFERENCES: RiskKind(of_group=True, is_general=True),
     RiskName.CLOCK_SKEW: RiskKind(is_general=True),
@@ -31,6 +32,7 @@ GENERAL_CONDITIONS = (_NO_SEEDS, _REPAIRS, _REPAIRS_OF_ONE, _CLEANUP)
 
 
 def find_risks(configuration: Configuration, cluster: Cluster) -> Iterator[Risk]:
+    yield from configuration.risks
     if configuration.server.is_seed and configuration.server.auto_bootstrap:
         yield Risk(
             RiskName.SEED_NODE,

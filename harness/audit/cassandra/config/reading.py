@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 
 import msgspec
 
+from ...files.deletion import find_deletion_risks
 from ...files.ignored import parse_ignored
-from ...model import Change, ConfigFile, Origin, Unresolved
+from ...model import Change, ConfigFile, Origin, Risk, RiskName, Unresolved
 from ...quantities import parse_size
 from .files import LABELS, Files
 from .listing import list_settings
 from .model import Configuration, Server
-from .resolution import Resolution
+from .resolution import Resolution, find_entries
 from .rules import (
     FAILOVER,
     HINT_SIZE,
@@ -25,6 +27,7 @@ from .rules import (
     list_names,
     parse_duration_ms,
 )
+from .unread import CASSANDRA
 
 
 def build_configuration(
@@ -72,6 +75,7 @@ def build_configuration(
         warnings=tuple(dict.fromkeys(_list_warnings(resolution))),
         conditions=tuple(dict.fromkeys(_list_conditions(resolution))),
         unresolved=tuple(_list_unresolved(resolution)),
+        risks=tuple(islice(_find_deletion_risks(resolution), 1)),
         topic_groups=tuple(tuple(member.name for member in group) for group in groups if group),
     )
 
@@ -91,6 +95,21 @@ def _list_files(files: Files) -> Iterator[ConfigFile]:
         roles = tuple("schema" if each.role == "keyspace" else each.role for each in documents)
         reason = "given with --format" if path in files.options.formats else "content"
         yield ConfigFile(path, documents[0].format, roles, reason)
+
+
+def _find_deletion_risks(resolution: Resolution) -> Iterator[Risk]:
+    files = resolution.files
+    ignored = parse_ignored(files.options.ignored, files.sources, strict=False)
+    yield from find_deletion_risks(files.sources.values(), CASSANDRA, ignored)
+    for entry in find_entries(resolution.servers, "auto_snapshot"):
+        if entry.value.lower() in ("false", "no", "off"):
+            yield Risk(
+                RiskName.CASCADING_DELETION,
+                entry.origin,
+                "with auto_snapshot: false, one DROP or TRUNCATE erases every replica and leaves no snapshot",
+                "Set `auto_snapshot: true`",
+                advisory=True,
+            )
 
 
 def _list_unresolved(resolution: Resolution) -> Iterator[Unresolved]:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from ....api.errors import make_unknown_name_error
+from ...files.deletion import find_deletion_risks
 from ...model import Origin, Risk, RiskName
 from .cluster import Cluster
 from .defaults import (
@@ -28,6 +29,7 @@ from .precedence import Resolution
 from .purposes import find_cleanup_risk
 from .storage import find_storage_risks
 from .strength import SCALES, rank
+from .unread import KAFKA
 
 LAST_REPLICA_LIMIT = (
     "Without eligible leader replicas, even 3 replicas with min.insync.replicas=2 and acks=all have "
@@ -57,6 +59,7 @@ def list_risks(resolution: Resolution, cluster: Cluster, current: Mapping[str, s
     for risk in (
         *_find_in_documents(resolution),
         *find_storage_risks(resolution),
+        *find_deletion_risks(resolution.files.sources.values(), KAFKA, resolution.files.ignored),
         *filter(None, [find_cleanup_risk(resolution.files, resolution.topic, resolution.values)]),
         *_find_in_settings(resolution, cluster, current),
     ):

@@ -577,3 +577,16 @@ def test_a_file_that_was_not_understood_is_never_safe(name, text, is_client):
     if not is_client:
         with pytest.raises(UserError, match="no Cassandra settings"):
             read_files(ReadOptions((name,)), {}, "cassandra")
+
+
+@pytest.mark.parametrize(
+    ("files", "advisory"),
+    [
+        ({"values.yaml": "image: cassandra\npolicy:\n  whenDeleted: Delete\n"}, [False]),
+        ({"cassandra.yaml": "num_tokens: 4\nauto_snapshot: false"}, [True]),
+        ({"cassandra.yaml": "num_tokens: 4\nauto_snapshot: true"}, []),
+    ],
+)
+def test_one_deletion_that_erases_every_replica_is_a_risk(files, advisory):
+    risks = read({**SAFE, **files}).risks
+    assert [risk.advisory for risk in risks if risk.name == "cascading-deletion"] == advisory

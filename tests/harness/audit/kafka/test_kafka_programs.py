@@ -404,3 +404,23 @@ def test_only_the_files_of_one_spring_application_are_layered(read, files, expec
 def test_one_group_does_not_vouch_for_another(read, text, is_open):
     found = read({"a-consumer": text, "b-consumer": "group.id=b\nauto.offset.reset=earliest"})
     assert [item.weaker for item in found.unresolved] == [{"auto.offset.reset": "latest"}] * is_open
+
+
+STATEFUL_SET = (
+    "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {{name: {}}}\nspec:\n  policy: {{whenDeleted: {}}}\n"
+)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_risk"),
+    [
+        (STATEFUL_SET.format("kafka", "Delete"), True),
+        (STATEFUL_SET.format("kafka", "Retain") + "---\n" + STATEFUL_SET.format("db", "Delete"), False),
+        ("controller:\n  persistentVolumeClaimRetentionPolicy:\n    whenDeleted: Delete\n", True),
+        ("kafka:\n  storage:\n    deleteClaim: true\n", True),
+        ("kafka:\n  storage:\n    size: 1Gi # deleteClaim: true\n", False),
+    ],
+)
+def test_deletion_of_all_volumes_in_any_file(read, text, is_risk):
+    assert [risk.name for risk in read({"values.yaml": text}).risks] == ["cascading-deletion"] * is_risk
+    assert read({"values.yaml": text}, ignored=("values.yaml",)).risks == ()

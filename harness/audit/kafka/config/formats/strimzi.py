@@ -6,6 +6,7 @@ import re
 from functools import partial
 
 from .....api.errors import UserError
+from ....files.deletion import make_deletion_risk
 from ....files.placeholders import expand_placeholders
 from ....files.source import Edit, Source
 from ....files.yaml_tree import Tree, parse_yaml
@@ -133,15 +134,7 @@ def _read_storage(document: Document, spec: Tree, options: ReadOptions) -> None:
             "no",
             "off",
         ):
-            document.risks.append(
-                Risk(
-                    RiskName.CASCADING_DELETION,
-                    claim.origin,
-                    "with deleteClaim: true, deleting or recreating one resource deletes the volumes of "
-                    "all its nodes, and thus every replica",
-                    "Set `deleteClaim: false`",
-                )
-            )
+            document.risks.append(make_deletion_risk(claim.origin, "deleteClaim"))
     if types - {"ephemeral", "persistent-claim", "jbod"}:
         document.ambiguities.append(
             Ambiguity(
