@@ -236,7 +236,6 @@ class Precedence:
 
             def resolve(name: str) -> str:
                 value = self.resolve_value(RULES[name], resolution)
-                resolution.values[name] = value
                 inherited.append(value.entry is None or value.entry.level < Level.TOPIC)
                 return value.text
 
@@ -252,7 +251,6 @@ class Precedence:
             keeps_records = all(retains) or "delete" not in resolve("log.cleanup.policy")
             cleanup = {name: self.resolve_value(RULES[name], resolution) for name in CLEANUP_SETTINGS}
             risk = find_cleanup_risk(self.files, topic, cleanup)
-            resolution.ambiguities += self._find_rival_assignments(resolution)
             self._durability[topic] = (
                 replicas > 1,
                 min(replicas, min_isr, 2),
@@ -279,7 +277,7 @@ class Precedence:
 
     def _find_rival_assignments(self, resolution: Resolution) -> Iterator[Ambiguity]:
         """Yield an ambiguity for each safety setting that another program's file overrides."""
-        for name in (name for name in resolution.values if name in SCALES):
+        for name in (name for name in RULES if name in SCALES):
             rule = RULES[name]
             winner = resolution.values[name].entry
             if winner is None or winner.origin.file is None:
@@ -287,11 +285,7 @@ class Precedence:
             for entry in self._entries.get((rule, winner.topic), ()):
                 if (
                     self.are_stacked(entry, winner)
-                    # Apart from Spring, a program has fixed rules for the precedence of its files.
-                    or (
-                        entry.is_understood
-                        and not {entry.origin.file, winner.origin.file} <= {*self._applications}
-                    )
+                    or entry.is_understood
                     or entry.origin.file is None
                     or (entry.level, entry.node) != (winner.level, winner.node)
                 ):

@@ -357,28 +357,23 @@ RAISED = "spring.kafka.streams.replication-factor=3"
 
 @pytest.mark.parametrize("step", [1, -1])
 @pytest.mark.parametrize(
-    ("files", "expected", "is_open"),
+    ("files", "expected"),
     [
-        ({"a.properties": write_streams("a", 1), "b.properties": write_streams("b", 3)}, "all 1", False),
-        (
-            {"a.yml": "spring.kafka.producer.acks: 1", "b.yml": "spring.kafka.producer.acks: all"},
-            "1 3",
-            False,
-        ),
-        (
-            {"application.properties": write_streams("a", 1), "application-prod.properties": RAISED},
-            "all 3",
-            False,
-        ),
-        (
-            {"application.properties": write_streams("a", 1), "config/application.properties": RAISED},
-            "all 3",
-            False,
-        ),
+        ({"a.properties": write_streams("a", 1), "b.properties": write_streams("b", 3)}, "all 1"),
+        ({"a.yml": "spring.kafka.producer.acks: 1", "b.yml": "spring.kafka.producer.acks: all"}, "1 3"),
+        ({"application.properties": write_streams("a", 1), "application-prod.properties": RAISED}, "all 3"),
+        ({"application.properties": write_streams("a", 1), "config/application.properties": RAISED}, "all 3"),
         (
             {"a/application.properties": write_streams("a", 1), "b/application-prod.properties": RAISED},
             "all 3",
-            True,
+        ),
+        (
+            {
+                "a/application.properties": write_streams("a", 1),
+                "b/application.properties": write_streams("b", 2),
+                "c/application-prod.properties": RAISED,
+            },
+            "all 1",
         ),
         (
             {
@@ -387,14 +382,13 @@ RAISED = "spring.kafka.streams.replication-factor=3"
                 "      - SPRING_KAFKA_STREAMS_REPLICATIONFACTOR=3\n",
             },
             "all 1",
-            False,
         ),
     ],
 )
-def test_only_the_files_of_one_spring_application_are_layered(read, files, expected, is_open, step):
+def test_only_the_files_of_one_spring_application_are_layered(read, files, expected, step):
     found = read(dict([*files.items()][::step]), profiles=("prod",))
     assert f"{found.chaos_settings['acks']} {found.replication_factor}" == expected
-    assert bool(found.unresolved) == is_open
+    assert found.unresolved == ()
 
 
 @pytest.mark.parametrize(

@@ -49,19 +49,19 @@ def apply_programs(files: Files) -> None:
 def _merge(parts: Sequence[Program]) -> list[Program]:
     """Join the parts of each program, such as the sections and the variables of a Spring application."""
     merged: dict[tuple[str, str], Program] = {}
-    of_files = sorted(
-        {part.identity for part in parts if part.is_spring and part.settings and not part.is_overlay}
-    )
+    of_files = {part.identity for part in parts if part.is_spring and part.settings and not part.is_overlay}
+    # With several applications, nothing shows which of them a profile or a variable amends.
+    base = of_files.pop() if len(of_files) == 1 else None
     # Each Compose service runs the files with variables of its own.
     services: dict[str, Program] = {}
     for part in parts:
-        if part.is_overlay and of_files and part.name and part.settings:
+        if base and part.is_overlay and part.name and part.settings:
             services[part.name] = _join(services.get(part.name), part)
-            continue
-        for identity in of_files if part.is_overlay and of_files else [part.identity]:
-            merged[part.kind, identity] = _join(merged.get((part.kind, identity)), part)
-    amended = [merged.pop(("streams", identity)) for identity in of_files] if services else []
-    return [*merged.values(), *(_join(each, service) for each in amended for service in services.values())]
+        else:
+            key = part.kind, base if base and part.is_overlay else part.identity
+            merged[key] = _join(merged.get(key), part)
+    amended = merged.pop(("streams", base)) if base and services else None
+    return [*merged.values(), *(_join(amended, service) for service in services.values())]
 
 
 def _join(first: Program | None, part: Program) -> Program:
