@@ -94,7 +94,8 @@ class LogChecker(Checker):
             seen.begins = starts_at_zero(context.config)
         findings = find_anomalies(
             seen,
-            float(context.config.get("transaction.timeout.ms", 10_000)),
+            float(context.config.get("transaction.timeout.ms", 10_000))
+            + float(context.config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0)),
             retention_ms=get_lifetime_ms(context.config),
         )
         is_compacted = context.foreign and "compact" in str(context.config.get("log.cleanup.policy", ""))

@@ -112,6 +112,8 @@ class Releases(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """The releases that the bundled system can model, oldest first."""
     features: dict[str, str] = {}
     """Maps a feature, or a change of behavior that settings express, to the first release that has it."""
+    timeouts: dict[str, int] = {}
+    """The product's default timeouts and intervals in milliseconds, by setting."""
     differences: tuple[Difference, ...] = ()
 
     @property

@@ -18,6 +18,7 @@ from .external_server import ExternalServer
 from .failures import IntentionalExit
 from .logs import ReplicatedLog
 from .node import Address, NodeEvent
+from .pace import Pace
 from .permitted_anomalies import Cost, Strain
 from .request_delay import RequestMatcher
 from .roles import RoleTracker
@@ -99,6 +100,10 @@ class Configuration:
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
         return {}
+
+    def get_pace(self, given: Mapping[str, Any]) -> Pace:
+        """Return how the given settings, such as longer timeouts, change the default time limit and rate."""
+        return Pace()
 
     def estimate_failover_ms(self, config: Mapping[str, Any]) -> int | None:
         """Return how long it takes to replace an unresponsive leader, which sets the pace of `chaos explore`

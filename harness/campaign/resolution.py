@@ -15,6 +15,7 @@ from ..api.errors import UserError
 from ..api.front_end import Resolution as Resolution
 from ..api.front_end import find_front_end
 from ..run.planning.overtime import DEFAULT_MS, OVERTIME
+from ..run.planning.pace import get_pace
 from .definition import Test, parse_test_options, with_merged_fields
 from .fitting_defaults import compatible_defaults
 from .ineffective_options import describe_ineffective_options
@@ -56,10 +57,12 @@ def build_test_from_user_options(
         choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
         warnings += describe_ineffective_options(test, fields)
+        time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None
     if _should_allow_overtime(test, fields):
         test = msgspec.structs.replace(test, settings={OVERTIME.name: DEFAULT_MS, **test.settings})
+    test = msgspec.structs.replace(test, time_limit_ms=round(test.time_limit_ms * time_factor))
     return Resolution(test, tuple(explanation for *_, explanation in choices), tuple(warnings))
 
 

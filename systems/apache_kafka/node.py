@@ -13,6 +13,7 @@ from ...harness.api.node_process import NodeFile
 from ...harness.nodes.configuration import format_address, get_setting_values, write_properties_file
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import JavaNode
+from ..broker.timeouts import get_request_timeout_ms
 from .led_partitions import LeaderMonitor
 from .logs import configure_logging
 from .monitor import Monitor
@@ -90,6 +91,8 @@ class KafkaNode(JavaNode):
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "log.dirs": self.data / "log",
+            "request.timeout.ms": get_request_timeout_ms(config),
+            "controller.socket.timeout.ms": get_request_timeout_ms(config),
             # The cleaner clears this buffer before each pass, which takes seconds for the default 128 MiB.
             "log.cleaner.dedupe.buffer.size": 8 << 20,
             # The workloads request shorter sessions than Kafka allows by default.

@@ -12,6 +12,7 @@ from ...harness.nodes.jars import Jars
 from ..broker.releases import RELEASES
 from ..broker.request_faults import LATE_REQUEST, LATE_SENDER
 from ..broker.settings import AS_KAFKA, BROKER
+from ..broker.timeouts import SETTINGS as TIMEOUT_SETTINGS
 from ..clients.kafka.settings import CLIENT_SETTINGS
 
 PARTS = [f"org.apache.kafka:{part}:{{}}" for part in ("kafka_2.13", "kafka-server", "kafka-tools")]
@@ -87,6 +88,7 @@ FEATURES: tuple[str, ...] = ("transaction.version", "eligible.leader.replicas.ve
 """The Kafka settings that are applied when a node's log directory is formatted."""
 SETTINGS = (
     JARS.setting,
+    *TIMEOUT_SETTINGS,
     ROLES,
     CONTROLLERS,
     PLACEMENT,

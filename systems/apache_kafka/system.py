@@ -24,7 +24,6 @@ from ...harness.nodes.jars import JAVA
 from ..broker.controller.topics import assign_replicas
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
-from ..broker.request_faults import choose_request_defaults
 from . import membership
 from .actions import ACTIONS, run_action
 from .events import EVENTS
@@ -123,7 +122,7 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
         )
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        defaults = release_defaults(given) | choose_request_defaults(given)
+        defaults = {**release_defaults(given), **super().get_dependent_defaults(given)}
         if str(given.get("spares", 0)) != "0":
             # The voters of the controller quorum are fixed, so only a broker that is not one can come and go.
             defaults[ROLES.name] = "broker"

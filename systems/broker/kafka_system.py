@@ -10,6 +10,7 @@ from ...harness.api.cluster import Cluster
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Expiry
 from ...harness.api.logs import ReplicatedLog
+from ...harness.api.pace import Pace
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
@@ -22,8 +23,9 @@ from .profiles import PROFILES
 from .protocol.error_injection import KafkaErrorInjector
 from .protocol.request_matching import REQUEST_MATCHERS
 from .releases import RELEASES
-from .request_faults import validate_request_types
+from .request_faults import choose_request_defaults, validate_request_types
 from .settings import AS_KAFKA
+from .timeouts import choose_pace, choose_timeouts
 
 
 class KafkaSystem(System):
@@ -34,6 +36,12 @@ class KafkaSystem(System):
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
     frequent_checks: Mapping[str, Value] = FREQUENT_CHECKS
     releases = RELEASES
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return choose_timeouts(given) | choose_request_defaults(given)
+
+    def get_pace(self, given: Mapping[str, Any]) -> Pace:
+        return choose_pace(given)
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         validate_request_types(config)

@@ -1,6 +1,7 @@
 """The broker and client settings that `--set` accepts, under Kafka's names.
 
-Timeouts are shorter than Kafka's defaults, so that a one-minute test sees several failovers.
+Timeouts are shorter than Kafka's defaults, so that a one-minute test sees several failovers. `timeouts.py`
+replaces them with Kafka's.
 """
 
 from __future__ import annotations

@@ -36,8 +36,9 @@ from .releases import (
     validate_fixed_settings,
 )
 from .releases import SETTINGS as RELEASE_SETTINGS
-from .request_faults import LATE_REQUEST, LATE_SENDER, choose_request_defaults
+from .request_faults import LATE_REQUEST, LATE_SENDER
 from .settings import SETTINGS
+from .timeouts import SETTINGS as TIMEOUT_SETTINGS
 
 BROKER_PORT = 9092
 CONTROLLER_PORT = 9093
@@ -52,7 +53,13 @@ class BrokerSystem(KafkaSystem):
     """
 
     description = "Kafka-compatible broker: KRaft-style controllers, replication, transactions, groups"
-    settings: tuple[Setting, ...] = (*RELEASE_SETTINGS, LATE_REQUEST, LATE_SENDER, *SETTINGS)
+    settings: tuple[Setting, ...] = (
+        *RELEASE_SETTINGS,
+        *TIMEOUT_SETTINGS,
+        LATE_REQUEST,
+        LATE_SENDER,
+        *SETTINGS,
+    )
     playground: Mapping[str, Value] = {"auto.create.topics.enable": True}
     catalogue: Sequence[Entry] = CATALOGUE
     bugs: Mapping[str, str] = get_injectable_bugs(CATALOGUE)
@@ -76,7 +83,8 @@ class BrokerSystem(KafkaSystem):
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         release = self.get_release(given)
-        return choose_request_defaults(given) | (list_fixed_settings(release, given) if release else {})
+        fixed = list_fixed_settings(release, given) if release else {}
+        return {**super().get_dependent_defaults(given), **fixed}
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)

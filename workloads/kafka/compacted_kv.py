@@ -28,7 +28,7 @@ from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
 from ..keys import Keys
 from .operations.draining import UntilDone, WriteUntilSuccess
-from .operations.final_read import STABLE_SLACK_MS
+from .operations.final_read import get_stable_limit_ms
 from .operations.log_client import LogClient
 from .operations.partitioners import partition_by_murmur2
 from .operations.records import (
@@ -231,7 +231,7 @@ class _FinalView(UntilDone):
     def __init__(self, kind: str, config: Mapping[str, Any]) -> None:
         super().__init__(limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.6)
         self._kind = kind
-        self._stable_ms = float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS
+        self._stable_ms = get_stable_limit_ms(config)
 
     def _make_next_attempt(self, context: Context) -> Invocation:
         return Invocation(f="view", key=self._kind, extra={"final": True})

@@ -33,7 +33,7 @@ from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .eos.ownership import IDLE_MS, Hazards, Ownership
-from .operations.final_read import STABLE_SLACK_MS, ReadBack, Reader
+from .operations.final_read import ReadBack, Reader, get_stable_limit_ms
 from .operations.log_client import LogClient
 from .operations.poll import TailingConsumer
 from .operations.records import (
@@ -151,7 +151,7 @@ class Txn(ReadsLogBack):
         everything = ReadBack(
             [str(p) for p in _list_topic_partitions(config)],
             limit_ms=limit_ms * 0.5,
-            stable_limit_ms=float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS,
+            stable_limit_ms=get_stable_limit_ms(config),
         )
         return Phases(_FinalCommits(self, config, limit_ms=limit_ms * 0.4), everything)
 

@@ -44,6 +44,7 @@ from .high_load import choose_event_loop, validate_load_options
 from .logs import add_logs
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
 from .overtime import OVERTIME, wait_for_writes_between_episodes
+from .pace import get_pace
 from .random_settings import draw_random_settings
 
 
@@ -125,7 +126,8 @@ def resolve_plan(spec: Spec) -> Plan:
     chosen = merge_profile_with_user_settings(spec.profile, settings, spec.system, system, workload)
     _reject_unrelated_settings(chosen, declared)
     defaults = system.get_load(spec.workload) or _get_real_defaults(spec, workload)
-    spec = msgspec.structs.replace(spec, rate=spec.rate or defaults.rate)
+    default_rate = (defaults.rate or workload.default_rate) * get_pace(spec).rate
+    spec = msgspec.structs.replace(spec, rate=spec.rate or default_rate)
     chosen = {
         **defaults.settings,
         **{
@@ -198,7 +200,6 @@ def resolve_plan(spec: Spec) -> Plan:
         # Keep `any` unresolved: each borrowed episode resolves it with its own seed.
         nemesis=spec.nemesis if spec.episodes else nemesis,
         concurrency=concurrency,
-        rate=spec.rate or workload.default_rate,
         settings={k: config[k] for k in settings},
         config=config | choose_event_loop(spec, config),
         chaos_version=get_chaos_version(),

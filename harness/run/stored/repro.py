@@ -7,11 +7,14 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from ...api import registry
+from ...api.errors import UserError
 from ...api.front_end import Command, find_front_end
 from ...api.generators import UNTHROTTLED
 from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ..execution.run_secrets import mask_secrets_in_spec
+from ..planning.pace import get_pace
 
 ALWAYS_SHOWN_FIELDS = frozenset({"workload", "nemesis", "seed"})
 """The spec fields that appear in the command even if they have their default value."""
@@ -31,7 +34,7 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
     else:
         command = Command(arguments=(), implied=Spec())
         words = ["chaos", "test"]
-        always = ALWAYS_SHOWN_FIELDS
+        always = ALWAYS_SHOWN_FIELDS | ({"time_limit_ms"} if _has_own_time_limit(spec) else set())
     default = command.implied
     for field in sorted(list_user_settable_spec_fields(Spec), key=lambda field: field.name == "seed"):
         value = getattr(spec, field.name)
@@ -45,6 +48,16 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
             for text in _format_option_values(field, value):
                 words += [f"--{field.command_line_option_name}", text]
     return shlex.join([*words, *command.trailing])
+
+
+def _has_own_time_limit(spec: Spec) -> bool:
+    """Return True if the settings change the default time limit."""
+    try:
+        # Only a bundled or an installed system is loaded, because an adapter file is the user's code.
+        is_file = registry.is_adapter_file_path(spec.system)
+        return bool(spec.settings) and not is_file and get_pace(spec).time != 1
+    except UserError:
+        return False  # A stored run may name a system that is not installed.
 
 
 def _format_option_values(field: Field, value: Any) -> Iterable[str]:

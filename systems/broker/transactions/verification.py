@@ -12,12 +12,12 @@ from kio.schema.errors import ErrorCode
 from ..coordination.coordinator_log import TRANSACTIONS, compute_coordinator_partition
 from ..interfaces import Broker, KafkaError
 from ..protocol import messages
+from ..timeouts import get_request_timeout_ms
 from .state import Partition
 
 ADD_PARTITIONS_TO_TXN = 24
 _VERSION = 5
 _TIMEOUT_MS = 1000
-_KAFKA_TIMEOUT_MS = 30_000
 
 
 async def verify_with_coordinator(
@@ -59,7 +59,8 @@ async def verify_with_coordinator(
         ],
     )
     # As in Kafka: a broker waits for its own `request.timeout.ms`, so the client gives up first.
-    timeout_ms = _KAFKA_TIMEOUT_MS if "verification-waits" in broker.env.bugs else _TIMEOUT_MS
+    waits = "verification-waits" in broker.env.bugs
+    timeout_ms = get_request_timeout_ms(broker.env.config) if waits else _TIMEOUT_MS
     try:
         response = await broker.get_channel(leader, "verification").call(request, timeout_ms=timeout_ms)
     except (OSError, TimeoutError) as error:

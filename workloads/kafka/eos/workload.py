@@ -35,7 +35,7 @@ from ....harness.api.topology import Topology
 from ....harness.api.workload import Client, Completion, Invocation, Test
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
 from ..operations.final_read import STABLE_SLACK_MS as STABLE_SLACK_MS
-from ..operations.final_read import ReadBack, Reader
+from ..operations.final_read import ReadBack, Reader, get_stable_limit_ms
 from ..operations.log_client import LogClient
 from ..operations.poll import Polls, TailingConsumer
 from ..operations.records import list_partitions
@@ -176,7 +176,7 @@ class Eos(ReadsLogBack):
         everything = ReadBack(
             inputs + [str(p) for p in _get_output_partitions(config)],
             limit_ms=limit_ms * 0.5,
-            stable_limit_ms=float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS,
+            stable_limit_ms=get_stable_limit_ms(config),
         )
         draining: dict[int, Generator] = dict.fromkeys(
             assign_client_roles(test.concurrency, config).pipelines, drain

@@ -15,7 +15,7 @@ from ..operations.draining import BacklogDrain
 from .member import STEPS
 
 TURN_TIMEOUT_MS = 15_000
-"""The timeout of a turn, excluding any planned stall. It allows for a rebalance and a coordinator
+"""The shortest timeout of a turn, excluding any planned stall. It allows for a rebalance and a coordinator
 failover.
 """
 RETRY_MS = 200.0
@@ -40,6 +40,7 @@ class Hazards(msgspec.Struct, frozen=True):
     poll_interval_ms: float
     break_from_ms: float = 0.0
     break_ms: float = 0.0
+    timeout_ms: int = TURN_TIMEOUT_MS
 
     @staticmethod
     def from_config(config: Mapping[str, Any], time_limit_ms: float) -> Hazards:
@@ -51,6 +52,7 @@ class Hazards(msgspec.Struct, frozen=True):
             break_from_ms=time_limit_ms * BREAK_START_FRACTION,
             break_ms=float(config["group.break.ms"]),
             poll_interval_ms=min(LONG_MS, float(config.get("max.poll.interval.ms", 30_000))),
+            timeout_ms=get_turn_timeout_ms(config),
         )
 
 
@@ -71,8 +73,8 @@ class Turns:
         since_ms = context.now_ms - self._hazards.break_from_ms
         if 0 <= since_ms < self._hazards.break_ms and context.slot not in self._on_break:
             self._on_break.add(context.slot)
-            return make_consume_invocation({"plan": "leave"})
-        return make_consume_invocation(self._draw_member_fate(context))
+            return make_consume_invocation({"plan": "leave"}, self._hazards.timeout_ms)
+        return make_consume_invocation(self._draw_member_fate(context), self._hazards.timeout_ms)
 
     def _draw_member_fate(self, context: Context) -> dict[str, Any]:
         draw, hazards = context.random.random(), self._hazards
@@ -101,8 +103,11 @@ class DrainGroup(BacklogDrain):
     Idle members keep polling, because a rebalance may still give them partitions.
     """
 
-    def __init__(self, partitions: Sequence[str], *, limit_ms: float) -> None:
+    def __init__(
+        self, partitions: Sequence[str], *, limit_ms: float, timeout_ms: int = TURN_TIMEOUT_MS
+    ) -> None:
         super().__init__(limit_ms)
+        self._timeout_ms = timeout_ms
         self._left = set(partitions)
         self._ready_ms: dict[int, float] = {}
 
@@ -112,7 +117,7 @@ class DrainGroup(BacklogDrain):
         ready_ms = self._ready_ms.get(context.slot, 0.0)
         if context.now_ms < ready_ms:
             return Wait(ready_ms - context.now_ms)
-        return make_consume_invocation({"plan": "drain"})
+        return make_consume_invocation({"plan": "drain"}, self._timeout_ms)
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
         if completion.type == "ok":
@@ -149,5 +154,10 @@ class EffectsReadBack(Stateless):
         self._ready_ms = context.now_ms + RETRY_MS
 
 
-def make_consume_invocation(plan: dict[str, Any]) -> Invocation:
-    return Invocation(f="consume", extra=plan, timeout_ms=TURN_TIMEOUT_MS + int(plan.get("stall_ms", 0)))
+def get_turn_timeout_ms(config: Mapping[str, Any]) -> int:
+    """Return the timeout of a turn, which outlasts that of other operations."""
+    return max(TURN_TIMEOUT_MS, int(1.5 * config.get("op.timeout.ms", 0)))
+
+
+def make_consume_invocation(plan: dict[str, Any], timeout_ms: int = TURN_TIMEOUT_MS) -> Invocation:
+    return Invocation(f="consume", extra=plan, timeout_ms=timeout_ms + int(plan.get("stall_ms", 0)))

@@ -43,7 +43,7 @@ from .effects import EffectsTopicReader as EffectsTopic
 from .effects import InMemoryEffects, TransactionalEffects
 from .member import Member
 from .policies import COMMIT_AFTER, EOS, FENCED, LOSSY_POLICIES, PROFILES, SETTINGS
-from .turns import DrainGroup, EffectsReadBack, Hazards, Turns
+from .turns import DrainGroup, EffectsReadBack, Hazards, Turns, get_turn_timeout_ms
 
 TOPIC = "events"
 EFFECTS = "effects"
@@ -172,7 +172,7 @@ class Group(ReadsLogBack):
         }
         draining: dict[int, Generator] = dict.fromkeys(
             range(_get_producer_workers(test.concurrency).stop, test.concurrency),
-            DrainGroup(names, limit_ms=limit_ms * 0.4),
+            DrainGroup(names, limit_ms=limit_ms * 0.4, timeout_ms=get_turn_timeout_ms(test.config)),
         )
         grown = (
             [Invocation(f="grow", key=TOPIC, value=len(names))]

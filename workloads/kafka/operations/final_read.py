@@ -14,7 +14,7 @@ have had time to do so.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import Consumer, Log, Record, TopicPartition
@@ -35,6 +35,12 @@ SETTLE_MS = 500.0
 RETRY_MS = 1_000.0
 STABLE_SLACK_MS = 10_000.0
 """The time beyond `transaction.timeout.ms` that a coordinator may need to abort an abandoned transaction."""
+
+
+def get_stable_limit_ms(config: Mapping[str, Any]) -> float:
+    """Return how long an abandoned transaction may stay open. Coordinators look for it only periodically."""
+    check_ms = float(config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0))
+    return float(config.get("transaction.timeout.ms", 10_000)) + max(STABLE_SLACK_MS, 3 * check_ms)
 
 
 class Reader:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ....harness.api.generators import Generator
 from ....harness.api.workload import Test, Workload
-from .final_read import STABLE_SLACK_MS, ReadBack
+from .final_read import ReadBack, get_stable_limit_ms
 
 
 class ReadsLogBack(Workload):
@@ -15,5 +15,5 @@ class ReadsLogBack(Workload):
         return ReadBack(
             self.subjects(config)["leader"],
             limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.9,
-            stable_limit_ms=float(config.get("transaction.timeout.ms", 10_000)) + STABLE_SLACK_MS,
+            stable_limit_ms=get_stable_limit_ms(config),
         )

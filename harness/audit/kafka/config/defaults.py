@@ -12,7 +12,7 @@ from typing import Literal
 
 from .document import Component
 from .model import Client, Role
-from .releases import NEWEST
+from .releases import NEWEST, TIMEOUTS
 
 KAFKA_VERSION = ".".join(map(str, NEWEST))
 MAX_INT = str(2**31 - 1)
@@ -51,6 +51,10 @@ class Rule:
         if self.use in ("limit", "context") or not self.has_chaos_setting:
             return None
         return "replication.factor" if self.name == "default.replication.factor" else self.name
+
+
+def _define_timeout(component: Component, name: str) -> Rule:
+    return Rule(component, name, TIMEOUTS[name], "timeout")
 
 
 BOOLEAN = ("true", "false")
@@ -92,15 +96,15 @@ _RULES = (
     Rule("broker", MIN_ISR, "1", "safety", minimum=1, topic_name=MIN_ISR),
     Rule("broker", UNCLEAN, "false", "safety", BOOLEAN, topic_name=UNCLEAN),
     Rule("broker", "log.flush.interval.messages", MAX_LONG, "safety", minimum=1, topic_name="flush.messages"),
-    Rule("broker", "replica.lag.time.max.ms", "30000", "timeout"),
-    Rule("broker", "replica.fetch.wait.max.ms", "500", "timeout"),
-    Rule("broker", "replica.fetch.backoff.ms", "1000", "timeout"),
-    Rule("broker", "replica.socket.timeout.ms", "30000", "timeout"),
-    Rule("broker", "broker.session.timeout.ms", "9000", "timeout"),
-    Rule("broker", "broker.heartbeat.interval.ms", "2000", "timeout"),
-    Rule("broker", "group.initial.rebalance.delay.ms", "3000", "timeout"),
-    Rule("broker", "group.consumer.session.timeout.ms", "45000", "timeout"),
-    Rule("broker", "group.consumer.heartbeat.interval.ms", "5000", "timeout"),
+    _define_timeout("broker", "replica.lag.time.max.ms"),
+    _define_timeout("broker", "replica.fetch.wait.max.ms"),
+    _define_timeout("broker", "replica.fetch.backoff.ms"),
+    _define_timeout("broker", "replica.socket.timeout.ms"),
+    _define_timeout("broker", "broker.session.timeout.ms"),
+    _define_timeout("broker", "broker.heartbeat.interval.ms"),
+    _define_timeout("broker", "group.initial.rebalance.delay.ms"),
+    _define_timeout("broker", "group.consumer.session.timeout.ms"),
+    _define_timeout("broker", "group.consumer.heartbeat.interval.ms"),
     Rule("broker", "offsets.topic.replication.factor", "3", "context", minimum=1),
     Rule("broker", "group.min.session.timeout.ms", "6000", "context"),
     Rule("broker", "group.max.session.timeout.ms", "1800000", "context"),
@@ -124,10 +128,10 @@ _RULES = (
     Rule("producer", "enable.idempotence", "true", "safety", BOOLEAN),
     Rule("producer", "retries", MAX_INT, "safety"),
     Rule("producer", IN_FLIGHT, "5", "safety", minimum=1),
-    Rule("producer", "delivery.timeout.ms", "120000", "timeout"),
-    Rule("producer", "request.timeout.ms", "30000", "timeout"),
-    Rule("producer", "transaction.timeout.ms", "60000", "timeout"),
-    Rule("producer", "retry.backoff.ms", "100", "tuning"),
+    _define_timeout("producer", "delivery.timeout.ms"),
+    _define_timeout("producer", "request.timeout.ms"),
+    _define_timeout("producer", "transaction.timeout.ms"),
+    Rule("producer", "retry.backoff.ms", TIMEOUTS["retry.backoff.ms"], "tuning"),
     Rule("producer", "linger.ms", "5", "tuning"),
     Rule("producer", "batch.size", "16384", "tuning"),
     Rule("producer", "transactional.id", "", "context", minimum=None),
@@ -138,9 +142,9 @@ _RULES = (
     Rule("consumer", "group.protocol", "classic", "tuning", ("classic", "consumer")),
     Rule("consumer", "partition.assignment.strategy", "range", "tuning",
          ("range", "roundrobin", "sticky", "cooperative-sticky")),
-    Rule("consumer", "session.timeout.ms", "45000", "timeout"),
-    Rule("consumer", "heartbeat.interval.ms", "3000", "timeout"),
-    Rule("consumer", "max.poll.interval.ms", "300000", "timeout"),
+    _define_timeout("consumer", "session.timeout.ms"),
+    _define_timeout("consumer", "heartbeat.interval.ms"),
+    _define_timeout("consumer", "max.poll.interval.ms"),
 )  # fmt: skip
 RULES: Mapping[str, Rule] = {rule.name: rule for rule in _RULES}
 

@@ -7,6 +7,7 @@ from ....api.releases import Releases
 
 _RELEASES: Releases = registry.load("systems", "broker").releases
 NEWEST = _RELEASES.newest[:2]
+TIMEOUTS = {name: str(ms) for name, ms in _RELEASES.timeouts.items()}
 
 
 def get_first_with(feature: str) -> tuple[int, int]:

@@ -1,0 +1,74 @@
+"""The setting `timeout.profile`, which replaces the short default timeouts with those of Apache Kafka.
+
+The short ones are not in Kafka's order. For example, they drop a follower from the ISR before one failover
+has ended, whereas Kafka keeps it for three. Some bugs need Kafka's order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...harness.api.errors import UserError
+from ...harness.api.pace import Pace
+from ...harness.api.settings import Scope
+from .releases import RELEASES
+
+PROFILE = Scope("broker")(
+    "timeout.profile",
+    "short",
+    "The defaults of all timeouts. short: a minute has room for several failovers. kafka: Apache Kafka's "
+    "own, with a longer default time limit and a lower default rate.",
+    choices=("short", "kafka"),
+)
+DIVISOR = Scope("broker")(
+    "timeout.divisor",
+    1,
+    "Divides the timeouts and the default time limit of `timeout.profile=kafka`, which keeps their order.",
+    minimum=1,
+    maximum=8,
+)
+SETTINGS = (PROFILE, DIVISOR)
+
+_TIME_FACTOR = 5
+_RATE_DIVISOR = 8
+"""It exceeds `_TIME_FACTOR`, because heartbeats and empty fetches cost CPU time too."""
+_MINIMUM_MS = {"controller.quorum.fetch.timeout.ms": 1_000}
+"""Kafka's active controller holds an empty fetch for 500 ms, and no setting shortens that."""
+_HARNESS_WAITS_MS = {
+    "op.timeout.ms": 80_000,
+    "stall.timeout.ms": 240_000,
+    "recovery.timeout.ms": 480_000,
+    "final.timeout.ms": 960_000,
+    "membership.timeout.ms": 480_000,
+}
+"""Eight times the defaults, as is `delivery.timeout.ms`. No divisor makes them shorter than the defaults."""
+
+
+def read_divisor(given: Mapping[str, Any]) -> int | None:
+    """Return the divisor of Kafka's timeouts, or None if the run has the short ones."""
+    divisor = int(DIVISOR.parse(given.get(DIVISOR.name, DIVISOR.default)))
+    if PROFILE.parse(given.get(PROFILE.name, PROFILE.default)) == "kafka":
+        return divisor
+    if divisor != DIVISOR.default:
+        raise UserError(f"{DIVISOR.name}={divisor} divides Kafka's timeouts: pass --set {PROFILE.name}=kafka")
+    return None
+
+
+def choose_timeouts(given: Mapping[str, Any]) -> dict[str, int]:
+    """Return the defaults that the profile changes."""
+    if (divisor := read_divisor(given)) is None:
+        return {}
+    timeouts = {**RELEASES.timeouts, **_HARNESS_WAITS_MS}
+    return {name: max(ms // divisor, _MINIMUM_MS.get(name, 1)) for name, ms in timeouts.items()}
+
+
+def get_request_timeout_ms(config: Mapping[str, Any]) -> int:
+    """Return how long one of Kafka's brokers waits for another. `request.timeout.ms` is for clients only."""
+    return RELEASES.timeouts["request.timeout.ms"] // (read_divisor(config) or 1)
+
+
+def choose_pace(given: Mapping[str, Any]) -> Pace:
+    if (divisor := read_divisor(given)) is None:
+        return Pace()
+    return Pace(time=max(1.0, _TIME_FACTOR / divisor), rate=divisor / _RATE_DIVISOR)
