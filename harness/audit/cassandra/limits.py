@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ..experiments.limits import Condition, Limit, LimitTest
 from ..model import Change, Origin, RiskName
-from ..quantities import DAY_MS, HOUR_MS, SECOND_MS, YEAR_MS
+from ..quantities import DAY_MS, HOUR_MS, SECOND_MS
 from ..quorum.cluster import Cluster
 from ..quorum.limits import (
     MARGIN_MS,
@@ -30,10 +30,6 @@ from .risks import SAFE_GRACE_S, name_grace_setting
 
 HINTS, WINDOW, GRACE = "hinted_handoff_enabled", "max_hint_window", "gc_grace_seconds"
 ROW_AGE, TTL = "row-age", "default_time_to_live"
-LONGEST_TTL_MS = 5 * YEAR_MS
-"""A fix for a longer need removes the TTL. The servers reject more than 20 years, and Cassandra before 5.0
-rejects every write that would expire after January 2038 (CASSANDRA-14092).
-"""
 _NEEDS_REPAIR: dict[str, Any] = {"harm": "stale", "consequence": "the node needs a repair", "advisory": True}
 
 
@@ -161,7 +157,7 @@ def list_row_limits(
         return
     yield LimitTest(
         limit,
-        raise_to=lambda ms: {TTL: str(_round_up(ms, DAY_MS) // 1000 if ms <= LONGEST_TTL_MS else 0)},
+        raise_to=lambda ms: {TTL: str(_round_up(ms, DAY_MS) // 1000)},
         untested="the model has no TTLs",
         needs_run=False,
     )

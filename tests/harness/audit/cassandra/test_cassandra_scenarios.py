@@ -190,13 +190,6 @@ def test_a_single_replica_is_never_safe_if_a_hint_acknowledges_a_write(writes, d
     assert [failure.name for failure in failures if failure.doubts] == doubted
 
 
-@pytest.mark.parametrize(("days", "ttl"), [(365, "31536000"), (4_000, "0")])
-def test_a_fix_removes_a_ttl_that_a_server_could_reject(days, ttl):
-    limits = load(default_time_to_live="86400").list_limits({})
-    (test,) = (each for each in limits if each.limit.name == "row-age")
-    assert test.raise_to(days * 86_400_000) == {"default_time_to_live": ttl}
-
-
 def test_a_level_that_no_request_can_reach_is_rejected():
     with pytest.raises(UserError, match="THREE needs 3 replicas"):
         load(write_files(replicate(2)), write_consistency="THREE")
