@@ -50,7 +50,9 @@ FRESH_RECORDS = Condition("timestamps are current", "--assume record-age=TIME")
 SUBSCRIBED = Condition("consumers subscribe", "--assume consumer=standalone")
 COMMITS_ON_RECORDS = Condition("consumers commit only after new records")
 LAST_RECORD = Condition("retention does not delete the producer's last record first")
-LATEST_VALUES = Condition("only the latest value of a compacted key is needed")
+LATEST_VALUES = Condition(
+    "only the latest value of a compacted key is needed", "--assume purpose.TOPIC=events"
+)
 NOT_COMPACTED = Condition("no topic is compacted", "pass their descriptions")
 REMOTE_STORAGE = Condition("the remote storage deletes nothing by itself")
 RECENT_KAFKA = Condition("Kafka is 2.1 or later", "--kafka-version")
