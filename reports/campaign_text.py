@@ -106,6 +106,7 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
         remedy = found.remedy if found else None
         lines += [f"  change     {remedy}"] if remedy else []
         lines += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []
+        lines += [f"  confirm    {outcome.result.confirm}"] if outcome.result.confirm else []
     return [*lines, f"  report     {run.dir}/report.html"] if run.dir else lines
 
 

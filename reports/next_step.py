@@ -44,6 +44,8 @@ def suggest_next_step(
     first = violations[0].witnesses[0] if violations and violations[0].witnesses else None
     if first is not None and (first.remedy or first.blame == "configuration"):
         return "Make the change above, and repeat the command below."
+    if confirm := result.get("confirm"):
+        return f"This is a finding of a model. Run `{confirm}` to see whether the real system has it too."
     return (
         "Run `chaos shrink` on this directory to find the fewest faults that cause it, "
         "or `chaos report --markdown` to write a bug report."

@@ -65,6 +65,8 @@ def format_run_summary(
     lines += [f"  flaw       {_replace_control_characters(text)}" for text in describe_flaws(result)]
     if model := result.get("model"):
         lines.append(f"  model      {_replace_control_characters(str(model))}")
+    if confirm := result.get("confirm"):
+        lines.append(f"  confirm    {_replace_control_characters(str(confirm))}")
     lines += [
         f"  {label:<10} {_replace_control_characters(text)}"
         for label, text in describe_faults_reads_and_load(result)

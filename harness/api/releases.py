@@ -7,7 +7,7 @@ the system behaves as that release does. The same table describes the real produ
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
@@ -16,6 +16,7 @@ from .anomalies import get_anomaly_definition
 from .catalogue import DirectedTest
 from .errors import UserError, make_unknown_name_error
 from .spec import Spec, copy_as_base_spec_class
+from .topology import Topology
 
 ALL_FLAWS: Final = "flaws"
 """Stands for every flaw in the setting that switches differences off."""
@@ -104,6 +105,8 @@ class Releases(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """Everything that chaos knows about the versions of one product."""
 
     product: str
+    system: str = ""
+    """The name of the real product's adapter, on which `chaos replay` confirms the findings of the model."""
     setting: str
     """The setting that selects a release."""
     without: str
@@ -187,3 +190,17 @@ class FlawEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """The affected partitions or topics. An empty name matches all."""
     brings: tuple[str, ...] = ()
     """The anomalies that this observation can explain, if they are fewer than those of the flaw."""
+    log: str = ""
+    """The replicated log whose leader acted, if it matters."""
+
+
+class ModelledRun(msgspec.Struct, frozen=True, kw_only=True):
+    """What the real product's adapter needs to know to repeat a simulated run."""
+
+    config: Mapping[str, Any]
+    topology: Topology
+    replicas: Mapping[str, Sequence[str]]
+    """The nodes on which each log was created, beginning with its first leader."""
+    fault_kinds: frozenset[str]
+    singled_out: frozenset[str]
+    """The hosts that a fault targets, or treats differently from others of their role."""

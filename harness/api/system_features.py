@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .events import Event, ProtocolViolation
     from .history.history import History
     from .node_process import ExternalNode, JavaDistribution, NodeFile, ServerDistribution
-    from .releases import FlawEvidence, Releases, Version
+    from .releases import FlawEvidence, ModelledRun, Releases, Version
     from .results import Anomaly
     from .schedule import Schedule
     from .spec import Spec
@@ -219,6 +219,10 @@ class Versions:
     def describe_model(self, config: Mapping[str, Any]) -> str:
         """Return one line that says how a bundled system relates to the real product in this run."""
         return ""
+
+    def mirror_model(self, run: ModelledRun) -> Mapping[str, Any]:
+        """Return the settings that make the real product's cluster resemble that of a simulated run."""
+        return {}
 
     def find_flaw_evidence(
         self,

@@ -65,13 +65,18 @@ class ProcessPool:
 
     `of_command` means that this process is the chaos command line. Workers are then forked from a fork server
     with preloaded modules. `multiprocessing` has one fork server per program, so it is left alone if chaos is
-    used as a library.
+    used as a library. Without `has_controls`, no control runs test which known flaw caused an anomaly.
 
     Methods raise `UserError` in the same cases as `execute`, and if a worker is killed.
     """
 
     def __init__(
-        self, cores: int | None = None, runs_per_process: int = RUNS_PER_PROCESS, *, of_command: bool = False
+        self,
+        cores: int | None = None,
+        runs_per_process: int = RUNS_PER_PROCESS,
+        *,
+        of_command: bool = False,
+        has_controls: bool = True,
     ) -> None:
         self.cores = cores or os.cpu_count() or 1
         self._runs_per_process = runs_per_process
@@ -79,6 +84,7 @@ class ProcessPool:
         self._stay = False
         self._under_way: set[Future[bytes | None]] = set()
         self._of_command = of_command
+        self._has_controls = has_controls
         # Not fork: a child must not inherit the parent's loops, patches and open files.
         self._copied = of_command and sys.platform == "linux"
         self._processes = get_context("forkserver" if self._copied else "spawn")
@@ -207,7 +213,7 @@ class ProcessPool:
             )
         try:
             future = self._executor.submit(
-                _execute_run_in_worker_process, msgspec.json.encode(spec), root, after
+                _execute_run_in_worker_process, msgspec.json.encode(spec), root, after, self._has_controls
             )
         except BrokenProcessPool:
             raise _KILLED from None
@@ -361,13 +367,15 @@ def _exit_unless_stopped() -> None:
     os._exit(1)
 
 
-def _execute_run_in_worker_process(asked: bytes, root: Path | None, after: After | None) -> bytes | None:
+def _execute_run_in_worker_process(
+    asked: bytes, root: Path | None, after: After | None, has_controls: bool = True
+) -> bytes | None:
     spec = msgspec.json.decode(asked, type=Spec)
     alone = registry.load("backends", spec.backend).one_at_a_time
     with _machines if alone else contextlib.nullcontext():
         if _stop.value:
             return None
-        outcome = execute_spec(spec, root=root)
+        outcome = execute_spec(spec, root=root, is_control=not has_controls)
     if outcome.result.interrupted:
         _exit_unless_stopped()
     return finish_run(outcome, after)

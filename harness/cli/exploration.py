@@ -260,7 +260,13 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         origin = f"the known pattern {pattern.describe()}" if pattern else "not traced to a known pattern"
         lines += [("origin", origin)]
     path = folder and shorten_path(folder)
-    return [*lines, ("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")] if path else lines
+    if not folder or not path:
+        return lines
+    lines += [("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")]
+    if (stored := load_stored_run_outcome(Path(folder))) is not None and stored.result.confirm:
+        is_first = finding.name == min((a.name for a in stored.result.anomalies), key=severity_sort_key)
+        lines += [("then", stored.result.confirm + ("" if is_first else f" --anomaly {finding.name}"))]
+    return lines
 
 
 def _print_findings(findings: list[Described], *, is_branching: bool) -> None:

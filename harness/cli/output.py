@@ -50,11 +50,13 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
         click.echo(f"chaos: the summary failed: {type(error).__name__}: {error}", err=True)
 
 
-def format_summary_json(summary: Summary) -> str:
+def format_summary_json(summary: Summary, **more: Any) -> str:
     runs: list[dict[str, Any]] = []
     for run in summary.runs:
         encoded = msgspec.to_builtins(run)
         for inner in ("cleanup", "interrupted", "reached"):
             encoded.pop(inner)
         runs.append(encoded)
-    return msgspec.json.encode({"verdict": summary.verdict, "reason": summary.reason, "runs": runs}).decode()
+    return msgspec.json.encode(
+        {"verdict": summary.verdict, "reason": summary.reason, "runs": runs, **more}
+    ).decode()

@@ -43,18 +43,47 @@ from .unused_options import warn_about_ineffective_flags
     type=click.IntRange(min=1),
     default=1,
     metavar="N",
-    help="Replay a run of a real backend this many times, and print how often each finding recurred.",
+    help="Replay on a real backend this many times, and print how often the finding recurred.",
 )
-@with_series_options("replay")
+@click.option(
+    "--system", help="Repeat a simulated finding on the real system that it modelled, such as kafka."
+)
+@click.option("--on", "backend", metavar="BACKEND", help="Backend that runs --system.  [default: local]")
+@click.option("--anomaly", help="Anomaly to repeat on --system.  [default: the most severe one in the run]")
+@options.with_test_option("settings", told="Change a setting of the runs on --system. Can be repeated.")
+@with_series_options(
+    "replay",
+    notes=dict.fromkeys(("--jobs", "--budget"), "It applies to the simulations that prepare --system."),
+    defaults={"--budget": "10m"},
+)
 @options.add_debug_option
-def command(run: Path, repeat: int, series: SeriesOptions) -> int:
+def command(
+    run: Path,
+    repeat: int,
+    system: str | None,
+    backend: str | None,
+    anomaly: str | None,
+    settings: tuple[str, ...],
+    series: SeriesOptions,
+) -> int:
     """Repeat a stored run with its recorded seed and fault schedule, and compare the history and event trace.
 
     Only simulated runs are compared with their replays. The exit code is 3 if the replay differs from the
     stored run, and otherwise that of its verdict. The comparison ignores the descriptive text of fault
     events. For a crash state that `chaos explore` has kept, open a copy of that state and check it again.
+
+    With --system kafka, reduce a finding that was simulated with `kafka.version`, restate its faults by roles
+    and events, and count how often that release of Apache Kafka shows the same anomaly.
     """
     out, as_json = series.out, series.as_json
+    if system is None:
+        if backend or anomaly or settings:
+            raise UserError(
+                "--on, --anomaly and --set need --system: without it, the run is repeated as it was"
+            )
+        warn_about_ineffective_flags("--jobs --budget", "without --system")
+    elif (run / programs.FILE).exists() or read_crash_state(store.find_run_directory(run)):
+        raise UserError(f"{run} is a crash state, which only its own system can open: omit --system")
     if (run / programs.FILE).exists():
         warn_about_ineffective_flags("--repeat", "for a crash state, which is the same each time")
         return replay_program(run.resolve(), as_json)
@@ -62,6 +91,10 @@ def command(run: Path, repeat: int, series: SeriesOptions) -> int:
     spec = msgspec.structs.replace(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
     for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
+    if system is not None:
+        from ..campaign.translation.settings import check_finding
+
+        check_finding(shorten_path(folder), spec, system)
     # The replay records the current version, but must use the configuration of the original run.
     plan = resolve_plan(spec)
     changed = {key: value for key, value in spec.config.items() if plan.spec.config.get(key) != value}
@@ -78,6 +111,20 @@ def command(run: Path, repeat: int, series: SeriesOptions) -> int:
         raise UserError(
             f"{folder}: recorded by chaos {spec.chaos_version}, with settings that no longer exist "
             f"({', '.join(gone[:5])}): replay it with that version"
+        )
+    if system is not None:
+        from .replay_finding import replay_finding
+
+        overrides = options.parse_key_value_settings(settings)
+        return replay_finding(
+            folder,
+            plan,
+            series,
+            system=system,
+            backend=backend or "local",
+            anomaly=anomaly,
+            overrides=overrides,
+            repeat=repeat,
         )
     state = read_crash_state(folder)
     if not state and not registry.is_simulated(spec.backend):

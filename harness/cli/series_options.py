@@ -58,7 +58,7 @@ OMITTED: dict[str, dict[str, str]] = {
     "ci": {},
     "replay": {
         **dict.fromkeys(
-            ("--jobs", "--budget", "--fail-fast", "--shard", "--resume"),
+            ("--fail-fast", "--shard", "--resume"),
             "`--repeat` measures a hit rate, which needs all its runs under the same conditions.",
         ),
         "--junit": "It investigates a known failure. `chaos ci --record` turns one into a test.",

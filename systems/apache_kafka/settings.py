@@ -39,6 +39,12 @@ PLACEMENT = Scope("server")(
     choices=("random", "round-robin"),
     varies=("random",),
 )
+ASSIGNMENT = Scope("server")(
+    "kafka.replica.assignment",
+    "",
+    "The broker ids of each partition of some topics, internal ones too, in place of kafka.placement: "
+    "'orders=1:2:3,2:3:1 __transaction_state=3:1:2'",
+)
 LOG_LEVEL = Scope("server")(
     "kafka.log.level",
     "WARN",
@@ -92,6 +98,7 @@ SETTINGS = (
     ROLES,
     CONTROLLERS,
     PLACEMENT,
+    ASSIGNMENT,
     LOG_LEVEL,
     LATE_REQUEST,
     LATE_SENDER,

@@ -14,14 +14,13 @@ from ...harness.api.expiry import Expiry
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.history.history import History
 from ...harness.api.node import NodeEvent
-from ...harness.api.releases import FlawEvidence, Version
+from ...harness.api.releases import FlawEvidence, ModelledRun, Version
 from ...harness.api.results import Anomaly
 from ...harness.api.settings import Value
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.api.workload import RealDefaults
 from ...harness.nodes.jars import JAVA
-from ..broker.controller.topics import assign_replicas
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from . import membership
@@ -29,11 +28,12 @@ from .actions import ACTIONS, run_action
 from .events import EVENTS
 from .expiries import list_expiries
 from .logs import VERBOSE_ENTRIES
+from .mirror import mirror_model
+from .placement import INTERNAL_TOPICS, parse_assignments, place_replicas, validate_assignments
 from .settings import (
     CONTROLLERS,
     DELIVERY_LIMIT,
     JARS,
-    PLACEMENT,
     ROLES,
     SETTINGS,
     TIMERS,
@@ -133,6 +133,7 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         validate_kafka_release(config)
         super().validate(topology, config)
+        validate_assignments(topology, config)
         if any(node.spare for node in topology.with_role("broker")) and config[ROLES.name] != "broker":
             raise UserError(
                 f"{ROLES.name}={config[ROLES.name]}: a spare broker cannot join the controller quorum: "
@@ -168,10 +169,26 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
             return ShareClient(cluster, host, config, self.client("log", cluster, host, config))
         log = super().client(capability, cluster, host, config)
         log.adapt_topic_config = partial(adapt_topic_config, config)
-        if config.get(PLACEMENT.name) == "round-robin":
-            brokers = [node.id for node in cluster.topology.with_role("broker") if not node.spare]
-            log.place_replicas = partial(assign_replicas, brokers, already=0)
+        log.place_replicas = partial(place_replicas, cluster.topology, config)
         return log
+
+    async def ready(self, cluster: Cluster) -> None:
+        """Wait for the brokers, and create the internal topics whose replicas the settings assign."""
+        await super().ready(cluster)
+        config = cluster.started_with(cluster.members[0]).config
+        for topic, partitions in parse_assignments(config).items():
+            if topic in INTERNAL_TOPICS:
+                host = cluster.topology.clients[0]
+                creation = self.client("log", cluster, host, config).create_topic(
+                    topic,
+                    partitions=len(partitions),
+                    replication_factor=len(partitions[0]),
+                    config=INTERNAL_TOPICS[topic][1],
+                )
+                await cluster.client_host(host).spawn(creation)
+
+    def mirror_model(self, run: ModelledRun) -> Mapping[str, Any]:
+        return mirror_model(run)
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         has_queues = read_kafka_version(config) >= FIRST_WITH_SHARE_GROUPS

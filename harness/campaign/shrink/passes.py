@@ -15,6 +15,7 @@ import msgspec
 from ...api import registry
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
+from ...run.planning.episodes import split_into_episodes
 from .case import (
     OPS_LIMIT,
     Case,
@@ -64,6 +65,18 @@ def propose_tiny_runs(case: Case) -> Iterator[Spec]:
         chosen += [list(faults[first : first + count]) for first in range(len(faults) - count + 1)]
     for few in chosen:
         yield from _propose_only_faults(case, few)
+
+
+def propose_single_episodes(case: Case) -> Iterator[Spec]:
+    """Yield short runs that each have one group of faults, beginning with the groups that are involved in
+    the anomaly.
+    """
+    faults = _get_scheduled_faults(case)
+    named = [faults[position] for position in case.named or ()]
+    episodes = [each.faults for each in split_into_episodes(0, faults)]
+    for episode in sorted(episodes, key=lambda each: not any(fault in named for fault in each)):
+        if len(episode) < len(faults):
+            yield from _propose_only_faults(case, episode)
 
 
 def _propose_only_faults(case: Case, few: Sequence[Fault]) -> Iterator[Spec]:

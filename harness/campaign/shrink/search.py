@@ -7,7 +7,7 @@ with a few other seeds. For real backends, see `nondeterministic.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 
 import msgspec
@@ -63,11 +63,13 @@ class Search:
         anomaly: str,
         budget: Budget,
         tell: Callable[[str, Case, int], None] = lambda name, case, runs: None,
+        passes: Sequence[Pass] = PASSES,
     ) -> None:
         self._cores = cores
         self._anomaly = anomaly
         self._budget = budget
         self._tell = tell
+        self._passes = passes
         self._tried: set[bytes] = set()
         self._case: Case
 
@@ -113,7 +115,7 @@ class Search:
         progress. Return True if the case got smaller.
         """
         before = self._case
-        for each in PASSES:
+        for each in self._passes:
             seeds = 1 if own_seed else each.seeds
             while (smaller := self._apply_shrinking_pass(each, self._case, seeds)) is not None:
                 self._case = smaller

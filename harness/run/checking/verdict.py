@@ -123,6 +123,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """The results and conditions in a valid history file that no checker read, as a phrase."""
     model: str | msgspec.UnsetType = msgspec.UNSET
     """How the bundled system related to the real product in this run, as one line."""
+    confirm: str | msgspec.UnsetType = msgspec.UNSET
+    """The command that repeats a finding of a simulated release on the real product."""
     controls: tuple[ControlRun, ...] | msgspec.UnsetType = msgspec.UNSET
     """The runs without known flaws, which let `chaos check` reach the same verdict later."""
 

@@ -101,15 +101,18 @@ def execute_spec(
     root: Path | None,
     observe: Callable[[RunProgress], None] | None = None,
     interrupt: Interrupt | None = None,
+    is_control: bool = False,
 ) -> Outcome:
     """Resolve, run, check and store a test. If `root` is None, nothing is written to disk. With `interrupt`,
-    the caller can end the run as Ctrl-C does.
+    the caller can end the run as Ctrl-C does. A control run (`is_control`) has no control runs of its own.
 
     Raises `UserError` if the spec is invalid, the cluster does not start, or the run directory cannot be
     written. Any other error results in the verdict `unknown`.
     """
     plan = resolve_plan(spec)
-    return execute_and_check_planned_run(plan, asked=spec, root=root, observe=observe, interrupt=interrupt)
+    return execute_and_check_planned_run(
+        plan, asked=spec, root=root, observe=observe, interrupt=interrupt, is_control=is_control
+    )
 
 
 def execute_and_check_planned_run(
@@ -192,6 +195,8 @@ def execute_and_check_planned_run(
         assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
     result.interrupted = interrupt.requested
     result.repro = repro.format_repro_command(asked, schedule_file=_get_schedule_path(folder))
+    if folder is not None and result.anomalies:
+        result.confirm = repro.format_confirm_command(plan.spec, plan.system, folder) or msgspec.UNSET
     result.sim_seconds = round(recording.end_ns / 1e9, 3)
     result.wall_seconds = round(time.monotonic() - started, 3)
     result.drawn = dict(plan.drawn)
@@ -309,7 +314,10 @@ def check_and_explain(
     ]
     begun_ns = recording.phases.main_ns or 0
     ended_ns = recording.phases.main_end_ns or 0
-    waited_ms = min(sum(wait.seconds for wait in recording.waits) * 1000, spec.config.get(OVERTIME.name, 0))
+    faults = spec.schedule.faults if spec.schedule else ()
+    delays_ms = sum(each.delay_ms for fault in faults for each in fault.conditions)
+    waited_ms = sum(wait.seconds for wait in recording.waits) * 1000 + delays_ms
+    waited_ms = min(waited_ms, spec.config.get(OVERTIME.name, 0))
     context = CheckContext(
         system=spec.system,
         workload=spec.workload,

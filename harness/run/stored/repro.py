@@ -9,10 +9,12 @@ from typing import Any
 
 from ...api import registry
 from ...api.errors import UserError
+from ...api.formatting import shorten_path
 from ...api.front_end import Command, find_front_end
 from ...api.generators import UNTHROTTLED
 from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
+from ...api.system import System
 from ..execution.run_secrets import mask_secrets_in_spec
 from ..planning.pace import get_pace
 
@@ -58,6 +60,16 @@ def _has_own_time_limit(spec: Spec) -> bool:
         return bool(spec.settings) and not is_file and get_pace(spec).time != 1
     except UserError:
         return False  # A stored run may name a system that is not installed.
+
+
+def format_confirm_command(spec: Spec, system: System, folder: Path) -> str:
+    """Return the command that repeats a run's finding on the real product, or an empty string if the run did
+    not simulate one of its releases.
+    """
+    is_model = system.get_release(spec.config) and registry.is_simulated(spec.backend)
+    if system.releases is None or not is_model or spec.bugs or find_front_end(spec.workload) is not None:
+        return ""
+    return shlex.join(["chaos", "replay", shorten_path(folder), "--system", system.releases.system])
 
 
 def _format_option_values(field: Field, value: Any) -> Iterable[str]:

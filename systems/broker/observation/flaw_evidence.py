@@ -30,6 +30,7 @@ def find_flaw_evidence(events: Sequence[NodeEvent]) -> Iterator[FlawEvidence]:
                     text=each.describe(event.node),
                     places=tuple(each.places),
                     brings=tuple(each.brings),
+                    log=each.log,
                 )
 
 

@@ -54,9 +54,9 @@ class AiokafkaLog:
         self._config = _DEFAULTS | dict(config)
         self.adapt_topic_config: Callable[[Mapping[str, str]], Mapping[str, str]] = dict
         """Translates the configuration of a new topic for the server's version."""
-        self.place_replicas: Callable[[int, int], Sequence[Sequence[int]]] | None = None
-        """Chooses the brokers of a new topic's partitions, given their number and the replication factor.
-        If it is None, the server chooses.
+        self.place_replicas: Callable[[str, int, int], Sequence[Sequence[int]]] = lambda *_: ()
+        """Chooses the brokers of a new topic's partitions, given the topic, their number and the replication
+        factor. If it returns none, the server chooses.
         """
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
@@ -68,15 +68,9 @@ class AiokafkaLog:
         """Create a topic, and wait for its leaders. Raises `UserError` if the server rejects `config`."""
         entries = sorted(self.adapt_topic_config(config or {}).items())
         wanted: tuple[Any, ...] = (topic, partitions, replication_factor, [], entries)
-        if self.place_replicas is not None:
+        if placed := self.place_replicas(topic, partitions, replication_factor):
             # A request with assignments must have -1 for both numbers.
-            wanted = (
-                topic,
-                -1,
-                -1,
-                list(enumerate(self.place_replicas(partitions, replication_factor))),
-                entries,
-            )
+            wanted = (topic, -1, -1, list(enumerate(placed)), entries)
         async with (
             self._open_aiokafka_client() as client,
             asyncio.timeout(CREATE_TOPIC_TIMEOUT_S),

@@ -1,0 +1,183 @@
+"""Reduces a finding, and chooses the translation that shows it most often in simulation."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from ...api import registry
+from ...api.errors import UserError
+from ...api.hit_rate import HitRate
+from ...api.nemesis import get_failover_ms
+from ...api.releases import ModelledRun
+from ...api.schedule import Fault, Schedule
+from ...api.spec import Spec
+from ...explain import needed_steps
+from ...run.planning.plan import Plan, resolve_plan
+from ...run.stored import store
+from ..engine import Budget
+from ..process_pool import ProcessPool
+from ..runs import Finding
+from ..shrink.case import Case, does_run_show_anomaly, replace_spec_fields
+from ..shrink.passes import Pass, propose_runs_with_fewer_faults, propose_single_episodes
+from ..shrink.search import Search
+from .candidates import Candidate, Substitution, list_candidates, list_singled_out, make_portable, rank_logs
+from .settings import add_warm_up, build_real_test, build_simulation, compare_settings
+from .trace import Trace, read_trace
+
+SEEDS = 6
+ENOUGH_HITS = 4
+"""With this many hits in `SEEDS` seeds, no further candidate is tried."""
+REDUCTION_RUNS = 40
+REDUCTION_SHARE = 0.4
+"""The share of the time that the reduction may take."""
+PASSES = (
+    Pass("one episode alone", propose_single_episodes, seeds=1),
+    Pass("fewer faults", propose_runs_with_fewer_faults, seeds=1),
+)
+"""The other passes of `chaos shrink` take away the load and the slack that let an anomaly recur."""
+
+
+class Trial(msgspec.Struct, frozen=True):
+    """How many other seeds showed the anomaly with one candidate."""
+
+    description: str
+    rate: HitRate
+
+
+class Translation(msgspec.Struct, frozen=True, kw_only=True):
+    """A test of the real system, and how it was derived from a finding."""
+
+    spec: Spec
+    faults_before: int
+    faults_after: int
+    is_reduced: bool
+    """False if some of the remaining faults may be unnecessary."""
+    substitutions: tuple[Substitution, ...]
+    trials: tuple[Trial, ...]
+    chosen: Trial
+    dropped: dict[str, Any]
+    added: dict[str, Any]
+
+
+class Translator:
+    """Translates the finding of one stored run. `tell` receives the progress."""
+
+    def __init__(
+        self, plan: Plan, finding: Finding, pool: ProcessPool, budget: Budget, tell: Callable[[str], None]
+    ) -> None:
+        self._plan = plan
+        self._finding = finding
+        self._pool = pool
+        self._budget = budget
+        self._tell = tell
+
+    def translate(self, folder: Path, *, system: str, backend: str, overrides: dict[str, Any]) -> Translation:
+        """Raises `UserError` before any simulation if the real system cannot run the test."""
+        plan = self._plan
+        simulation = build_simulation(plan, registry.load("systems", system))
+
+        def build_real(trace: Trace) -> Spec:
+            run = ModelledRun(
+                config=plan.spec.config,
+                topology=plan.topology,
+                replicas=trace.find_replicas(),
+                fault_kinds=frozenset(strike.fault.kind for strike in trace.strikes),
+                singled_out=frozenset(list_singled_out(trace)),
+            )
+            return build_real_test(simulation, run, system=system, backend=backend, overrides=overrides)
+
+        recorded = read_trace(folder, plan.system, plan.topology)
+        build_real(recorded)
+        reduced, is_reduced = self._reduce(recorded)
+        unrestricted = build_real(reduced)
+        trace, substitutions = make_portable(reduced, lambda fault: _can_inject(unrestricted, fault))
+        logs = rank_logs(trace, self._list_suspect_logs(folder, trace))
+        candidates = list_candidates(trace, logs, get_failover_ms(plan.spec.config))
+        trials = self._try_candidates(simulation, candidates)
+        best = max(range(len(trials)), key=lambda each: trials[each].rate.failed)
+        spec = replace_spec_fields(
+            build_real(trace),
+            schedule=add_warm_up(candidates[best].schedule, simulation.rate),
+            time_limit_ms=candidates[best].time_limit_ms,
+        )
+        dropped, added = compare_settings(plan, spec)
+        return Translation(
+            spec=spec,
+            faults_before=len(recorded.strikes),
+            faults_after=len(reduced.strikes),
+            is_reduced=is_reduced,
+            substitutions=tuple(substitutions),
+            trials=tuple(trials),
+            chosen=trials[best],
+            dropped=dropped,
+            added=added,
+        )
+
+    def _reduce(self, recorded: Trace) -> tuple[Trace, bool]:
+        """Return the trace of a run with fewer faults, and True if no more can be removed."""
+        plan = self._plan
+        if len(recorded.strikes) <= 1 or plan.spec.config[needed_steps.SETTING.name]:
+            return recorded, True
+        spec = replace_spec_fields(plan.spec, schedule=plan.schedule, nemesis="none", episodes="")
+        left_s = self._budget.remaining_seconds
+        budget = Budget(None if left_s is None else left_s * REDUCTION_SHARE, REDUCTION_RUNS)
+        self._tell("reducing the finding")
+
+        def tell(name: str, smaller: Case, runs: int) -> None:
+            self._tell(f"reducing the finding: {smaller.size.short_description} after {runs} runs")
+
+        try:
+            shrunk = Search(self._pool, self._finding.name, budget, tell, PASSES).run(Case(spec, 0))
+        except UserError:
+            return recorded, False  # Another version recorded it, but the record is all that is needed.
+        if shrunk.interrupted:
+            raise KeyboardInterrupt
+        if shrunk.final_size.faults == shrunk.before.faults:
+            return recorded, not shrunk.exhausted
+        with tempfile.TemporaryDirectory(prefix="chaos-replay-") as root:
+            [(_, run)] = self._pool.run([(0, shrunk.case.spec)], Path(root))
+            assert run.dir is not None
+            return read_trace(Path(run.dir), plan.system, plan.topology), not shrunk.exhausted
+
+    def _list_suspect_logs(self, folder: Path, trace: Trace) -> list[str]:
+        """Return the log of each piece of evidence for the finding's known flaws."""
+        history = store.read_run_history(folder)
+        evidence = self._plan.system.find_flaw_evidence(self._plan.spec.config, history, trace.events, ())
+        return [each.log for each in evidence if each.flaw in (self._finding.flaws or ())]
+
+    def _try_candidates(self, simulation: Spec, candidates: Sequence[Candidate]) -> list[Trial]:
+        """Simulate the candidates in turn, each until it is good enough or can no longer be the best."""
+        trials: list[Trial] = []
+        for candidate in candidates:
+            best = max((trial.rate.failed for trial in trials), default=0)
+            if best >= ENOUGH_HITS or (trials and self._budget.is_out_of_time):
+                break
+            spec = replace_spec_fields(
+                simulation, schedule=candidate.schedule, time_limit_ms=candidate.time_limit_ms
+            )
+            rate = HitRate()
+            seeds = range(spec.seed + 1, spec.seed + 1 + SEEDS)
+            self._tell(f"simulating with {candidate.description}")
+            with closing(self._pool.run_in_order(replace_spec_fields(spec, seed=n) for n in seeds)) as runs:
+                for _, run in runs:
+                    rate = rate.add(has_failed=bool(run and does_run_show_anomaly(run, self._finding.name)))
+                    self._tell(f"simulating with {candidate.description}: {rate} seeds show it")
+                    is_beaten = rate.failed + SEEDS - rate.runs <= best
+                    if is_beaten or rate.failed >= ENOUGH_HITS or self._budget.is_out_of_time:
+                        break
+            trials.append(Trial(candidate.description, rate))
+        return trials
+
+
+def _can_inject(spec: Spec, fault: Fault) -> bool:
+    try:
+        resolve_plan(replace_spec_fields(spec, schedule=Schedule((fault,))))
+    except UserError:
+        return False
+    return True

@@ -1,0 +1,191 @@
+"""`chaos replay RUN --system NAME`: repeat a simulated finding on the real system that it modelled."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from ..api.errors import UserError, make_unknown_name_error
+from ..api.fault_kind import get_fault_kind
+from ..api.formatting import format_count, format_seconds, shorten_path
+from ..api.hit_rate import HitRate
+from ..api.results import Verdict
+from ..api.schedule import Fault
+from ..api.settings import format_setting_value
+from ..campaign.engine import Budget
+from ..campaign.expected_results import compute_exit_code
+from ..campaign.process_pool import ProcessPool
+from ..campaign.runs import Finding, RunLine, summarize_run
+from ..campaign.shrink.case import does_run_show_anomaly, replace_spec_fields
+from ..campaign.shrink.search import RUNS_PER_PROCESS
+from ..campaign.tally import summarize_runs
+from ..campaign.translation.search import Translation, Translator
+from ..run.execution.execute import load_stored_run_outcome
+from ..run.planning.plan import Plan, resolve_plan
+from ..run.stored import store
+from .output import format_summary_json, print_run_summary
+from .progress import Progress
+from .series_options import SeriesOptions
+from .single_run import execute_run_with_progress_line
+
+DEFAULT_BUDGET_S = 600
+
+
+def replay_finding(
+    folder: Path,
+    plan: Plan,
+    series: SeriesOptions,
+    *,
+    system: str,
+    backend: str,
+    anomaly: str | None,
+    overrides: dict[str, Any],
+    repeat: int,
+) -> int:
+    """Translate the finding of a stored run, run it `repeat` times on `system`, and return the exit code."""
+    finding = _choose_finding(folder, anomaly)
+    budget = Budget(DEFAULT_BUDGET_S if series.budget_s is None else series.budget_s)
+    with (
+        Progress(
+            quiet=series.as_json, activity="reading the finding", budget_s=budget.remaining_seconds
+        ) as bar,
+        ProcessPool(series.jobs, RUNS_PER_PROCESS, of_command=True, has_controls=False) as pool,
+    ):
+        translator = Translator(plan, finding, pool, budget, bar.draw_progress_line)
+        translation = translator.translate(folder, system=system, backend=backend, overrides=overrides)
+    release = f"{plan.system.releases.product} {plan.system.get_release(plan.spec.config)}"
+    flaws = f" ({', '.join(finding.flaws)})" if finding.flaws else ""
+    click.echo(f"replaying {finding.name}{flaws} on {release}", err=series.as_json)
+    for label, text in describe_translation(translation):
+        click.echo(f"  {label:<10} {text}", err=series.as_json)
+    recurs = translation.chosen.rate.failed > 0
+    runs = _run_on_real_system(translation, series, repeat) if recurs or not translation.substitutions else []
+    finished = [run for run in runs if not run.interrupted or does_run_show_anomaly(run, finding.name)]
+    click.echo(describe_outcome(finding.name, release, finished, translation), err=series.as_json)
+    summary = summarize_runs(runs)
+    if not runs:
+        summary = msgspec.structs.replace(
+            summary, reason="the finding needs a fault that exists only in simulation"
+        )
+    elif summary.verdict is Verdict.VALID and not recurs:
+        reason = "the schedule did not show the anomaly in simulation either"
+        summary = msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
+    if series.as_json:
+        hits = sum(does_run_show_anomaly(run, finding.name) for run in finished)
+        details = msgspec.structs.asdict(translation)
+        details |= {"anomaly": finding.name, "hits": HitRate(hits, len(finished))}
+        details["schedule"] = details.pop("spec").schedule
+        click.echo(format_summary_json(summary, replay=details))
+    return compute_exit_code(summary)
+
+
+def _choose_finding(folder: Path, asked: str | None) -> Finding:
+    """Return the named finding of a stored run, or else its most severe one."""
+    outcome = load_stored_run_outcome(folder)
+    if outcome is None:
+        raise UserError(
+            f"{folder} has no readable {store.RESULT}: create a run with one by `chaos replay {folder}`"
+        )
+    findings = summarize_run(outcome).anomalies
+    if not findings:
+        raise UserError(f"{folder}: the run has no anomaly, so there is nothing to confirm")
+    for finding in findings:
+        if asked in (None, finding.name):
+            return finding
+    raise make_unknown_name_error("--anomaly", str(asked), [finding.name for finding in findings])
+
+
+def _run_on_real_system(translation: Translation, series: SeriesOptions, repeat: int) -> list[RunLine]:
+    runs: list[RunLine] = []
+    for number in range(repeat):
+        spec = replace_spec_fields(translation.spec, seed=translation.spec.seed + number)
+        outcome, report = execute_run_with_progress_line(
+            resolve_plan(spec), spec, series.out, quiet=series.as_json
+        )
+        runs.append(summarize_run(outcome))
+        if not series.as_json:
+            print_run_summary(outcome, report)
+        if outcome.result.interrupted:
+            break
+    return runs
+
+
+def describe_translation(translation: Translation) -> Iterator[tuple[str, str]]:
+    """Yield labelled lines that say what the real system gets, and how that differs from the finding."""
+    needed = f"{translation.faults_after} of {format_count(translation.faults_before, 'fault')}"
+    yield "reduced", f"to {needed}" + ("" if translation.is_reduced else ", of which some may be unnecessary")
+    for each in translation.substitutions:
+        yield (
+            "simulated",
+            f"{each.fault} exists only in simulation, so it {each.replacement or 'is left out'}",
+        )
+    for trial in translation.trials:
+        label = "chosen" if trial is translation.chosen else "tried"
+        yield label, f"{trial.description}: the anomaly recurred in {trial.rate} simulations with other seeds"
+    assert translation.spec.schedule is not None
+    for number, text in enumerate(_describe_steps(translation.spec.schedule.faults), 1):
+        yield f"step {number}", text
+    for label, settings in (("dropped", translation.dropped), ("added", translation.added)):
+        if settings:
+            yield label, _format_settings(settings)
+
+
+def describe_outcome(anomaly: str, release: str, runs: list[RunLine], translation: Translation) -> str:
+    """Return the last line of the output, which never presents a miss as safety."""
+    recurs = translation.chosen.rate.failed > 0
+    if not runs and not recurs and translation.substitutions:
+        faults = "; ".join(each.fault for each in translation.substitutions)
+        return f"not tested: {anomaly} did not recur without what exists only in simulation: {faults}"
+    hits = sum(does_run_show_anomaly(run, anomaly) for run in runs)
+    counted = f"{release} showed {anomaly} in {hits} of {format_count(len(runs), 'run')}"
+    if hits:
+        return f"confirmed: {counted}"
+    others = dict.fromkeys(finding.name for run in runs for finding in run.anomalies)
+    counted += f", but it showed {', '.join(others)}" if others else ""
+    if unknown := sum(run.verdict is Verdict.UNKNOWN for run in runs):
+        counted += f" ({unknown} inconclusive)"
+    if not recurs:
+        cause = "the schedule did not show it in simulation either"
+    else:
+        cause = "it may depend on timing, or the model may be wrong"
+    again = ""
+    if runs and runs[-1].dir:
+        command = ["chaos", "replay", shorten_path(runs[-1].dir), "--repeat", str(max(10, 2 * len(runs)))]
+        again = f": try {shlex.join(command)}"
+    return f"not confirmed: {counted}. This does not show that it is safe, because {cause}{again}"
+
+
+def _describe_steps(faults: tuple[Fault, ...]) -> Iterator[str]:
+    """Yield each start and end of a fault in order, with what it waits for."""
+    starts = [(fault.at_ms, position, False) for position, fault in enumerate(faults)]
+    ends = [(f.at_ms + f.duration_ms, n, True) for n, f in enumerate(faults) if f.duration_ms is not None]
+    steps = sorted(starts + ends)
+    previous_ms = 0
+    for at_ms, position, is_end in steps:
+        fault = faults[position]
+        conditions = fault.end_conditions if is_end else fault.start_conditions
+        if is_end:
+            text = f"{get_fault_kind(fault.kind).undo} (step {steps.index(starts[position]) + 1})"
+        else:
+            params = f" ({_format_settings(fault.params, quotes=False)})" if fault.params else ""
+            text = f"{fault.kind} {fault.selector}{params}"
+        if position == 0 and not is_end:
+            yield f"after the warm-up: {text}"
+        elif conditions:
+            events = " and ".join(
+                f"{each.condition}({each.of})" if each.of else each.condition for each in conditions
+            )
+            yield f"{format_seconds(conditions[-1].delay_ms * 10**6)} after {events}: {text}"
+        else:
+            yield f"{format_seconds((at_ms - previous_ms) * 10**6)} later: {text}"
+        previous_ms = at_ms
+
+
+def _format_settings(settings: Mapping[str, Any], *, quotes: bool = True) -> str:
+    pairs = [f"{name}={format_setting_value(value)}" for name, value in settings.items()]
+    return shlex.join(pairs) if quotes else ", ".join(pairs)

@@ -1,0 +1,37 @@
+"""The settings that make Apache Kafka's cluster resemble that of a simulation."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from ...harness.api.disk_settings import DISK_IMAGE_MOUNT
+from ...harness.api.releases import ModelledRun
+from .placement import format_assignments
+from .settings import ASSIGNMENT, CONTROLLERS, ROLES, TIMERS
+from .versions import FIRST_WITH_LARGE_SEGMENTS, MIN_SEGMENT_BYTES, read_kafka_version
+
+
+def mirror_model(run: ModelledRun) -> dict[str, Any]:
+    config = run.config
+    settings: dict[str, Any] = {
+        ROLES.name: "broker",
+        # Which partitions share a broker decides what else fails with a leader.
+        ASSIGNMENT.name: format_assignments(run.replicas, run.topology),
+        # The bundled broker has no such delays.
+        **{timer.name: 1_000 for timer in TIMERS},
+    }
+    controllers = [node.name for node in run.topology.with_role("controller")]
+    if not run.singled_out.isdisjoint(controllers):
+        settings[CONTROLLERS.name] = len(controllers)
+    if "power" in run.fault_kinds:
+        settings[DISK_IMAGE_MOUNT.name] = "defaults"
+    # Kafka rejects the values that only make a simulation shorter.
+    if (minutes := config["offsets.retention.minutes"]) % 1:
+        settings["offsets.retention.minutes"] = math.ceil(minutes)
+    if (
+        config["log.segment.bytes"] < MIN_SEGMENT_BYTES
+        and read_kafka_version(config) >= FIRST_WITH_LARGE_SEGMENTS
+    ):
+        settings["log.segment.bytes"] = MIN_SEGMENT_BYTES
+    return settings
