@@ -16,6 +16,7 @@ from ...api import registry
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 from ...run.planning.episodes import split_into_episodes
+from ...run.planning.overtime import OVERTIME
 from .case import (
     OPS_LIMIT,
     Case,
@@ -75,8 +76,10 @@ def propose_single_episodes(case: Case) -> Iterator[Spec]:
     named = [faults[position] for position in case.named or ()]
     episodes = [each.faults for each in split_into_episodes(0, faults)]
     for episode in sorted(episodes, key=lambda each: not any(fault in named for fault in each)):
-        if len(episode) < len(faults):
-            yield from _propose_only_faults(case, episode)
+        # The times of a schedule exclude its waits.
+        waits = {OVERTIME.name: case.spec.time_limit_ms} if any(f.conditions for f in episode) else {}
+        for spec in _propose_only_faults(case, episode) if len(episode) < len(faults) else ():
+            yield replace_spec_fields(spec, settings=spec.settings | waits)
 
 
 def _propose_only_faults(case: Case, few: Sequence[Fault]) -> Iterator[Spec]:

@@ -57,6 +57,8 @@ def build_real_test(
     simulation: Spec, run: ModelledRun, *, system: str, backend: str, overrides: dict[str, Any]
 ) -> Spec:
     """Return the same test on the real system, still without faults. Raises `UserError` if it cannot run."""
+    if registry.is_simulated(backend):
+        raise UserError(f"--on {backend}: system '{system}' cannot be simulated: pass --on local")
     model = resolve_plan(simulation)
     real: System = registry.load("systems", system)
     declared = {each.name for each in list_declared_settings(real, model.workload)}

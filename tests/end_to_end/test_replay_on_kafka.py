@@ -1,0 +1,158 @@
+"""`chaos replay RUN --system kafka`, through the command line."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import shutil
+
+import pytest
+
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.campaign.translation import search
+from chaos_harness.harness.cli import replay_finding
+from chaos_harness.harness.run.planning.plan import resolve_plan
+from tests.command_line import invoke
+
+CUT = {"at_ms": 1000, "kind": "partition", "selector": "b1", "duration_ms": 4000}
+LOSSY = shlex.split(
+    "--workload produce --time-limit 6 --rate 10 --clients 2 --set acks=1 --set enable.idempotence=false "
+    "--set produce.partitions=1"
+)
+MODEL = ["--set", "kafka.version=4.4"]
+
+
+def simulate(folder, faults, *words):
+    (folder / "faults.json").write_text(json.dumps({"faults": faults}))
+    result = invoke("test", "--schedule", folder / "faults.json", "--out", folder, *words)
+    assert result.exit_code == 1, result.output
+    return (folder / "latest").resolve(), result.output
+
+
+@pytest.fixture(scope="module")
+def finding(tmp_path_factory):
+    padding = {"at_ms": 5500, "kind": "pause", "selector": "c3", "duration_ms": 100}
+    only_simulated = ["--set", "sim.latency.max.ms=2", "--set", "controller.quorum.snapshot.entries=500"]
+    return simulate(tmp_path_factory.mktemp("finding"), [CUT, padding], *LOSSY, *MODEL, *only_simulated)
+
+
+def make_run(verdict, *names):
+    anomalies = tuple(Finding(name, 1, "") for name in names)
+    fields = {"ops": {}, "situations": {}, "sim_seconds": 1, "wall_seconds": 1, "dir": "runs/real"}
+    return RunLine(seed=0, verdict=verdict, reason=None, anomalies=anomalies, **fields)
+
+
+@pytest.fixture
+def kafka(monkeypatch):
+    """Replace the real runs with `runs`, and keep their test in `specs`."""
+
+    class Kafka:
+        runs, specs = [], []
+
+    def run(translation, series, repeat):
+        Kafka.specs.append(resolve_plan(translation.spec).spec)
+        return Kafka.runs[:repeat]
+
+    monkeypatch.setattr(replay_finding, "_run_on_real_system", run)
+    monkeypatch.setattr(search, "SEEDS", 2)
+    monkeypatch.setattr(search, "ENOUGH_HITS", 1)
+    return Kafka
+
+
+@pytest.mark.long
+def test_the_printed_command_translates_the_finding(finding, kafka):
+    kafka.runs += [make_run(Verdict.VALID), make_run(Verdict.INVALID, "lost-write")]
+    [line] = [line for line in finding[1].splitlines() if line.startswith("  confirm ")]
+    result = invoke(*shlex.split(line)[2:], "--repeat", 2, "--jobs", 1, "--json", "--set", "linger.ms=7")
+    assert result.exit_code == 1, result.output
+    replay = json.loads(result.stdout)["replay"]
+    assert (replay["hits"], replay["faults_before"], replay["faults_after"]) == (
+        {"failed": 1, "runs": 2},
+        2,
+        1,
+    )
+    assert replay["chosen"]["rate"]["failed"] == 1
+    assert replay["dropped"].keys() == {"sim.latency.max.ms", "controller.quorum.snapshot.entries"}
+    assert "confirmed: Apache Kafka 4.4.0 showed lost-write in 1 of 2 runs" in result.stderr
+    [spec] = kafka.specs
+    [cut] = spec.schedule.faults
+    assert cut.selector.startswith("leader(")
+    assert [each.condition for each in cut.conditions] == ["served", "writes", "healthy", "leader-changed"]
+    assert (spec.system, spec.backend, spec.rate, spec.concurrency) == ("kafka", "local", 10, 2)
+    expected = {"kafka.version": "4.4.0", "process.roles": "broker", "kafka.controllers": 1, "linger.ms": 7}
+    assert spec.config | expected == spec.config
+    assert spec.config["kafka.replica.assignment"].endswith("=1:2:3")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    ("run", "code", "remark"),
+    [
+        (make_run(Verdict.VALID), 0, ""),
+        (make_run(Verdict.UNKNOWN), 3, " (1 inconclusive)"),
+        (make_run(Verdict.INVALID, "duplicate"), 1, ", but it showed duplicate"),
+    ],
+)
+def test_a_miss_is_not_called_safe(finding, kafka, run, code, remark):
+    kafka.runs.append(run)
+    result = invoke("replay", finding[0], "--system", "kafka", "--jobs", 1)
+    assert result.exit_code == code
+    assert f"lost-write in 0 of 1 run{remark}. This does not show that it is safe" in result.stdout
+
+
+@pytest.mark.campaign
+def test_a_needed_fault_that_kafka_cannot_have_is_named(finding, kafka, monkeypatch):
+    monkeypatch.setattr(search, "_can_inject", lambda spec, fault: False)
+    result = invoke("replay", finding[0], "--system", "kafka", "--jobs", 1)
+    assert (result.exit_code, kafka.specs) == (3, [])
+    assert result.stdout.endswith("without what exists only in simulation: partition b1\n")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("changes", "words", "message"),
+    [
+        ({}, "--system etcd", "pass --system kafka"),
+        ({}, "--system broker", "pass --system kafka"),
+        ({}, "--system kafak", "did you mean"),
+        ({}, "--on local", "need --system"),
+        ({}, "--system kafka --on sim", "--on local"),
+        ({}, "--system kafka --anomaly duplicate", "lost-write"),
+        ({}, "--system kafka --set nothing=1", "nothing"),
+        ({"backend": "local"}, "--system kafka", "not a simulation"),
+        ({"bugs": ["sequence-gap-accepted"]}, "--system kafka", "without --bug"),
+        ({"settings": {}, "config": {}}, "--system kafka", "--set kafka.version="),
+        ({"system": "quorum"}, "--system kafka", "not a model"),
+    ],
+)
+def test_bad_input_is_rejected_before_any_run(finding, tmp_path, monkeypatch, changes, words, message):
+    monkeypatch.setattr(search.Translator, "_reduce", lambda *_: pytest.fail("the reduction has begun"))
+    copy = shutil.copytree(finding[0], tmp_path / "run")
+    (copy / "spec.json").write_text(json.dumps(json.loads((copy / "spec.json").read_text()) | changes))
+    result = invoke("replay", copy, *words.split())
+    assert result.exit_code == 2
+    assert message in result.output
+
+
+@pytest.mark.parametrize(
+    "value", ["orders", "orders=1:x", "orders=1:1", "orders=1:4", "orders=1:2,3", "__consumer_offsets=1:2:3"]
+)
+def test_a_wrong_replica_assignment_is_rejected(value):
+    with pytest.raises(UserError, match=r"kafka\.replica\.assignment"):
+        resolve_plan(Spec(system="kafka", backend="local", settings={"kafka.replica.assignment": value}))
+
+
+@pytest.mark.campaign
+@pytest.mark.real
+@pytest.mark.heavy
+def test_kafka_confirms_the_duplicates_after_a_partition(tmp_path):
+    words = "--workload eos --time-limit 45 --rate 5 --set eos.partitions=1 --set eos.pipelines=1 "
+    words += "--set eos.crash.probability=0 --set eos.stall.probability=0 --set eos.abort.probability=0.2"
+    cut = {"at_ms": 8000, "kind": "partition", "selector": "b2", "duration_ms": 30000}
+    run, _ = simulate(tmp_path, [cut], *words.split(), *MODEL)
+    result = invoke("replay", run, "--system", "kafka", "--repeat", 2, "--jobs", 1, "--out", tmp_path)
+    assert result.exit_code == 1
+    assert "\nconfirmed: Apache Kafka 4.4.0 showed eos-duplicate" in result.stdout
