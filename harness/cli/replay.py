@@ -29,6 +29,7 @@ from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
 from ..run.stored.stored_code import format_code_notices
 from . import options
+from .help_sections import SectionedCommand
 from .output import format_summary_json, print_run_summary
 from .programs import replay_program
 from .series_options import SeriesOptions, with_series_options
@@ -36,7 +37,15 @@ from .single_run import execute_run_with_progress_line
 from .unused_options import warn_about_ineffective_flags
 
 
-@click.command("replay")
+@click.command(
+    "replay",
+    cls=SectionedCommand,
+    sections={
+        "Runs": "--repeat",
+        "A simulated finding on the real system": "--system --on --anomaly --set --jobs --budget",
+        "Output": "--json --out",
+    },
+)
 @click.argument("run", type=click.Path(path_type=Path))
 @click.option(
     "--repeat",

@@ -85,7 +85,7 @@ def add_warm_up(schedule: Schedule, rate: float) -> Schedule:
     if not schedule.faults:
         return schedule
     conditions = (
-        Condition("served", count=3, otherwise="continue"),
+        Condition("served", count=3, timeout_ms=120_000, otherwise="continue"),
         Condition("writes", count=math.ceil(min(WARM_UP_WRITES, rate * WARM_UP_S)), otherwise="continue"),
         Condition("healthy", otherwise="continue"),
     )
