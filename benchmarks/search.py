@@ -176,6 +176,7 @@ def search_by_branching(name: str, spec: Spec, asked: argparse.Namespace) -> tup
         journal=asked.journals and asked.journals / f"{name}.jsonl",
         on_stored=keep_finding,
         patterns=build_pattern_runs(spec, read_patterns([BUNDLED], spec.system)) if asked.patterns else (),
+        given=("nodes",),
         reduces=False,  # only the time until the finding is measured
         observe=lambda so_far: count_cpu_seconds(so_far) >= asked.cpu_seconds or bool(caused),
     )

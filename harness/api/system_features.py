@@ -24,6 +24,7 @@ from .request_delay import RequestMatcher
 from .roles import RoleTracker
 from .settings import Value
 from .topology import NodeInfo, Topology
+from .variations import Variation
 
 if TYPE_CHECKING:
     from .abstract_state import StateModel
@@ -100,6 +101,10 @@ class Configuration:
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
         return {}
+
+    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
+        """Return the other cluster sizes, timeouts and loads that `chaos explore` tries."""
+        return ()
 
     def get_pace(self, given: Mapping[str, Any]) -> Pace:
         """Return how the given settings, such as longer timeouts, change the default time limit and rate."""

@@ -22,6 +22,7 @@ from .scenarios import Execution, ScenarioResult
 from .settings import Setting, Value
 from .system import System
 from .topology import Topology
+from .variations import Variation
 
 
 class Invocation(msgspec.Struct, frozen=True, kw_only=True):
@@ -177,6 +178,10 @@ class Workload(ABC):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         """Validate the configuration. Raises `UserError` if the workload cannot run with it."""
         return
+
+    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
+        """Return the other loads that `chaos explore` tries. They replace the system's of the same name."""
+        return ()
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         """Return the arguments that each node selector function accepts with this workload. For example,

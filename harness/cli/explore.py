@@ -188,6 +188,7 @@ def command(
                 journal=journal,
                 observe=observe,
                 patterns=build_pattern_runs(spec, patterns),
+                given=parse_test_options(given, Test).keys(),
             )
         elif strategy == "enumerate":
             warn_about_ineffective_flags("--time-limit", "with --strategy enumerate")

@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.node import NodeEnvironment as NodeEnvironment
     from chaos_harness.harness.api.node import NodeEvent as NodeEvent
     from chaos_harness.harness.api.node_process import NodeFile as NodeFile
+    from chaos_harness.harness.api.pace import Pace as Pace
     from chaos_harness.harness.api.permitted_anomalies import Cost as Cost
     from chaos_harness.harness.api.permitted_anomalies import Strain as Strain
     from chaos_harness.harness.api.results import Anomaly as Anomaly
@@ -77,6 +78,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.system import System as System
     from chaos_harness.harness.api.topology import NodeInfo as NodeInfo
     from chaos_harness.harness.api.topology import Topology as Topology
+    from chaos_harness.harness.api.variations import Variation as Variation
     from chaos_harness.harness.api.workload import Client as Client
     from chaos_harness.harness.api.workload import Completion as Completion
     from chaos_harness.harness.api.workload import Invocation as Invocation
@@ -117,6 +119,8 @@ HOMES = {
     "harness.adapters.external_system": "ExternalSystem",
     "harness.api.generators": "BySlot Context Generator Once Phases Rate Repeat Stateless Until Wait",
     "harness.api.logs": "ReplicatedLog",
+    "harness.api.pace": "Pace",
+    "harness.api.variations": "Variation",
     "harness.api.nemesis": "Nemesis",
     "harness.api.node": "NodeEnvironment NodeEvent",
     "harness.api.results": "Anomaly Blame Result Verdict",

@@ -15,6 +15,7 @@ from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
+from ...harness.api.variations import Variation
 from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
 from .observation.view import BrokerView, list_logs, list_voters
@@ -26,6 +27,7 @@ from .releases import RELEASES
 from .request_faults import choose_request_defaults, validate_request_types
 from .settings import AS_KAFKA
 from .timeouts import choose_pace, choose_timeouts
+from .variations import list_variations
 
 
 class KafkaSystem(System):
@@ -39,6 +41,9 @@ class KafkaSystem(System):
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         return choose_timeouts(given) | choose_request_defaults(given)
+
+    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
+        return list_variations(config)
 
     def get_pace(self, given: Mapping[str, Any]) -> Pace:
         return choose_pace(given)

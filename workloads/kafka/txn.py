@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Fenced, Log, Producer, TopicPartition
@@ -31,6 +31,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
+from ...harness.api.variations import Variation
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .eos.ownership import IDLE_MS, Hazards, Ownership
 from .operations.final_read import ReadBack, Reader, get_stable_limit_ms
@@ -45,10 +46,12 @@ from .operations.records import (
 )
 from .operations.rereading import ReadsLogBack
 from .operations.topics import create_topics
+from .operations.variations import declare_hold, list_transaction_variations
 
 workload = Scope("workload")
 
 TOPIC = "accounts"
+HOLD = declare_hold("txn")
 STEPS = ("begun", "done", "committed")
 """The steps at which a transaction can be made to crash. A stall happens at one of the first two."""
 
@@ -82,6 +85,7 @@ class Txn(ReadsLogBack):
             "Fraction of transactions in which the process stalls, "
             "sometimes for longer than transaction.timeout.ms",
         ),
+        HOLD,
         workload(
             "elle.model", "kafka", "The data model that the history is checked against", choices=("kafka",)
         ),
@@ -101,6 +105,9 @@ class Txn(ReadsLogBack):
             raise UserError(
                 f"the probabilities {', '.join(hazards)} add up to more than 1: lower one of them"
             )
+
+    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
+        return list_transaction_variations(HOLD)
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         ids = tuple(f"txn-{n}" for n in range(self.default_concurrency - 1))
@@ -142,6 +149,7 @@ class Txn(ReadsLogBack):
             crash=float(config["txn.crash.probability"]),
             stall=float(config["txn.stall.probability"]),
             stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
+            hold_ms=float(config.get(HOLD.name, 0)),
         )
         return Rate(_Transactions(self, test.config, hazards), test.rate)
 
@@ -199,7 +207,7 @@ class _Transactions:
         number = ownership.get_or_claim_pipeline_for_worker(context.slot, context.now_ms)
         if number is None:
             return Wait(IDLE_MS)
-        plan = self._choose_transaction_outcome(context)
+        plan = self._choose_transaction_outcome(context) | self._hazards.draw_hold(context.random)
         invocation = _make_txn_invocation(
             ownership,
             context,
@@ -382,6 +390,8 @@ class _RunningTransaction:
         await self._crash_or_stall_if_planned("begun")
         for place, micro in enumerate(self._op.value):
             self.value[place] = await self._run_one_send_or_poll(micro)
+        if hold_ms := self._op.extra.get("hold_ms"):
+            await asyncio.sleep(hold_ms / 1_000)
         await self._crash_or_stall_if_planned("done")
         if self._op.extra["plan"] == "abort":
             return await self._abort("aborted on purpose")

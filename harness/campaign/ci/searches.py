@@ -50,6 +50,7 @@ def run_search_of_test(
         observe=lambda exploration: bool(failed),
         on_stored=keep_if_unexpected,
         patterns=build_pattern_runs(searched, read_patterns([BUNDLED], searched.system)),
+        given=("nodes", "time_limit_ms"),
     )
     if exploration.interrupted:
         raise KeyboardInterrupt

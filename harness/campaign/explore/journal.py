@@ -43,6 +43,8 @@ class JobRecord(msgspec.Struct, frozen=True):
     """The values that the search has chosen for the variant, instead of random ones."""
     failure: str = ""
     """The reason why the job has no branches."""
+    variations: dict[str, str] = {}
+    """The name of the variation that the variant has for each aspect."""
 
 
 class BatchRecord(msgspec.Struct, kw_only=True):

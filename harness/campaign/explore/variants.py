@@ -12,15 +12,16 @@ import msgspec
 
 from ...api.disk_settings import DISK_IMAGE_MOUNT
 from ...api.errors import UserError
-from ...api.permitted_anomalies import Cost, Strain
-from ...api.profiles import merge_profile_with_user_settings
 from ...api.schedule import Schedule
 from ...api.settings import ANY
 from ...api.spec import Spec
 from ...faults.actions import FAULT_KINDS
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from ...run.planning.plan import Plan, resolve_plan
+from .guarantees import get_fixed_settings as get_fixed_settings
+from .guarantees import list_costs
 from .pairs import PairCoverage
+from .variations import Variations
 
 SIZES = (3, 3, 1, 3, 3, 3, 5, 3, 3, 5)
 """The cluster sizes of consecutive runs, unless the user has chosen one."""
@@ -61,7 +62,11 @@ class Variants:
         self.plan = resolve_plan(self._spec)
         self._offered = list_offered_values(self._spec, self.plan)
         listed = {"nodes": self._list_sizes()} if varies_nodes else {}
-        self.coverage = PairCoverage(self._offered, kinds, listed)
+        # `SIZES` has more nodes than replicas already.
+        self._variations = Variations(self._spec, self.plan, given=["nodes"])
+        self.coverage = PairCoverage(self._offered, kinds, {**listed, **self._variations.list_names()})
+        self._varied: dict[int, dict[str, str]] = {}
+        """The variations of each run, by its seed."""
         self._working: list[Choice] = []
         self._rejected: list[Choice] = []
         self._is_cautious = False
@@ -92,7 +97,11 @@ class Variants:
             size = SIZES[number % len(SIZES)]
             if self._varies_nodes and size != spec.nodes:
                 choices.append(("nodes", size))
-        choices += draw_settings(self._spec, self.plan, rng, MILD_DISKS, {**values, **preferred})
+        names = self._choose_variations(number, preferred)
+        self._varied[spec.seed] = names
+        spec = self._variations.apply(spec, names)
+        varied = self._variations.apply(self._spec, names)
+        choices += draw_settings(varied, self.plan, rng, MILD_DISKS, {**values, **preferred})
         choices += [(name, value) for name, value in drawn.items() if value != defaults[name]]
         spec, unproven = self._apply(spec, choices)
         if not is_default:
@@ -101,7 +110,15 @@ class Variants:
 
     def get_values(self, variant: Spec) -> dict[str, Any]:
         """Return a variant's values for `coverage`. The user's own may be secret, and are left out."""
-        return get_values(variant, self.plan, self._offered) | {"nodes": variant.nodes}
+        names = self._variations.describe(self._varied.get(variant.seed, {}))
+        return get_values(variant, self.plan, self._offered) | {"nodes": variant.nodes} | names
+
+    def _choose_variations(self, number: int, preferred: Mapping[str, Any]) -> dict[str, str]:
+        """Return variations for every second run, unless it has the settings of a pattern. There are few real
+        runs, and a lighter load or longer timeouts do not make them cheaper.
+        """
+        is_plain = (number - self._default_run) % 2 == 0 or number < self._default_run or preferred
+        return {} if is_plain else self._variations.choose(self._spec.seed + number)
 
     def _list_sizes(self) -> list[int]:
         sizes = (apply_if_safe(self._spec, self.plan, "nodes", size).nodes for size in set(SIZES))
@@ -140,8 +157,13 @@ def list_offered_values(spec: Spec, plan: Plan) -> dict[str, Sequence[Any]]:
 
 
 def get_values(variant: Spec, original: Plan, names: Iterable[str]) -> dict[str, Any]:
-    """Return the values of the named settings in a variant of the `original` test."""
-    return {name: variant.settings.get(name, original.spec.config[name]) for name in names}
+    """Return the values of the named settings in a variant of the `original` test, except for those whose
+    defaults follow from other settings.
+    """
+    implied = get_fixed_settings(variant, original).keys() - variant.settings.keys()
+    return {
+        name: variant.settings.get(name, original.spec.config[name]) for name in names if name not in implied
+    }
 
 
 def draw_settings(
@@ -179,18 +201,12 @@ def choose_probabilities(variant: Spec) -> dict[str, float]:
     return {name: float(value) for name, value in varied.settings.items() if name not in variant.settings}
 
 
-def get_fixed_settings(spec: Spec, plan: Plan) -> Mapping[str, Any]:
-    return merge_profile_with_user_settings(
-        spec.profile, spec.settings, spec.system, plan.system, plan.workload
-    )
-
-
 def apply_if_safe(spec: Spec, original: Plan, name: str, value: Any) -> Spec:
     """Return `spec` with the choice, or `spec` itself if that is invalid or permits other anomalies."""
     changes = {name: value} if name in OPTIONS else {"settings": spec.settings | {name: value}}
     changed = msgspec.structs.replace(spec, **changes)
     try:
-        return changed if _list_costs(resolve_plan(changed)) == _list_costs(original) else spec
+        return changed if list_costs(resolve_plan(changed)) == list_costs(original) else spec
     except UserError:
         return spec
 
@@ -214,7 +230,7 @@ def choose_fault_kinds(plan: Plan, nemesis: str) -> tuple[str, ...]:
 
 def tolerates(plan: Plan, **strain: Any) -> bool:
     """Return True if the settings permit no further anomaly under a `Strain` with the given fields."""
-    return _list_costs(plan, **strain) == _list_costs(plan)
+    return list_costs(plan, **strain) == list_costs(plan)
 
 
 def is_durable(plan: Plan) -> bool:
@@ -223,10 +239,3 @@ def is_durable(plan: Plan) -> bool:
     """
     is_declared = plan.system.programs is None or plan.system.syncs_writes
     return is_declared and tolerates(plan, without_power=plan.spec.nodes)
-
-
-def _list_costs(plan: Plan, **fields: Any) -> list[Cost]:
-    config = plan.spec.config
-    strain = Strain(requires=plan.workload.requires, offers=plan.system.offers(config), **fields)
-    parts = (plan.workload, plan.system)
-    return [cost for part in parts for cost in part.get_permitted_anomalies(config, strain)]

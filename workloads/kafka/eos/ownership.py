@@ -9,6 +9,7 @@ instance then resumes as a zombie.
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
 from typing import Any
 
@@ -30,6 +31,12 @@ class Hazards(msgspec.Struct, frozen=True):
     crash: float
     stall: float
     stall_ms: tuple[float, float]
+    hold_ms: float = 0.0
+    """The longest time for which a transaction stays open after its last write."""
+
+    def draw_hold(self, rng: random.Random) -> dict[str, int]:
+        """Return the part of a transaction's plan that keeps it open."""
+        return {"hold_ms": round(rng.uniform(0, self.hold_ms))} if self.hold_ms else {}
 
 
 class Ownership:
@@ -95,7 +102,7 @@ class Transfers:
         pipeline = self._ownership.get_or_claim_pipeline_for_worker(context.slot, context.now_ms)
         if pipeline is None:
             return Wait(IDLE_MS)
-        plan = self._choose_transaction_outcome(context)
+        plan = self._choose_transaction_outcome(context) | self._hazards.draw_hold(context.random)
         invocation = self._ownership.make_transfer_invocation(context, pipeline, plan)
         if plan["plan"] == "stall":
             after_ms = plan["stall_ms"] * context.random.uniform(0.1, 0.9)

@@ -126,6 +126,8 @@ class Pipeline:
         offsets = _get_offsets_to_commit(records)
         if self._mode.offsets_in_transaction:
             await producer.send_offsets(offsets, consumer)
+        if transaction.hold_ms:
+            await asyncio.sleep(transaction.hold_ms / 1000)
         await transaction.crash_or_stall_if_planned("offsets-added")
         if transaction.plan == "abort":
             return await self._abort_transaction(transaction, "aborted on purpose")
@@ -278,6 +280,7 @@ class _Transaction:
         self.plan: str = op.extra["plan"]
         self._at: str | None = op.extra.get("at")
         self._stall_ms: float = op.extra.get("stall_ms", 0.0)
+        self.hold_ms: float = op.extra.get("hold_ms", 0.0)
         self._invoked = op.extra
         self.inputs: list[list[Any]] = []
         self.outputs: list[tuple[TopicPartition, str]] = []

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from ....harness.api.settings import Scope, Setting
+from ..operations.variations import declare_hold
 
 workload = Scope("workload")
 
+HOLD = declare_hold("eos")
 SETTINGS: tuple[Setting, ...] = (
     workload(
         "eos.partitions",
@@ -80,4 +82,5 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=0,
         maximum=1,
     ),
+    HOLD,
 )

@@ -19,7 +19,7 @@ Settings select correct and incorrect ways to write the application:
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -32,6 +32,7 @@ from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Value
 from ....harness.api.topology import Topology
+from ....harness.api.variations import Variation
 from ....harness.api.workload import Client, Completion, Invocation, Test
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
 from ..operations.final_read import STABLE_SLACK_MS as STABLE_SLACK_MS
@@ -42,9 +43,10 @@ from ..operations.records import list_partitions
 from ..operations.rereading import ReadsLogBack
 from ..operations.send import Sender, Sends
 from ..operations.topics import create_topics
+from ..operations.variations import list_transaction_variations
 from .ownership import Drain, Hazards, Ownership, Transfers
 from .pipeline import Pipeline, PipelineOptions
-from .settings import SETTINGS
+from .settings import HOLD, SETTINGS
 
 INPUT, OUTPUT, GROUP = "input", "output", "eos"
 FEED_SHARE, TRANSFER_SHARE, TAIL_SHARE = 0.5, 0.3, 0.2
@@ -107,6 +109,9 @@ class Eos(ReadsLogBack):
             fenced = setting == "eos.transactional.id" and config["eos.assignment"] == "subscribe"
             if config[setting] != safe and not fenced:
                 yield Cost(setting, config[setting], safe, wrong, Blame.WORKLOAD)
+
+    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
+        return list_transaction_variations(HOLD)
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {
@@ -236,6 +241,7 @@ def _read_abort_crash_stall_settings(config: Mapping[str, Any]) -> Hazards:
         crash=float(config["eos.crash.probability"]),
         stall=float(config["eos.stall.probability"]),
         stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
+        hold_ms=float(config.get(HOLD.name, 0)),
     )
 
 

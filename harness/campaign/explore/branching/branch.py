@@ -61,13 +61,20 @@ A job's first one always is.
 
 
 class BranchDriver:
-    """Decides the faults of one branch, from the job's seed, the branch's number and the observed events."""
+    """Decides the faults of one branch, from the job's seed, the branch's number and the observed events.
 
-    def __init__(self, job: Job, number: int, actions: Sequence[Action], known: Collection[int]) -> None:
+    The lengths of the branch and the gaps between its faults are multiplied by `stretch`.
+    """
+
+    def __init__(
+        self, job: Job, number: int, actions: Sequence[Action], known: Collection[int], stretch: float = 1.0
+    ) -> None:
         rng = self._rng = random.Random(f"{job.seed}:{number}")
         self._failovers = FailoverScheduler(actions, rng)
         self._holds = HoldScheduler(actions, rng)
         self._known = known
+        self._extension_ms = round(stretch * EXTENSION_MS)
+        self._patience_ms = stretch * PATIENCE_MS
         self._start_ms = job.checkpoint.time_ms
         self._suspect = job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
@@ -79,12 +86,12 @@ class BranchDriver:
         self._changed_ms = self._start_ms
         if is_focused:
             self._widen_focus(rng.choice(FOCUS_SIZES), self._start_ms)
-        length_ms = FOCUS_LENGTH_MS if is_focused and is_first else rng.choice(LENGTHS_MS)
+        length_ms = round(stretch * (FOCUS_LENGTH_MS if is_focused and is_first else rng.choice(LENGTHS_MS)))
         self._until_ms = self._start_ms + length_ms
         self._latest_ms = job.checkpoint.spec.time_limit_ms - HEALED_MS
-        self._limit_ms = min(self._start_ms + max(length_ms, MAX_LENGTH_MS), self._latest_ms)
+        self._limit_ms = min(self._start_ms + max(length_ms, round(stretch * MAX_LENGTH_MS)), self._latest_ms)
         self._quiet_until_ms = self._busy_ticks = 0
-        self._tick_probability = TICK_MS / rng.choice(FOCUS_GAPS_MS if is_focused else MEAN_GAPS_MS)
+        self._tick_probability = TICK_MS / stretch / rng.choice(FOCUS_GAPS_MS if is_focused else MEAN_GAPS_MS)
         self._event_probability = rng.choice((0.0, 0.1, 0.3))
         self._features: set[Feature] = set()
         self._seen: list[tuple[int, int]] = []
@@ -109,14 +116,14 @@ class BranchDriver:
         for feature in features:
             if feature not in self._features:
                 self._record_feature(feature, now_ms, observer.suspect)
-        if self._focus and now_ms - self._changed_ms >= PATIENCE_MS:
+        if self._focus and now_ms - self._changed_ms >= self._patience_ms:
             self._widen_focus(1, now_ms)
         is_start = now_ms == self._start_ms
         if is_start and self._suspicious_ms:
             # The faults that lead to the suspicious state go on, and one more hinders a node that they hit.
             hit = [fault.selector for fault in injector.faults]
             self._start_fault(injector, hit, SUSPECT_TARGETING_ATTEMPTS)
-            self._wait_quietly(self._suspicious_ms + EXTENSION_MS)
+            self._wait_quietly(self._suspicious_ms + self._extension_ms)
         elif is_start:
             self._redraw_ends_of_active_faults(injector)
             self._holds.start_branch(injector, observer)
@@ -163,7 +170,7 @@ class BranchDriver:
             self._discoveries.append(
                 Discovery(identifier, feature.family, feature.suspicious, now_ms, feature.risk)
             )
-            self._until_ms = max(self._until_ms, now_ms + EXTENSION_MS)
+            self._until_ms = max(self._until_ms, now_ms + self._extension_ms)
 
     def _redraw_ends_of_active_faults(self, injector: TickedInjector) -> None:
         for position in injector.injected_ms:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor
 from functools import partial
 from pathlib import Path
@@ -14,6 +14,7 @@ import msgspec
 
 from ....api.errors import UserError
 from ....api.spec import Spec
+from ....run.planning.pace import get_pace
 from ....run.planning.plan import resolve_plan
 from ...engine import Budget
 from ...runs import RunLine
@@ -23,6 +24,7 @@ from ..pairs import PairCoverage
 from ..patterns import Pattern, PatternRuns
 from ..search import Exploration, KeptRun
 from ..variants import choose_fault_kinds, choose_probabilities, get_values, list_offered_values
+from ..variations import Names, Variations
 from .archive import Archive
 from .branch import HEALED_MS, LENGTHS_MS
 from .findings import Findings
@@ -45,6 +47,7 @@ class _Variant(NamedTuple):
     spec: Spec
     preferred: dict[str, Any]
     probabilities: dict[str, float]
+    variations: dict[str, str]
 
 
 class BranchingSearch:
@@ -53,6 +56,7 @@ class BranchingSearch:
     `store_run` executes and stores an ordinary run. An anomaly is reported only if such a run shows it.
     `try_run` executes one without storing it, to reduce a finding. `on_kept` receives each run that is kept.
     `observe` is called after each job and before each reduction, and ends the search by returning True.
+    `given` names the options that the user has given, which the search does not vary.
     """
 
     record_type = JobRecord
@@ -67,6 +71,7 @@ class BranchingSearch:
         observe: Callable[[Exploration], bool | None] = lambda exploration: None,
         try_run: Callable[[Spec], RunLine] | None = None,
         on_kept: Callable[[Spec, RunLine], None] = lambda spec, run: None,
+        given: Collection[str] = (),
     ) -> None:
         self._spec = spec
         self._budget = budget
@@ -83,7 +88,9 @@ class BranchingSearch:
         self._plan = resolve_plan(msgspec.structs.replace(spec, nemesis="none"))
         self._fault_kinds = choose_fault_kinds(resolve_plan(self._surveyed), spec.nemesis)
         self._offered = list_offered_values(spec, self._plan)
-        self._coverage = PairCoverage(self._offered, self._fault_kinds)
+        self._variations = Variations(spec, self._plan, given)
+        self._has_time_limit = "time_limit_ms" in given or spec.time_limit_ms != Spec().time_limit_ms
+        self._coverage = PairCoverage(self._offered, self._fault_kinds, self._variations.list_names())
         self._archive = Archive()
         self._variants: dict[int, _Variant] = {}
         self._next_job = 0
@@ -135,13 +142,15 @@ class BranchingSearch:
     def apply(self, record: JobRecord) -> None:
         exploration = self._exploration
         self._next_job = max(self._next_job, record.number + 1)
-        spec = self._add_variant(record.variant, record.preferred, record.probabilities).spec
+        spec = self._add_variant(
+            record.variant, record.preferred, record.probabilities, record.variations
+        ).spec
         exploration.runs += 1
         if record.failure:
             exploration.unknown += 1
             exploration.inconclusive = exploration.inconclusive or (record.failure, None)
         kinds = {fault.kind for branch in record.branches for fault in branch.faults}
-        self._record_coverage(spec, kinds)
+        self._record_coverage(spec, kinds, record.variations)
         for branch in record.branches:
             self._record_branch(spec, branch)
         exploration.cpu_seconds = round(exploration.cpu_seconds + record.cpu_seconds, 2)
@@ -162,7 +171,7 @@ class BranchingSearch:
             exploration.add_configured([pattern.name])
         exploration.add_time(patterns=run.wall_seconds)
         self._record_coverage(
-            spec, {fault.kind for fault in spec.schedule.faults} if spec.schedule else set()
+            spec, {fault.kind for fault in spec.schedule.faults} if spec.schedule else set(), {}
         )
         if self._is_first_inconclusive(run):
             self._keep_inconclusive(spec, run, f"{run.reason} (pattern {pattern.name})", run.unrecovered)
@@ -170,9 +179,10 @@ class BranchingSearch:
             self._findings.keep_reduced(spec, run)
         exploration.origins |= {folder or "": pattern for _, folder in exploration.found[known:]}
 
-    def _record_coverage(self, spec: Spec, kinds: set[str]) -> None:
+    def _record_coverage(self, spec: Spec, kinds: set[str], variations: Names) -> None:
         if kinds:
-            self._coverage.record(get_values(spec, self._plan, self._offered), kinds)
+            values = get_values(spec, self._plan, self._offered) | self._variations.describe(variations)
+            self._coverage.record(values, kinds)
 
     def _choose_checkpoint(self, number: int, rng: random.Random) -> Checkpoint:
         """Return a checkpoint of the archive, or else the start of a new simulation."""
@@ -183,19 +193,26 @@ class BranchingSearch:
             return checkpoint
         if number == 0:
             preferred = get_values(self._spec, self._plan, self._offered)
-            probabilities = {}
+            probabilities, variations = {}, {}
         else:
             preferred = self._coverage.choose_values(rng)
             probabilities = choose_probabilities(choose_variant(self._spec, number, preferred))
-        return Checkpoint(self._add_variant(number, preferred, probabilities).spec, WARM_UP_MS)
+            variations = self._variations.choose(self._spec.seed + number)
+        return Checkpoint(self._add_variant(number, preferred, probabilities, variations).spec, WARM_UP_MS)
 
     def _add_variant(
-        self, number: int, preferred: Mapping[str, Any], probabilities: Mapping[str, float]
+        self, number: int, preferred: Mapping[str, Any], probabilities: Mapping[str, float], variations: Names
     ) -> _Variant:
         if number not in self._variants:
-            spec = choose_variant(self._spec, number, preferred)
-            spec = msgspec.structs.replace(spec, settings={**spec.settings, **probabilities})
-            self._variants[number] = _Variant(spec, dict(preferred), dict(probabilities))
+            vary = partial(self._variations.apply, names=variations)
+            spec = choose_variant(self._spec, number, preferred, vary)
+            time_factor = 1 if self._has_time_limit else get_pace(spec).time / get_pace(self._spec).time
+            spec = msgspec.structs.replace(
+                spec,
+                settings={**spec.settings, **probabilities},
+                time_limit_ms=round(spec.time_limit_ms * time_factor),
+            )
+            self._variants[number] = _Variant(spec, dict(preferred), dict(probabilities), dict(variations))
         return self._variants[number]
 
     def _build_record(self, number: int, spec: Spec, result: JobResult) -> JobRecord:
@@ -210,6 +227,7 @@ class BranchingSearch:
             cpu_seconds=result.cpu_seconds,
             probabilities=self._variants[variant].probabilities,
             preferred=self._variants[variant].preferred,
+            variations=self._variants[variant].variations,
         )
 
     def _record_branch(self, spec: Spec, branch: Branch) -> None:

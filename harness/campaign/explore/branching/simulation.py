@@ -29,6 +29,7 @@ from .coverage import FeatureObserver
 from .delays import list_rare_kinds
 from .jobs import Branch, Checkpoint, Job, JobResult
 from .survey import Survey, survey_test
+from .variants import get_stretch
 
 MIN_JOB_MS = 20_000
 BRANCH_TO_REPLAY_RATIO = 2
@@ -59,13 +60,14 @@ class _JobRunner:
     def __init__(self, job: Job, survey: Survey) -> None:
         self._job = job
         self._survey = survey
+        self._stretch = get_stretch(resolve_plan(job.checkpoint.spec).spec.config)
         self._known = set(job.known)
         self._branches: list[Branch] = []
 
     def _count_branches(self) -> Iterator[int]:
         """Yield branch numbers until the finished branches have simulated long enough."""
         start_ms = self._job.checkpoint.time_ms
-        wanted_ms = max(MIN_JOB_MS, BRANCH_TO_REPLAY_RATIO * start_ms)
+        wanted_ms = max(self._stretch * MIN_JOB_MS, BRANCH_TO_REPLAY_RATIO * start_ms)
         while len(self._branches) < self._job.max_branches and not any(b.anomalies for b in self._branches):
             if sum(max(1_000, branch.end_ms - start_ms) for branch in self._branches) >= wanted_ms:
                 return
@@ -93,7 +95,7 @@ class _JobRunner:
                 observer.collect_features(injector.now_ms)
                 return
             if driver is None:
-                driver = BranchDriver(job, choose_branch(), actions, self._known)
+                driver = BranchDriver(job, choose_branch(), actions, self._known, self._stretch)
             driver.advance(injector, observer)
             if injector.now_ms >= injector.end_ms:
                 branch = driver.summarize(injector)

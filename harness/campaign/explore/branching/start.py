@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 from ....api import registry
@@ -46,6 +46,7 @@ def run_branching_search(
     on_stored: Callable[[Spec, RunLine], None] = lambda spec, run: None,
     reduces: bool = True,
     patterns: PatternRuns = (),
+    given: Collection[str] = (),
 ) -> Exploration:
     """Run a `BranchingSearch`, and store the runs that it keeps under `root`. `on_stored` receives each."""
     with ProcessPool(1) as pool, open_job_executor(executor, cores) as (jobs, parallelism):
@@ -62,5 +63,6 @@ def run_branching_search(
             observe=observe,
             try_run=execute if reduces else None,
             on_kept=on_stored,
+            given=given,
         )
         return search.run(jobs, parallelism, patterns)

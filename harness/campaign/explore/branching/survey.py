@@ -21,6 +21,7 @@ from ....faults.ticks import TickedInjector
 from ....run.execution.execute import execute_and_check_planned_run
 from ....run.planning.plan import resolve_plan
 from .jobs import WARM_UP_MS
+from .variants import get_stretch
 
 SURVEY_MS = 9_000
 
@@ -50,16 +51,19 @@ def survey_test(spec: Spec) -> Survey:
 @lru_cache(maxsize=4)
 def _run_survey(encoded: bytes) -> Survey:
     spec = msgspec.json.decode(encoded, type=Spec)
-    topology = resolve_plan(spec).topology
+    plan = resolve_plan(spec)
+    topology, stretch = plan.topology, get_stretch(plan.spec.config)
+    survey_ms = round(stretch * SURVEY_MS)
     faults = []
     if topology.message_kinds:
         # A cluster records only the messages that it delays.
         delay: dict[str, Any] = {"latency_ms": 0.1, "kinds": sorted(topology.message_kinds)}
         faults.append(Fault(at_ms=WARM_UP_MS, kind="slow", selector="all", params=delay))
     firsts = [names[0] for role, names in group_hosts_by_role(topology).items() if role != CLIENT]
-    faults.append(Fault(at_ms=2_000, kind="kill", selector="+".join(firsts), duration_ms=4_000))
+    down_ms = round(stretch * 4_000)
+    faults.append(Fault(at_ms=2_000, kind="kill", selector="+".join(firsts), duration_ms=down_ms))
     plan = resolve_plan(
-        msgspec.structs.replace(spec, schedule=Schedule(tuple(faults)), time_limit_ms=SURVEY_MS)
+        msgspec.structs.replace(spec, schedule=Schedule(tuple(faults)), time_limit_ms=survey_ms)
     )
     roles = {node.name: node.role for node in topology.nodes} | dict.fromkeys(topology.clients, CLIENT)
     steps: dict[str, set[str]] = {role: set() for role in roles.values()}
@@ -78,7 +82,7 @@ def _run_survey(encoded: bytes) -> Survey:
     counts = Counter(
         Flow(each.kind, roles[each.source], roles[each.target]) for each in cluster.delayed_messages
     )
-    flows = {flow: count * 1000 / SURVEY_MS for flow, count in sorted(counts.items())}
+    flows = {flow: count * 1000 / survey_ms for flow, count in sorted(counts.items())}
     contacts = {
         (roles.get(source, ""), roles.get(target, "")) for source, target in cluster.list_used_links()
     }

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
 
+from ....api.nemesis import get_failover_ms
 from ....api.spec import Spec
 from ....faults import ticks
 from ....run.planning.plan import resolve_plan
 from ..variants import apply_if_safe, draw_settings, get_fixed_settings
 from .jobs import TICK_MS
 
+USUAL_FAILOVER_MS = 3_000
 RATE_FACTORS = (0.125, 0.125, 0.25, 0.25, 0.25, 0.5, 1.0)
 """Multiples of the workload's default rate. A lower rate simulates more time per CPU second."""
 DURATION_RANGES_MS = {
@@ -27,9 +29,15 @@ soon as they get a response.
 """
 
 
-def choose_variant(spec: Spec, number: int, preferred: Mapping[str, Any] = {}) -> Spec:
+def choose_variant(
+    spec: Spec,
+    number: int,
+    preferred: Mapping[str, Any] = {},
+    vary: Callable[[Spec], Spec] = lambda spec: spec,
+) -> Spec:
     """Return the spec of a new simulation, with its own seed and with values for the settings that the user
     has left open. These are random unless they are in `preferred`, and never weaken the guarantees.
+    `vary` applies the simulation's variations.
     """
     rng = random.Random(f"{spec.seed}:variant:{number}")
     settings = {**spec.settings, ticks.SETTING.name: TICK_MS}
@@ -44,6 +52,12 @@ def choose_variant(spec: Spec, number: int, preferred: Mapping[str, Any] = {}) -
         if get_fixed_settings(spec, plan).keys().isdisjoint(names):
             bounds = dict(zip(names, rng.choice(ranges), strict=True))
             fresh = msgspec.structs.replace(fresh, settings={**fresh.settings, **bounds})
-    for choice in draw_settings(spec, plan, rng, preferred=preferred):
+    fresh = vary(fresh)
+    for choice in draw_settings(vary(spec), plan, rng, preferred=preferred):
         fresh = apply_if_safe(fresh, plan, *choice)
     return fresh
+
+
+def get_stretch(config: Mapping[str, Any]) -> float:
+    """Return the multiple of its usual times that a branch needs, because a failover takes longer."""
+    return max(1.0, get_failover_ms(config) / USUAL_FAILOVER_MS)

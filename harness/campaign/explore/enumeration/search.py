@@ -15,7 +15,7 @@ import msgspec
 
 from ....api.errors import UserError
 from ....api.spec import Spec
-from ....run.planning.plan import resolve_plan
+from ....run.planning.plan import Plan, resolve_plan
 from ....run.stored import store
 from ....run.stored.reproduction import write_reproduction
 from ...engine import Budget
@@ -138,7 +138,7 @@ class EnumeratingSearch:
         may_run = may_run and self._failures <= MAX_FAILURES
         if task := self._propose_reduction(may_run=may_run):
             return task
-        if may_run and self._pace.get_seconds_left() > 0:
+        if may_run and self._pace.has_time_for_run:
             # A batch is empty if the cluster's size permits no step.
             for _ in range(len(SIZES) + 1):
                 if run := self._plan_run():
@@ -194,12 +194,14 @@ class EnumeratingSearch:
             batch_s=self._pace.batch_s,
             neglected=neglected,
         )
+        slower_s = max(0, _get_longest_timeout_s(plan) - _get_longest_timeout_s(self._variants.plan))
+        capacity_s = self._pace.get_capacity_s(kind, repertoire.nodes, slower_s)
         batch: Sequences = ()
         for steps in sequences:
             batch += (steps,)
             # Until the run has finished, this makes the other clusters take other sequences.
             self._selector.frontier.count_try(repertoire.nodes, steps)
-            if sum(map(timing.estimate_s, batch)) >= self._pace.get_capacity_s(kind, repertoire.nodes):
+            if sum(map(timing.estimate_s, batch)) >= capacity_s:
                 break
         if not batch:
             return None
@@ -211,7 +213,7 @@ class EnumeratingSearch:
             timing,
             batch,
             root=str(self._root),
-            main_s=self._pace.get_seconds_left(),
+            main_s=self._pace.get_seconds_left(slower_s),
             deadline_s=math.inf if left_s is None else time.time() + left_s,
         )
         return _Run(
@@ -371,3 +373,7 @@ class EnumeratingSearch:
         reported = [*exploration.found, *filter(None, (exploration.inconclusive, exploration.unrecovered))]
         if folder and folder not in [each for _, each in reported] and Path(folder, store.SPEC).exists():
             store.remove_run_directory(Path(folder))
+
+
+def _get_longest_timeout_s(plan: Plan) -> float:
+    return max(plan.topology.timeouts_ms, default=0) / 1000

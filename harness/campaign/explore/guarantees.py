@@ -1,0 +1,27 @@
+"""What a search must leave as it is: the user's settings, and the anomalies that they permit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...api.permitted_anomalies import Cost, Strain
+from ...api.profiles import merge_profile_with_user_settings
+from ...api.spec import Spec
+from ...run.planning.plan import Plan
+
+
+def get_fixed_settings(spec: Spec, plan: Plan) -> Mapping[str, Any]:
+    """Return the settings that the test gives, and those whose defaults follow from them."""
+    given = merge_profile_with_user_settings(
+        spec.profile, spec.settings, spec.system, plan.system, plan.workload
+    )
+    return {**plan.system.get_dependent_defaults(given), **given}
+
+
+def list_costs(plan: Plan, **fields: Any) -> list[Cost]:
+    """Return the anomalies that the settings permit under a `Strain` with the given fields."""
+    config = plan.spec.config
+    strain = Strain(requires=plan.workload.requires, offers=plan.system.offers(config), **fields)
+    parts = (plan.workload, plan.system)
+    return [cost for part in parts for cost in part.get_permitted_anomalies(config, strain)]

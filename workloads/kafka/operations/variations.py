@@ -1,0 +1,32 @@
+"""The loads that a search tries with the Kafka workloads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....harness.api.settings import Scope, Setting
+from ....harness.api.variations import Variation
+
+MOSTLY_LIGHT = Variation(aspect="load", name="light", rate=0.25, weight=2)
+"""For workloads whose operations cost much more CPU time than the idle cluster. Most faults need only a few
+of them in each failover.
+"""
+LONG_HOLD_MS = 3_000
+
+
+def declare_hold(workload: str) -> Setting:
+    return Scope("workload")(
+        f"{workload}.hold.ms",
+        0,
+        "Maximum time for which a transaction stays open after its last write. Long transactions overlap "
+        "each other and the faults, even at a low rate",
+        minimum=0,
+        maximum=5_000,
+    )
+
+
+def list_transaction_variations(hold: Setting) -> Iterator[Variation]:
+    settings = {hold.name: LONG_HOLD_MS}
+    yield MOSTLY_LIGHT
+    yield Variation(aspect="transactions", name="long", settings=settings, weight=0.5)
+    yield Variation(aspect="transactions", name="overlapping", settings=settings, clients=2, weight=0.5)
