@@ -380,7 +380,7 @@ def test_no_step_dominates_the_first_sequences():
 @pytest.mark.timeout(400)
 def test_anomalies_that_need_no_fault_are_reduced_once(tmp_path):
     options = "--strategy enumerate --workload txn --set isolation.level=read_uncommitted --nemesis pause"
-    options += " --rate 20 --clients 3 --runs 2 --budget 1h --json --out"
+    options += " --rate 20 --clients 3 --runs 2 --jobs 1 --budget 1h --json --out"
     result = CliRunner().invoke(chaos, ["explore", *options.split(), str(tmp_path)])
     (reproduction,) = json.loads(result.stdout)["reproductions"]
     assert not any(reproduction["sequences"])
