@@ -9,6 +9,8 @@ import msgspec
 
 from ...api.fault_kind import STEP, WAIT, get_fault_kind
 from ...api.schedule import Fault, Schedule
+from ...api.spec import Spec
+from ..shrink.case import replace_spec_fields
 from .roles import aim_by_role, list_named_hosts, split_random_shape
 from .timing import schedule_strikes
 from .trace import Strike, Trace
@@ -23,6 +25,12 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     schedule: Schedule
     time_limit_ms: int
     """Like the times of the schedule, it excludes the waits for conditions."""
+    rate: float
+
+    def apply(self, spec: Spec) -> Spec:
+        return replace_spec_fields(
+            spec, schedule=self.schedule, time_limit_ms=self.time_limit_ms, rate=self.rate
+        )
 
 
 class Substitution(msgspec.Struct, frozen=True):
@@ -85,18 +93,20 @@ def rank_logs(trace: Trace, suspects: Sequence[str]) -> list[str]:
     return list(by_replicas.values())
 
 
-def list_candidates(trace: Trace, logs: Sequence[str], failover_ms: int) -> list[Candidate]:
+def list_candidates(trace: Trace, logs: Sequence[str], failover_ms: int, rate: float) -> list[Candidate]:
     """Return distinct schedules for the trace, beginning with those that depend least on its seed."""
     unique: dict[bytes, Candidate] = {}
-    for each in _build_candidates(trace, logs, failover_ms):
+    for each in _build_candidates(trace, logs, failover_ms, rate):
         unique.setdefault(msgspec.json.encode((each.schedule, each.time_limit_ms)), each)
     return list(unique.values())
 
 
-def _build_candidates(trace: Trace, logs: Sequence[str], failover_ms: int) -> Iterator[Candidate]:
+def _build_candidates(
+    trace: Trace, logs: Sequence[str], failover_ms: int, rate: float
+) -> Iterator[Candidate]:
     if not trace.strikes:
         length_ms = round((trace.end_ns - trace.start_ns) / 1e6)
-        yield Candidate(description="no faults", schedule=Schedule(), time_limit_ms=length_ms)
+        yield Candidate(description="no faults", schedule=Schedule(), time_limit_ms=length_ms, rate=rate)
         return
     last_ns = max(strike.end_ns or strike.start_ns for strike in trace.strikes)
     lead_ms = round((trace.strikes[0].start_ns - trace.start_ns) / 1e6)
@@ -109,7 +119,7 @@ def _build_candidates(trace: Trace, logs: Sequence[str], failover_ms: int) -> It
         strikes = [aim_by_role(strike, trace, log) for strike in trace.strikes]
         faults = schedule_strikes(strikes, {each: trace.list_states(each) for each in watched}, margins_ms[0])
         end_ms = max(fault.at_ms + (fault.duration_ms or 0) for fault in faults) + max(1, margins_ms[1])
-        return Candidate(description=text, schedule=Schedule(faults), time_limit_ms=end_ms)
+        return Candidate(description=text, schedule=Schedule(faults), time_limit_ms=end_ms, rate=rate)
 
     for log in logs[:MAX_LOGS]:
         yield build(f"roles and events of {log}", log, [log, *internal], short)

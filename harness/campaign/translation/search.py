@@ -5,6 +5,7 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ from ..runs import Finding
 from ..shrink.case import Case, does_run_show_anomaly, replace_spec_fields
 from ..shrink.passes import Pass, propose_runs_with_fewer_faults, propose_single_episodes
 from ..shrink.search import Search
+from .amplifiers import heal_later, raise_load, repeat_faults
 from .candidates import Candidate, Substitution, list_candidates, list_singled_out, make_portable, rank_logs
 from .settings import add_warm_up, build_real_test, build_simulation, compare_settings
 from .trace import Trace, read_trace
@@ -76,6 +78,7 @@ class Translator:
         self._pool = pool
         self._budget = budget
         self._tell = tell
+        self._trials: list[tuple[Candidate, Trial]] = []
 
     def translate(self, folder: Path, *, system: str, backend: str, overrides: dict[str, Any]) -> Translation:
         """Raises `UserError` before any simulation if the real system cannot run the test."""
@@ -98,14 +101,9 @@ class Translator:
         unrestricted = build_real(reduced)
         trace, substitutions = make_portable(reduced, lambda fault: _can_inject(unrestricted, fault))
         logs = rank_logs(trace, self._list_suspect_logs(folder, trace))
-        candidates = list_candidates(trace, logs, get_failover_ms(plan.spec.config))
-        trials = self._try_candidates(simulation, candidates)
-        best = max(range(len(trials)), key=lambda each: trials[each].rate.failed)
-        spec = replace_spec_fields(
-            build_real(trace),
-            schedule=add_warm_up(candidates[best].schedule, simulation.rate),
-            time_limit_ms=candidates[best].time_limit_ms,
-        )
+        chosen, best = self._choose_candidate(simulation, trace, logs)
+        spec = chosen.apply(build_real(trace))
+        spec = replace_spec_fields(spec, schedule=add_warm_up(chosen.schedule, chosen.rate))
         dropped, added = compare_settings(plan, spec)
         return Translation(
             spec=spec,
@@ -113,8 +111,8 @@ class Translator:
             faults_after=len(reduced.strikes),
             is_reduced=is_reduced,
             substitutions=tuple(substitutions),
-            trials=tuple(trials),
-            chosen=trials[best],
+            trials=tuple(trial for _, trial in self._trials),
+            chosen=best,
             dropped=dropped,
             added=added,
         )
@@ -151,28 +149,44 @@ class Translator:
         evidence = self._plan.system.find_flaw_evidence(self._plan.spec.config, history, trace.events, ())
         return [each.log for each in evidence if each.flaw in (self._finding.flaws or ())]
 
-    def _try_candidates(self, simulation: Spec, candidates: Sequence[Candidate]) -> list[Trial]:
-        """Simulate the candidates in turn, each until it is good enough or can no longer be the best."""
-        trials: list[Trial] = []
-        for candidate in candidates:
-            best = max((trial.rate.failed for trial in trials), default=0)
-            if best >= ENOUGH_HITS or (trials and self._budget.is_out_of_time):
-                break
-            spec = replace_spec_fields(
-                simulation, schedule=candidate.schedule, time_limit_ms=candidate.time_limit_ms
-            )
-            rate = HitRate()
-            seeds = range(spec.seed + 1, spec.seed + 1 + SEEDS)
-            self._tell(f"simulating with {candidate.description}")
-            with closing(self._pool.run_in_order(replace_spec_fields(spec, seed=n) for n in seeds)) as runs:
-                for _, run in runs:
-                    rate = rate.add(has_failed=bool(run and does_run_show_anomaly(run, self._finding.name)))
-                    self._tell(f"simulating with {candidate.description}: {rate} seeds show it")
-                    is_beaten = rate.failed + SEEDS - rate.runs <= best
-                    if is_beaten or rate.failed >= ENOUGH_HITS or self._budget.is_out_of_time:
-                        break
-            trials.append(Trial(candidate.description, rate))
-        return trials
+    def _choose_candidate(
+        self, simulation: Spec, trace: Trace, logs: Sequence[str]
+    ) -> tuple[Candidate, Trial]:
+        """Try the first candidate, then stronger forms of it, and then the others, until one is good enough.
+        Of those with the most hits, return the earliest.
+        """
+        failover_ms = get_failover_ms(self._plan.spec.config)
+        current, *others = list_candidates(trace, logs, failover_ms, simulation.rate)
+        hits = self._count_hits(simulation, current)
+        for amplify in (
+            partial(heal_later, failover_ms=failover_ms),
+            partial(raise_load, max_rate=self._plan.workload.default_rate),
+            repeat_faults,
+        ):
+            stronger = amplify(current)
+            if stronger is not None and (more := self._count_hits(simulation, stronger)) >= hits:
+                current, hits = stronger, more
+        for candidate in others:
+            self._count_hits(simulation, candidate)
+        return max(self._trials, key=lambda each: each[1].rate.failed)
+
+    def _count_hits(self, simulation: Spec, candidate: Candidate) -> int:
+        """Simulate a candidate until it is good enough or cannot beat the best, unless the choice is over."""
+        best = max((trial.rate.failed for _, trial in self._trials), default=0)
+        if best >= ENOUGH_HITS or (self._trials and self._budget.is_out_of_time):
+            return 0
+        spec, rate = candidate.apply(simulation), HitRate()
+        seeds = range(spec.seed + 1, spec.seed + 1 + SEEDS)
+        self._tell(f"simulating {candidate.description}")
+        with closing(self._pool.run_in_order(replace_spec_fields(spec, seed=n) for n in seeds)) as runs:
+            for _, run in runs:
+                rate = rate.add(has_failed=bool(run and does_run_show_anomaly(run, self._finding.name)))
+                self._tell(f"simulating {candidate.description}: {rate} seeds show it")
+                is_beaten = rate.failed + SEEDS - rate.runs <= best
+                if is_beaten or rate.failed >= ENOUGH_HITS or self._budget.is_out_of_time:
+                    break
+        self._trials.append((candidate, Trial(candidate.description, rate)))
+        return rate.failed
 
 
 def _can_inject(spec: Spec, fault: Fault) -> bool:

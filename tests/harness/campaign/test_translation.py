@@ -12,6 +12,7 @@ from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.schedule import Condition, Fault
 from chaos_harness.harness.api.selectors import parse_node_selector, resolve_selector_to_hosts
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.translation.amplifiers import heal_later, raise_load, repeat_faults
 from chaos_harness.harness.campaign.translation.candidates import (
     list_candidates,
     list_singled_out,
@@ -59,7 +60,7 @@ def trace(*strikes, events=()):
 
 
 def translate(whole):
-    return list_candidates(whole, [LOG], 3_000)[0].schedule.faults
+    return list_candidates(whole, [LOG], 3_000, 10)[0].schedule.faults
 
 
 @pytest.mark.parametrize(
@@ -144,7 +145,7 @@ def test_no_step_waits_for_an_election_that_preceded_the_previous_step():
 
 def test_the_last_candidate_keeps_names_and_times():
     whole = trace(strike("kill", "b1", 20_000, 30_000), events=[change(23_000, "b3", "b3 b4", 1)])
-    *_, last = candidates = list_candidates(whole, [LOG], 3_000)
+    *_, last = candidates = list_candidates(whole, [LOG], 3_000, 10)
     assert last.schedule.faults == (Fault(at_ms=20_000, kind="kill", selector="b1", duration_ms=10_000),)
     assert [each.time_limit_ms for each in candidates] == [12_001, 12_001, 60_000]
 
@@ -191,3 +192,18 @@ def test_what_exists_only_in_simulation_is_named():
 @pytest.mark.parametrize(("to", "hosts"), [("c1+c2+c3", {"b1"}), ("c1+c2", {"b1", "c1", "c2"})])
 def test_controllers_are_singled_out_unless_all_are_treated_alike(to, hosts):
     assert list_singled_out(trace(strike("partition", "b1", 1, to=to))) == hosts
+
+
+def test_amplifiers():
+    whole = trace(
+        strike("pause", "b2", 500, 900), strike("kill", "b1", 1_000), strike("pause", "b3", 2_000, 7_000)
+    )
+    plain = list_candidates(whole, [LOG], 3_000, 10)[0]
+    later = heal_later(plain, 3_000)
+    assert [each.duration_ms for each in later.schedule.faults] == [400, None, 10_000]
+    assert later.time_limit_ms == plain.time_limit_ms + 5_000
+    assert (raise_load(plain, 100).rate, raise_load(plain, 30).rate, raise_load(plain, 10)) == (40, 30, None)
+    faults = repeat_faults(plain).schedule.faults
+    assert [bool(each.conditions) for each in faults[::3]] == [False, True, True]
+    assert faults[1].at_ms + faults[1].duration_ms == plain.time_limit_ms < faults[3].at_ms
+    assert faults[7].duration_ms is None
