@@ -20,6 +20,7 @@ import msgspec
 
 from chaos_harness.harness.api.releases import Difference, Version, includes_anomaly, parse_version
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.translation.settings import PATIENCE_MS
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec, load_stored_run_outcome
 from chaos_harness.systems.apache_kafka.settings import JARS
@@ -29,8 +30,6 @@ from chaos_harness.systems.broker.releases import RELEASES, list_fixed_settings
 ROOT = Path(__file__).parents[1]
 MODEL_SEEDS = range(5)
 KAFKA_SEEDS = range(3)
-TIMEOUTS = {"overtime.ms": 180_000, "ready.timeout.ms": 240_000, "recovery.timeout.ms": 240_000}
-"""Real brokers on a busy machine must not fail a test by being slow."""
 
 
 def choose_releases(difference: Difference) -> tuple[Version, Version | None]:
@@ -123,7 +122,7 @@ def run_kafka(difference: Difference, release: Version | None, out: Path) -> str
     results = []
     for seed in KAFKA_SEEDS:
         spec = RELEASES.build_test(difference, release, system="kafka", seed=seed)
-        settings = {**spec.settings, **TIMEOUTS, **difference.real_settings, **changes}
+        settings = {**spec.settings, **PATIENCE_MS, **difference.real_settings, **changes}
         fixed = list_fixed_settings(release, settings)
         if any(settings.get(name, value) != value for name, value in fixed.items()):
             return f"{release}: not run, because it lacks a feature that the test needs"

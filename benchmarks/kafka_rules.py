@@ -29,6 +29,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.fault_kind import STEP
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.translation.settings import PATIENCE_MS
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.node_data import KEEP_VARIABLE
 from chaos_harness.harness.run.stored.repro import format_repro_command
@@ -40,9 +41,7 @@ CLUSTER = {
     "process.roles": "broker",
     "kafka.placement": "round-robin",
     "kafka.log.level": "INFO",
-    "overtime.ms": 180_000,
-    "ready.timeout.ms": 240_000,
-    "recovery.timeout.ms": 240_000,
+    **PATIENCE_MS,
 }
 ATTEMPTS = ("unchanged", "paced")
 OUTPUT = "output.txt"

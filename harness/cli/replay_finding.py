@@ -117,8 +117,8 @@ def _run_on_real_system(translation: Translation, series: SeriesOptions, repeat:
 
 def describe_translation(translation: Translation) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say what the real system gets, and how that differs from the finding."""
-    needed = f"{translation.faults_after} of {format_count(translation.faults_before, 'fault')}"
-    yield "reduced", f"to {needed}" + ("" if translation.is_reduced else ", of which some may be unnecessary")
+    kept = f"{translation.faults_after} of {format_count(translation.faults_before, 'fault')}"
+    yield "kept", kept + ("" if translation.is_reduced else ", of which some may be unnecessary")
     for each in translation.substitutions:
         yield (
             "simulated",
@@ -180,7 +180,8 @@ def _describe_steps(faults: tuple[Fault, ...]) -> Iterator[str]:
             events = " and ".join(
                 f"{each.condition}({each.of})" if each.of else each.condition for each in conditions
             )
-            yield f"{format_seconds(conditions[-1].delay_ms * 10**6)} after {events}: {text}"
+            delay = f"{format_seconds(ms * 10**6)} " if (ms := conditions[-1].delay_ms) else ""
+            yield f"{delay}after {events}: {text}"
         else:
             yield f"{format_seconds((at_ms - previous_ms) * 10**6)} later: {text}"
         previous_ms = at_ms

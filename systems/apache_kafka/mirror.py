@@ -9,7 +9,7 @@ from ...harness.api.disk_settings import DISK_IMAGE_MOUNT
 from ...harness.api.releases import ModelledRun
 from .placement import format_assignments
 from .settings import ASSIGNMENT, CONTROLLERS, ROLES, TIMERS
-from .versions import FIRST_WITH_LARGE_SEGMENTS, MIN_SEGMENT_BYTES, read_kafka_version
+from .versions import MIN_SEGMENT_BYTES, read_release
 
 
 def mirror_model(run: ModelledRun) -> dict[str, Any]:
@@ -29,9 +29,6 @@ def mirror_model(run: ModelledRun) -> dict[str, Any]:
     # Kafka rejects the values that only make a simulation shorter.
     if (minutes := config["offsets.retention.minutes"]) % 1:
         settings["offsets.retention.minutes"] = math.ceil(minutes)
-    if (
-        config["log.segment.bytes"] < MIN_SEGMENT_BYTES
-        and read_kafka_version(config) >= FIRST_WITH_LARGE_SEGMENTS
-    ):
+    if config["log.segment.bytes"] < MIN_SEGMENT_BYTES and read_release(config).major >= 4:
         settings["log.segment.bytes"] = MIN_SEGMENT_BYTES
     return settings
