@@ -511,7 +511,7 @@ class _QueueHistory:
         removal = retention.find_removal(partition, int(offset), put.invoke.value, put, by=drain)
         if removal is None or removal.is_early:
             return removal
-        commit = self._committed.find_first_above(partition, int(offset))
+        commit = self._committed.find_first_above(partition, int(offset), put)
         return None if retention.was_passed_over(put, commit) else removal
 
     @cached_property

@@ -89,7 +89,7 @@ def find_lost_records(
             if removal is None or offset >= final.log_start:
                 continue
             sent = seen.operations[writes.operation[row]]
-            is_passed_over = retention.was_passed_over(sent, committed.find_first_above(name, offset))
+            is_passed_over = retention.was_passed_over(sent, committed.find_first_above(name, offset, sent))
             found.append(
                 _make_lost_record_violation(
                     seen,

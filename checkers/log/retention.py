@@ -1,7 +1,8 @@
 """The rule by which every checker decides that retention removed a record.
 
-A record was removed if a client was told of a log start offset above it, unless another record had taken its
-offset. The removal is legal only if the record can have reached its retention time by the first such report.
+A record was removed if a client was later told of a log start offset above it, unless another record had
+taken its offset. The removal is legal only if the record can have reached its retention time by the first
+such report.
 """
 
 from __future__ import annotations
@@ -54,21 +55,38 @@ class Mark(NamedTuple):
     offset: int
     operation: Operation
 
+    @property
+    def position(self) -> int:
+        """The history index of the report."""
+        return _get_completion(self.operation).index
+
 
 class Watermarks:
-    """The rises of an offset in each partition, such as its log start offset or a group's committed one."""
+    """The reports of an offset in each partition, such as its log start offset or a group's committed one."""
 
     def __init__(self, marks: Iterable[tuple[str, int, Operation]]) -> None:
         self._marks: dict[str, list[Mark]] = {}
+        self._rises: dict[str, list[Mark]] = {}
         for partition, offset, operation in sorted(marks, key=lambda mark: _get_completion(mark[2]).index):
-            known = self._marks.setdefault(partition, [])
-            if not known or offset > known[-1].offset:
-                known.append(Mark(offset, operation))
+            self._marks.setdefault(partition, []).append(Mark(offset, operation))
+            rises = self._rises.setdefault(partition, [])
+            if not rises or offset > rises[-1].offset:
+                rises.append(Mark(offset, operation))
 
-    def find_first_above(self, partition: str, offset: int) -> Mark | None:
-        marks = self._marks.get(partition, [])
-        place = bisect_right(marks, offset, key=lambda mark: mark.offset)
-        return marks[place] if place < len(marks) else None
+    def find_first_above(self, partition: str, offset: int, sent: Operation) -> Mark | None:
+        """Return the first report above the offset of the record that `sent` wrote.
+
+        A report that precedes the send is about another record, whose offset was used again.
+        """
+        rises = self._rises.get(partition, [])
+        place = bisect_right(rises, offset, key=lambda mark: mark.offset)
+        if place == len(rises):
+            return None
+        if rises[place].position > sent.invoke.index:
+            return rises[place]
+        marks = self._marks[partition]
+        later = marks[bisect_right(marks, sent.invoke.index, key=lambda mark: mark.position) :]
+        return next((mark for mark in later if mark.offset > offset), None)
 
 
 class _Read(NamedTuple):
@@ -93,13 +111,13 @@ class Retention:
         """
         if offset is None or offset < 0:
             return None
-        mark = self._log_starts.find_first_above(partition, offset)
+        mark = self._log_starts.find_first_above(partition, offset, sent)
         if mark is None:
             return None
         report = _get_completion(mark.operation)
         if by is not None and _get_completion(by).index < report.index:
             return None
-        if self._was_replaced(partition, offset, _normalize(value), sent):
+        if self._was_replaced(partition, offset, _normalize(value), sent, report):
             return None
         return Removal(report, mark.offset, self._wall.measure_ms(sent.start, report.time), self._lifetime_ms)
 
@@ -117,16 +135,15 @@ class Retention:
         """Return True if the consumers committed an offset beyond the record before it could expire. Its
         later removal then does not explain why they missed it.
         """
-        if commit is None or _get_completion(commit.operation).index < sent.invoke.index:
-            return False
-        return not self.can_have_expired(sent, commit.operation)
+        return commit is not None and not self.can_have_expired(sent, commit.operation)
 
-    def _was_replaced(self, partition: str, offset: int, value: Value, sent: Operation) -> bool:
-        """Return True if the last read of the offset followed the send and returned another record. A record
-        that was read at another offset was written again, so it is not lost.
+    def _was_replaced(self, partition: str, offset: int, value: Value, sent: Operation, report: Op) -> bool:
+        """Return True if the last read of the offset between the send and `report` returned another record.
+        A record that was read at another offset was written again, so it is not lost.
         """
-        last, offsets = self._reads
-        read = last.get((partition, offset))
+        reads, offsets = self._reads
+        earlier = (each for each in reads.get((partition, offset), ()) if each.invoked_at < report.index)
+        read = max(earlier, key=lambda each: each.invoked_at, default=None)
         if read is None or read.value == value or sent.completion is None:
             return False
         return read.invoked_at > sent.completion.index and offsets.get((partition, value), set()) <= {offset}
@@ -145,15 +162,14 @@ class Retention:
         )
 
     @cached_property
-    def _reads(self) -> tuple[dict[tuple[str, int], _Read], dict[tuple[str, Value], set[int]]]:
-        """The last read of each offset, and the offsets at which each value was read."""
-        last: dict[tuple[str, int], _Read] = {}
+    def _reads(self) -> tuple[dict[tuple[str, int], list[_Read]], dict[tuple[str, Value], set[int]]]:
+        """The reads of each offset, and the offsets at which each value was read."""
+        reads: dict[tuple[str, int], list[_Read]] = {}
         offsets: dict[tuple[str, Value], set[int]] = {}
         for name, offset, read in self._iter_reads():
             offsets.setdefault((name, read.value), set()).add(offset)
-            if read.invoked_at >= last.get((name, offset), read).invoked_at:
-                last[name, offset] = read
-        return last, offsets
+            reads.setdefault((name, offset), []).append(read)
+        return reads, offsets
 
     def _iter_reads(self) -> Iterator[tuple[str, int, _Read]]:
         seen = self._seen or collect_observations(self._history, foreign=True)

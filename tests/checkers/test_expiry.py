@@ -283,3 +283,30 @@ def test_expired_offsets_do_not_explain_a_record_that_was_appended_twice(workloa
     scene.read_back(["v0", "v0"])
     result = scene.check("log", workload, **{"enable.idempotence": is_idempotent})
     assert blamed(result) == {("duplicate", setting)}
+
+
+@pytest.mark.parametrize("retention_ms", [WEEK_MS, None])
+@pytest.mark.parametrize(("left", "expected"), [(["new"], []), ([], ["lost-write"])])
+def test_an_earlier_log_start_offset_says_nothing_about_a_later_record(retention_ms, left, expected):
+    scene = Scene()
+    scene.send(0)
+    scene.advance(8 * DAY_MS)
+    scene.do(1, "poll", None, [], log_start=[[P, 1]])
+    # The empty partition loses its disk, and its offsets restart.
+    scene.do(0, "send", "new", "new", key=P, offset=0)
+    scene.read_back(left)
+    limit = {"log.retention.bytes": 1_000} if retention_ms is None else {}
+    found = scene.check("log", "produce", **limit).anomalies
+    assert [a.name for a in found if a.name == "lost-write"] == expected
+    assert not any(a.cause for a in found)
+
+
+def test_an_element_that_a_deposed_leader_acknowledged_did_not_expire():
+    scene = Scene()
+    for value, offset in (("y", 0), ("x", 0), ("z", 1)):
+        scene.do(0, "enqueue", value, value, given={"partition": P}, offset=offset)
+        if value != "x":
+            scene.do(1, "dequeue", None, value, partition=P, offset=offset)
+    scene.advance(8 * DAY_MS)
+    scene.do(1, "drain", [], [], log_start=[[P, 2]])
+    assert blamed(scene.check("total-queue", "queue")) == {("lost-write", None)}
