@@ -195,7 +195,7 @@ def _normalize(value: Any) -> Value:
 
 def _iter_log_starts(reported: Any, key: Any) -> Iterator[tuple[str, int]]:
     """Yield the partitions and offsets of a `log_start`: a number for the operation's key, pairs or a map."""
-    if isinstance(reported, int):
+    if isinstance(reported, int | float | str):
         reported = [(key, reported)]
     for name, start in dict(reported or ()).items():
         yield str(name), int(start)

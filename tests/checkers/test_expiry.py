@@ -310,3 +310,13 @@ def test_an_element_that_a_deposed_leader_acknowledged_did_not_expire():
     scene.advance(8 * DAY_MS)
     scene.do(1, "drain", [], [], log_start=[[P, 2]])
     assert blamed(scene.check("total-queue", "queue")) == {("lost-write", None)}
+
+
+@pytest.mark.parametrize("start", [1, 1.0, "1"])
+def test_a_log_start_offset_may_be_written_as_any_number(start):
+    scene = Scene()
+    scene.send(0)
+    scene.advance(8 * DAY_MS)
+    scene.send(1)
+    scene.read_back(["v1"], 1, log_start=start)
+    assert scene.check("log", "produce").verdict == "valid"
