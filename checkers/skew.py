@@ -28,7 +28,7 @@ from .keyed_order import (
     group_sends_by_key,
     polls_by_value,
 )
-from .log.retention import Retention
+from .log.retention import Removal, Retention
 from .violations import (
     Violation,
     describe_key,
@@ -49,13 +49,15 @@ class SkewChecker(Checker):
         acknowledged = [o for o in sends if o.outcome == "ok"]
         totals = [o for o in history.operations if o.f == "total" and o.outcome == "ok"]
         retention = Retention(history, context.config)
-        expired = _list_expired_unread(history.operations, acknowledged, retention)
+        removed = _list_removed_unread(history.operations, acknowledged, retention)
         found: list[Violation] = []
         for total in totals:
-            gone = (send for send in expired if retention.can_have_expired(send, total))
-            found += _find_wrong_counts(
-                total, sends, Counter(str(o.invoke.extra["record_key"]) for o in gone)
+            gone = Counter(
+                (str(send.invoke.extra["record_key"]), removal.cause)
+                for send, removal in removed
+                if removal.is_early or retention.can_have_expired(send, total)
             )
+            found += _find_wrong_counts(total, sends, gone)
         doubt = None
         if not acknowledged:
             doubt = (
@@ -77,23 +79,30 @@ class SkewChecker(Checker):
         )
 
 
-def _list_expired_unread(
+def _list_removed_unread(
     operations: Sequence[Operation], acknowledged: Sequence[Operation], retention: Retention
-) -> list[Operation]:
-    """Return the sends whose records expired before a consumer had polled them."""
+) -> list[tuple[Operation, Removal]]:
+    """Return the sends whose records were removed before a consumer had polled them."""
 
-    def has_expired(send: Operation) -> bool:
+    def find_removal(send: Operation) -> Removal | None:
         offset = send.completion.extra.get("offset") if send.completion else None
-        removal = retention.find_removal(str(send.invoke.key), offset, send.invoke.value, send)
-        return removal is not None and not removal.is_early
+        return retention.find_removal(str(send.invoke.key), offset, send.invoke.value, send)
 
-    expired = list(filter(has_expired, acknowledged))
-    polled = polls_by_value(operations) if expired else {}
-    return [send for send in expired if make_hashable(send.invoke.value) not in polled]
+    removed = [(send, removal) for send in acknowledged if (removal := find_removal(send)) is not None]
+    polled = polls_by_value(operations) if removed else {}
+    return [(send, removal) for send, removal in removed if make_hashable(send.invoke.value) not in polled]
+
+
+def _explain_shortfall(key: str, lacking: int, removed: Counter[tuple[str, Cause | None]]) -> Cause | None:
+    """Return the cause of a low count, if enough records of its key were removed."""
+    in_time = removed[key, Cause.RETENTION]
+    if in_time >= lacking:
+        return Cause.RETENTION
+    return Cause.EXPIRED if in_time + removed[key, Cause.EXPIRED] >= lacking else None
 
 
 def _find_wrong_counts(
-    total: Operation, sends: Sequence[Operation], expired: Counter[str]
+    total: Operation, sends: Sequence[Operation], removed: Counter[tuple[str, Cause | None]]
 ) -> list[Violation]:
     assert total.completion is not None
     least: Counter[str] = Counter()
@@ -122,7 +131,7 @@ def _find_wrong_counts(
                 sentence=f"process {total.process} read a count of {reported} records, but {bound}",
                 operations=(total,),
                 value=reported,
-                cause=Cause.RETENTION if under and reported + expired[key] >= least[key] else None,
+                cause=_explain_shortfall(key, least[key] - reported, removed) if under else None,
             )
         )
     return found

@@ -320,3 +320,20 @@ def test_a_log_start_offset_may_be_written_as_any_number(start):
     scene.send(1)
     scene.read_back(["v1"], 1, log_start=start)
     assert scene.check("log", "produce").verdict == "valid"
+
+
+CLOCK_BEHIND = {"producer.clock.offset.ms": -8 * DAY_MS}
+
+
+@pytest.mark.parametrize(
+    ("count", "settings", "setting"),
+    [(2, CLOCK_BEHIND, "log.message.timestamp.type"), (1, CLOCK_BEHIND, None), (2, {}, None)],
+)
+def test_a_wrong_clock_explains_a_low_count_by_the_records_that_expired_early(count, settings, setting):
+    scene = Scene()
+    for offset in range(3):
+        scene.do(0, "send", f"k#{offset}", f"k#{offset}", key=P, given={"record_key": "k"}, offset=offset)
+    scene.do(1, "poll", None, [[P, offset, f"k#{offset}"] for offset in (1, 2)])
+    scene.do(1, "total", None, {"k": count})
+    scene.read_back(["k#1", "k#2"], 1)
+    assert blamed(scene.check("skew", "hot-key", **settings)) == {("counter-under", setting)}
