@@ -23,6 +23,7 @@ from ..harness.histories.timeline import (
 
 MAX_OPS = 60
 MAX_INSTANCES = 100
+_EXPIRY_RANKS: dict[Cause | None, int] = {Cause.EXPIRED: 1, Cause.RETENTION: 2}
 
 
 class AnomalyInstance(msgspec.Struct, frozen=True, kw_only=True):
@@ -77,8 +78,8 @@ def group_findings_into_anomalies(
     if not findings:
         return ()
     groups: dict[tuple[str, str], list[AnomalyInstance]] = {}
-    # An instance that retention explains must not stand for others that it does not.
-    for finding in sorted(findings, key=lambda finding: finding.cause is Cause.RETENTION):
+    # An instance that retention or a wrong clock explains must not stand for others that it does not.
+    for finding in sorted(findings, key=lambda finding: _EXPIRY_RANKS.get(finding.cause, 0)):
         groups.setdefault((finding.name, finding.partition), []).append(finding)
     by_index = history.get_events(index for group in groups.values() for index in group[0].ops)
     anomalies: list[Anomaly] = []

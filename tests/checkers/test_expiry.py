@@ -337,3 +337,12 @@ def test_a_wrong_clock_explains_a_low_count_by_the_records_that_expired_early(co
     scene.do(1, "total", None, {"k": count})
     scene.read_back(["k#1", "k#2"], 1)
     assert blamed(scene.check("skew", "hot-key", **settings)) == {("counter-under", setting)}
+
+
+@pytest.mark.parametrize(("count", "setting"), [(1, "log.message.timestamp.type"), (2, None)])
+def test_an_element_that_expired_early_does_not_stand_for_one_that_was_lost(count, setting):
+    scene = Scene()
+    for offset in range(count):
+        scene.do(0, "enqueue", offset, offset, given={"partition": P}, offset=offset)
+    scene.do(1, "drain", [], [], log_start=[[P, 1]])
+    assert blamed(scene.check("total-queue", "queue", **CLOCK_BEHIND)) == {("lost-write", setting)}
