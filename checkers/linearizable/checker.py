@@ -525,8 +525,10 @@ def _build_anomalies(
         groups.setdefault((broken.name, broken.label), []).append(broken)
     keys = decided.by_zones + decided.by_search
     anomalies: list[Anomaly] = []
+    proven_at: list[int] = []
     for (name, label), group in sorted(groups.items()):
         first = group[0]
+        proven_at.append(first.end)
         judged = "register" if kind.name in REGISTERS else kind.name.removesuffix(".py").replace("-", " ")
         where = f"the {judged}" if first.key is None else f"key {first.key}"
         more = "" if len(group) == 1 else f" (and {len(group) - 1} more keys)"
@@ -554,7 +556,7 @@ def _build_anomalies(
                 },
             )
         )
-    return assign_blame_to_anomalies(anomalies, history, context)
+    return assign_blame_to_anomalies(anomalies, history, context, proven_at)
 
 
 def _to_json_compatible(data: dict[str, Any]) -> dict[str, Any]:

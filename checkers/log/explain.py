@@ -26,7 +26,7 @@ from .explain_order import (
     explain_reordering,
     explain_stuck_last_stable_offset,
 )
-from .lost import count_acknowledged_writes
+from .lost import count_acknowledged_writes, find_time_of_skip
 from .observations import Observations
 from .timeline import ExplanationContext, build_explanation_context
 from .unreadable import explain_unreadable_record
@@ -68,7 +68,14 @@ def explain_findings(
     def find_proof_time(finding: AnomalyInstance, ops: list[Op]) -> int | None:
         if finding.name == "duplicate":
             return find_time_of_proof(seen, finding)
-        return max(op.time for op in ops) if finding.name in _CITE_THEIR_PROOF else None
+        if finding.name not in _CITE_THEIR_PROOF:
+            return None
+        cited = max(op.time for op in ops)
+        if finding.name != "lost-write":
+            return cited
+        # It cites the final read, although a consumer may have missed a record long before.
+        lost = [each for each in findings if (each.name, each.partition) == (finding.name, finding.partition)]
+        return min(cited, find_time_of_skip(seen, lost) or cited)
 
     return group_findings_into_anomalies(
         seen.history,

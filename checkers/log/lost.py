@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Sequence
 from functools import cache, partial
 
 import msgspec
@@ -57,6 +58,24 @@ def find_probably_lost_records(seen: Observations) -> list[AnomalyInstance]:
             rows = _find_missing_writes(seen, partition, retention)
             findings += _classify_by_polls(seen, partition, rows, passages.get(partition.name, []))
     return [finding for finding in findings if finding.name == "lost-write"]
+
+
+def find_time_of_skip(seen: Observations, lost: Sequence[AnomalyInstance]) -> int | None:
+    """Return when a consumer first passed over one of some lost records of a partition, if one did."""
+    partition = seen.partitions[lost[0].partition]
+    unread = {finding.value for finding in lost}.difference(partition.reads.value)
+    writes = partition.writes
+    acknowledged = sorted(
+        (offset, seen.history_index_of_completion(writes.operation[row]))
+        for row in _find_acknowledged_writes(seen, partition)
+        if writes.value[row] in unread and (offset := writes.offset[row]) is not None
+    )
+    times = []
+    for low, high, poll in _collect_polled_offset_ranges(seen, False).get(partition.name, ()):
+        passed = acknowledged[bisect_left(acknowledged, (low,)) : bisect_left(acknowledged, (high + 1,))]
+        if any(index < seen.history_index_of_invocation(poll) for _, index in passed):
+            times.append(seen.operations[poll].end)
+    return min((time for time in times if time is not None), default=None)
 
 
 def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[AnomalyInstance]:

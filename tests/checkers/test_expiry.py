@@ -46,9 +46,9 @@ class Scene:
         fields = {"next": reached, "end": end or reached, "log_start": 0 if since else start} | extra
         self.do(process, "final-read", None, records, key=partition, given=given, **fields)
 
-    def check(self, checker, workload, **settings):
+    def check(self, checker, workload, system="broker", **settings):
         config = {"log.retention.ms": WEEK_MS, "log.cleaner.delete.retention.ms": DAY_MS} | settings
-        context = CheckContext(system="broker", workload=workload, config=config)
+        context = CheckContext(system=system, workload=workload, config=config)
         return registry.load("checkers", checker).check(History(self._writer.ops), context)
 
 
@@ -346,3 +346,29 @@ def test_an_element_that_expired_early_does_not_stand_for_one_that_was_lost(coun
         scene.do(0, "enqueue", offset, offset, given={"partition": P}, offset=offset)
     scene.do(1, "drain", [], [], log_start=[[P, 1]])
     assert blamed(scene.check("total-queue", "queue", **CLOCK_BEHIND)) == {("lost-write", setting)}
+
+
+@pytest.mark.parametrize(
+    ("polled", "setting"),
+    [((0, 2), None), ((0,), "log.flush.interval.messages"), ((0, 1, 2), "log.flush.interval.messages")],
+)
+def test_a_power_loss_does_not_explain_a_record_that_a_consumer_had_missed_before(polled, setting):
+    scene = Scene()
+    for offset in range(3):
+        scene.send(offset)
+    scene.do(1, "poll", None, [[P, offset, f"v{offset}"] for offset in polled], assigned=[[P, 0]])
+    scene.fault("power", ["b1", "b2", "b3"])
+    scene.read_back([None, None, "v2"])
+    assert ("lost-write", setting) in blamed(scene.check("log", "produce"))
+
+
+@pytest.mark.parametrize(("is_earlier", "setting"), [(True, "write.quorum"), (False, None)])
+def test_only_an_earlier_fault_explains_a_stale_read(is_earlier, setting):
+    scene = Scene()
+    for value in (1, 2):
+        scene.do(0, "write", value, value, key="k")
+    if is_earlier:
+        scene.fault("wipe", ["n1", "n2", "n3"])
+    scene.do(1, "read", None, 1, key="k")
+    scene.fault("wipe", ["n1", "n2", "n3"])
+    assert blamed(scene.check("linearizable", "register", system="quorum")) == {("nonlinearizable", setting)}
