@@ -479,8 +479,9 @@ class Checklist(Planner):
         tally.has_unconfirmable = True
 
     def _finish_confirmation(self, current: Confirmation, order: Order, run: Run, now_s: float) -> None:
-        # Each control that has ended counts, but a repetition that was cut short shows nothing.
-        if run.is_cut and not (current.step is Step.CONTROL and current.has_whole_control(run)):
+        # Each control that has ended counts, unless the next was failing. A cut repetition shows nothing.
+        has_control = current.step is Step.CONTROL and current.has_whole_control(run) and not run.was_failing
+        if run.is_cut and not has_control:
             self._confirmations.remove(current)
             self._give_up(current, now_s)
             return

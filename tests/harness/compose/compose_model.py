@@ -18,7 +18,7 @@ from chaos_harness.harness.compose.checklist.tally import Tally
 from chaos_harness.harness.compose.point_faults import KIND, get_point, get_suspect
 from chaos_harness.harness.compose.scenarios import name_timed_fault
 from chaos_harness.harness.compose.testing.guide import ScheduleGuide
-from chaos_harness.harness.compose.testing.limit import OUT_OF_TIME
+from chaos_harness.harness.compose.testing.limit import OUT_OF_TIME, OUT_OF_TIME_FAILING
 from chaos_harness.harness.compose.testing.records import (
     Baseline,
     Message,
@@ -116,7 +116,8 @@ class Model:
         while not failures and (steps := guide.take()):
             if self.scenario_seconds > limit.get_left_s():
                 self.now_s += max(0, limit.get_left_s())
-                cut = [Problem("the budget ended", code=OUT_OF_TIME)]
+                is_failing = self.fails([*names, self.make_round(steps).name], is_control)
+                cut = [Problem("the budget ended", code=OUT_OF_TIME_FAILING if is_failing else OUT_OF_TIME)]
                 break
             self.now_s += self.scenario_seconds
             record = self.make_round(steps)

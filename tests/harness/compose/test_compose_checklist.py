@@ -231,6 +231,16 @@ def test_a_budget_must_suffice_for_the_core():
     assert run(model=model, budget=enough, outage="10s")[0].verdict is Verdict.VALID
 
 
+@pytest.mark.parametrize(("needs_fault", "verdict"), [(True, Verdict.INVALID), (False, Verdict.UNKNOWN)])
+def test_a_control_that_was_failing_at_the_end_of_the_budget_confirms_nothing(needs_fault, verdict):
+    def fails(names, is_control):
+        # Without the fault, the check fails once the tests have run twice.
+        return [fail_check()] if not is_control or (len(names) > 1 and not needs_fault) else []
+
+    summary, runs = run(fails, model={"scenario_seconds": 20}, only=("kill:api",), budget="70s")
+    assert (summary.verdict, runs[-1]) == (verdict, (["kill:api"], True))
+
+
 @pytest.mark.parametrize(("only", "expected"), [(("kill",), []), (("kill", "kill:api"), ["kill:api"])])
 @pytest.mark.parametrize("kind", ["templates", "workload"])
 def test_the_container_that_makes_the_load_is_spared_unless_named(kind, only, expected):
