@@ -23,7 +23,7 @@ from ...run.planning.plan import resolve_plan
 from ...run.recording import Interrupt, RunProgress
 from ...run.stored import store
 from ..cluster.workspace import explain_missing_power
-from ..scenarios import Scenario, build_schedule, join_scenarios
+from ..scenarios import Scenario, build_schedule, join_scenarios, split_name
 from ..summary import Summary
 from ..testing.guide import Guide, number_faults
 from ..testing.limit import NO_LIMIT, Limit
@@ -190,6 +190,9 @@ class Driver:
             planner.finish(order, run, self.now_s)
             if self.journal and self.tally.ledger.has_finding:
                 self.journal.void()
+            elif self.journal and guide and run.was_failing and run.records:
+                # The last round that passed may have prepared that failure, which must be able to recur.
+                self.journal.withdraw(split_name(run.records[-1].name))
 
     def _run_in_threads(self, execute: Execute) -> None:
         ended: queue.SimpleQueue[BaseException | None] = queue.SimpleQueue()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
+from collections.abc import Collection
 from pathlib import Path
 
 import msgspec
@@ -54,6 +55,13 @@ class Journal:
         # The line starts with a line break, in case a kill has cut the previous one short.
         with contextlib.suppress(OSError), self._path.open("ab") as file:
             file.write((b"" if file.tell() else self._header) + b"\n" + msgspec.json.encode(record))
+
+    def withdraw(self, names: Collection[str]) -> None:
+        """Forget that some scenarios have passed."""
+        kept = [each for each in self.read() if each.name not in names]
+        self.remove()
+        for record in kept:
+            self.add(record)
 
     def void(self) -> None:
         """Keep nothing from now on, because a scenario that has passed may have prepared a failure."""

@@ -227,6 +227,16 @@ def test_resume_starts_over_after_a_finding(tmp_path):
     assert run_checklist(Model(fails), tmp_path, resume=True).verdict is Verdict.INVALID
 
 
+def test_resume_repeats_the_scenario_before_one_that_was_failing_at_the_end_of_the_budget(tmp_path):
+    def fails(names, is_control):
+        return [fail_check()] if names[-2:] == ["kill:db", "reset:tests:api"] and not is_control else []
+
+    first, second = Model(fails, scenario_seconds=10), Model(fails)
+    assert run_checklist(first, tmp_path, budget="25s").verdict is Verdict.UNKNOWN
+    assert run_checklist(second, tmp_path, resume=True).verdict is Verdict.INVALID
+    assert (first.runs[0][0], second.runs[0][0]) == (["kill:api", "kill:db"], ["kill:db", "reset:tests:api"])
+
+
 @pytest.mark.parametrize(
     ("image", "has_header", "tried"), [("1", True, 12), ("2", True, 14), ("1", False, 12)]
 )
