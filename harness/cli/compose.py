@@ -36,6 +36,7 @@ from ..run.stored import store
 from . import options
 from .compose_operands import ComposeCommand, may_name_services, split_operands
 from .compose_progress import ChecklistProgress
+from .group import BEGAN
 from .progress import Progress
 from .series_options import SeriesOptions, with_series_options, write_junit
 
@@ -299,7 +300,7 @@ def command(settings: tuple[str, ...], dry_run: bool, series: SeriesOptions, **g
 
     Example: chaos compose --only core --check ./every-order-is-charged-once.sh -- pytest tests/e2e
     """
-    began_s = time.monotonic()
+    began_s = click.get_current_context().meta.get(BEGAN) or time.monotonic()
     request = Request(
         settings=parse_key_value_settings(settings), jobs=series.jobs or 1, seed=series.seed or 0, **given
     )
@@ -367,7 +368,7 @@ def run_checklist(
     if not subject.request.resume:
         journal.remove()
     with Progress(quiet=quiet, activity="starting the project") as progress:
-        display = ChecklistProgress(progress, quiet=quiet)
+        display = ChecklistProgress(progress, quiet=quiet, began_s=began_s)
         spent_s = time.monotonic() - began_s
         driver = Driver(
             Tally(subject, limit_s), obstacles, display.announce, journal=journal, spent_s=spent_s

@@ -17,10 +17,10 @@ from .progress import Progress
 class ChecklistProgress:
     """Several runs may report at once."""
 
-    def __init__(self, progress: Progress, *, quiet: bool) -> None:
+    def __init__(self, progress: Progress, *, quiet: bool, began_s: float | None = None) -> None:
         self._progress = progress
         self._quiet = quiet
-        self._began_s = time.monotonic()
+        self._began_s = began_s or time.monotonic()
         self._steps: dict[Order, str] = {}
         self._notices: Counter[Order] = Counter()
         self._lock = threading.RLock()

@@ -29,6 +29,9 @@ SIGINT_DEBOUNCE_S = 0.1
 and its group.
 """
 
+BEGAN = "chaos.began_s"
+"""The key in `click.Context.meta` of the time at which the command began, before its modules were loaded."""
+
 COMMAND_SECTIONS = {
     "Run tests": {
         "test": "run a workload under fault injection and check the history",
@@ -101,6 +104,7 @@ class LazyGroup(click.Group):
                 formatter.write_dl([(name.ljust(width), summary) for name, summary in commands.items()])
 
     def parse_args(self, context: click.Context, args: list[str]) -> list[str]:
+        context.meta[BEGAN] = time.monotonic()
         if args == ["-h"]:
             click.echo(format_short_overview(context, COMMANDS))
             context.exit()

@@ -2,6 +2,8 @@
 
 import itertools
 import threading
+import time
+from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
@@ -11,6 +13,8 @@ from compose_model import LINKS, Model, build_history, fail_check, run_checklist
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.cli import compose
+from chaos_harness.harness.cli.group import LazyGroup
 from chaos_harness.harness.compose.antithesis.results import RunProperties
 from chaos_harness.harness.compose.project.coexistence import list_conflicts
 from chaos_harness.harness.compose.scenarios import Target, generate_extras, plan_scenario
@@ -25,6 +29,7 @@ from chaos_harness.harness.compose.testing.records import (
 from chaos_harness.reports.compose_html import write_compose_page
 from chaos_harness.reports.compose_junit import render_compose_junit
 from chaos_harness.reports.compose_text import format_summary
+from tests.command_line import invoke
 from tests.harness.antithesis.lines import assertion, observe
 
 
@@ -229,6 +234,22 @@ def test_a_budget_must_suffice_for_the_core():
     assert summary.headline.startswith("the budget ended before the core of the checklist, which needs about")
     enough = f"{summary.core_budget_seconds}s"
     assert run(model=model, budget=enough, outage="10s")[0].verdict is Verdict.VALID
+
+
+def test_the_budget_includes_the_loading_of_the_command():
+    loaded_s = []
+
+    def load(*_):
+        loaded_s.append(time.monotonic())
+        return compose.command
+
+    with (
+        mock.patch.object(LazyGroup, "get_command", load),
+        mock.patch.object(compose, "Subject"),
+        mock.patch.object(compose, "run_checklist", side_effect=UserError("stop")) as checklist,
+    ):
+        invoke("compose", "--budget", "30s", "--", "true")
+    assert checklist.call_args.kwargs["began_s"] <= loaded_s[0]
 
 
 @pytest.mark.parametrize(("needs_fault", "verdict"), [(True, Verdict.INVALID), (False, Verdict.UNKNOWN)])
