@@ -276,7 +276,7 @@ class OffsetCommits:
                 )
             return refusal
         if lags:
-            self._report_lagging_fetch(group_id, state.offsets.committed.get(group_id, {}))
+            self._report_lagging_fetch(group_id, topics, state.offsets.committed.get(group_id, {}))
         else:
             self._report_stale_fetch(group_id, topics)
         offsets = state.offsets
@@ -300,10 +300,19 @@ class OffsetCommits:
             "error_code": ErrorCode.none,
         }
 
-    def _report_lagging_fetch(self, group_id: str, returned: Mapping[tuple[str, int], Any]) -> None:
-        """Report `offset-fetch-lags` for the partitions that have a later commit in the log."""
+    def _report_lagging_fetch(
+        self, group_id: str, topics: Sequence[Any] | None, returned: Mapping[tuple[str, int], Any]
+    ) -> None:
+        """Report `offset-fetch-lags` for the requested partitions that have another offset in the log."""
         latest = self._log.replay_to_log_end(group_id).offsets.committed.get(group_id, {})
-        if stale := [f"{key[0]}/{key[1]}" for key in latest if latest[key] != returned.get(key)]:
+        asked = {(topic.name, index) for topic in topics or () for index in topic.partition_indexes}
+        stale = [
+            f"{key[0]}/{key[1]}"
+            for key, commit in latest.items()
+            if (topics is None or key in asked)
+            and (key not in returned or returned[key].offset != commit.offset)
+        ]
+        if stale:
             did = f"(coordinator) returns the offsets of group {group_id} as of an old high watermark"
             FlawActed("offset-fetch-lags", did, places=stale).emit(self._broker.env)
 

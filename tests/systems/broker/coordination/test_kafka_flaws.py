@@ -88,6 +88,31 @@ def test_offset_fetch_lags(bugs: tuple[str, ...], expected: Any) -> None:
     groups.run(scenario, *bugs)
 
 
+@pytest.mark.parametrize(
+    ("later", "asked", "expected"),
+    [(2, 0, [["orders/0"]]), (1, 0, []), (2, 1, [])],
+    ids=["older offset", "same offset", "other partition"],
+)
+def test_only_an_outdated_offset_is_evidence_of_a_lagging_fetch(
+    later: int, asked: int, expected: list[list[str]]
+) -> None:
+    async def scenario(broker: FakeBroker) -> None:
+        member = await groups.stable(broker)
+        await groups.commit(broker, 1, member)
+        partition = broker.partitions[OFFSETS, groups.HOME]
+        known_to_follower = partition.high_watermark
+        await groups.commit(broker, later, member)
+        assert partition.log_end_offset > known_to_follower
+        partition.high_watermark = known_to_follower
+        await broker.fail_over(OFFSETS, groups.HOME)
+        topics = [{"name": "orders", "partition_indexes": [asked]}]
+        answer = await broker.ask(groups.FETCH, 5, group_id="g", topics=topics, require_stable=False)
+        assert answer.error_code is ErrorCode.none
+        assert [list(each["places"]) for each in broker.emitted("flaw-acted")] == expected
+
+    groups.run(scenario, "offset-fetch-lags")
+
+
 @cases("empty-group-ignores-commits", 9, -1)
 def test_empty_group_ignores_commits(bugs: tuple[str, ...], expected: int) -> None:
     async def scenario(broker: FakeBroker) -> None:
