@@ -74,7 +74,7 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
     """
     meaning = MEANINGS.get(str(anomaly.get("blame")), "")
     flaw = anomaly.get("flaw")
-    if flaw and anomaly.get("blame") == "server":
+    if flaw and anomaly.get("blame") == "server" and not flaw.get("contested"):
         return describe_flaw(flaw)
     if flaw:
         return f"{describe_blame({**anomaly, 'flaw': None})}; {describe_flaw(flaw)}"

@@ -127,8 +127,8 @@ def _blame_flaw(anomaly: Anomaly, flaw: KnownFlaw, evidence: FlawEvidence) -> An
     step = TimelineEntry(evidence.start, evidence.text, node=evidence.node)
     story = tuple(sorted((*anomaly.story, step), key=lambda each: each.time))
     anomaly = msgspec.structs.replace(anomaly, flaw=flaw, story=story)
-    # Without proof, a setting that permits the anomaly, or a cause that the record shows, remains the simpler
-    # explanation. An application that is blamed only for want of another suspect now has one.
-    if not flaw.proven and (anomaly.blame is not Blame.WORKLOAD or flaw.contested):
+    # A cause that the record shows keeps the blame. Without proof, so does a setting that permits the
+    # anomaly. An application that is blamed only for want of another suspect now has one.
+    if flaw.contested or not (flaw.proven or anomaly.blame is Blame.WORKLOAD):
         return anomaly
     return msgspec.structs.replace(anomaly, blame=Blame.SERVER, permitted_by=None, remedy=msgspec.UNSET)

@@ -12,6 +12,7 @@ from chaos_harness.harness.explain.flaws import name_flaws
 from chaos_harness.harness.run.checking.accepted_flaws import waive_flaws
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.recording import Problem
+from chaos_harness.reports.blame import describe_blame
 from chaos_harness.systems.broker.system import BrokerSystem
 
 HISTORY = History(
@@ -175,3 +176,18 @@ def test_a_mistake_of_the_application_keeps_its_advice_and_is_never_waived():
 def test_a_protocol_violation_is_never_waived():
     violated = replace(LOST, proof="b1 acknowledges too early")
     assert check([violated], [LEADER], {"last-known-leader": ()}, ["flaw:*"]).verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"proof": "b1 acknowledges too early"}, "b1 acknowledges too early"),
+        ({"blame": Blame.WORKLOAD, "permitted_by": UnsafeSetting("eos.rewind", "no", "yes")}, "eos.rewind"),
+        ({"blame": Blame.WORKLOAD, "cause": "committed-first", "remedy": "commit later"}, "application"),
+    ],
+)
+def test_a_control_run_does_not_remove_another_cause_that_the_record_shows(fields, cause):
+    [anomaly] = check([replace(LOST, **fields)], [LEADER], {"last-known-leader": ()}).anomalies
+    assert {name: getattr(anomaly, name) for name in fields} == fields
+    text = describe_blame(msgspec.to_builtins(anomaly))
+    assert cause in text and "last-known-leader" in text
