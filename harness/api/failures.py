@@ -76,6 +76,8 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Further lines for the explanation of its anomaly."""
     ops: tuple[int, ...] | None = None
     """The history indices of the operations that show it. None stands for the last one before `time`."""
+    may_be_symptom: bool = False
+    """True if it is only a remark once the history is invalid, because those anomalies may have caused it."""
 
     @property
     def signature(self) -> str:

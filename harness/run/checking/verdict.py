@@ -183,10 +183,15 @@ def compute_verdict(
         )
         for name, checker in zip(checkers, judges, strict=True)
     ]
-    if context.bugs and any(result.verdict is Verdict.INVALID for result in results):
+    if any(result.verdict is Verdict.INVALID for result in results):
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
-        excuse = "this may follow from the anomalies of the injected bug"
-        failures = [msgspec.structs.replace(each, excuse=each.excuse or excuse) for each in failures]
+        excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
+        failures = [
+            msgspec.structs.replace(each, excuse=each.excuse or excuse)
+            if context.bugs or each.may_be_symptom
+            else each
+            for each in failures
+        ]
     results = add_failures(results, failures, history, accepted)
     # An accepted failure must not block a gate by cutting the run short.
     if has_accepted_end(failures, accepted):

@@ -22,6 +22,7 @@ from ...drivers.system import KAFKA, DrivenSystem
 from ..execution.workers import Worker
 from ..planning.plan import Plan
 from ..recording import EXITED, Recording
+from . import log_probe
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
 from .fair_clock import SAMPLE_S, FairClock
@@ -251,6 +252,7 @@ class HealthChecks:
             elif not self.may_cause_exit and self._recording.phases.recovered_ns is not None:
                 # Only reads, which rarely fail at the end. Further writes would alter most simulated runs.
                 await self._probe_keys(run_workers, READ)
+                await self._probe_log()
         self.stalls.finish()
         if any(each.code == "recovery-timeout" for each in self._recording.problems):
             await self._examine_recovery()
@@ -328,6 +330,22 @@ class HealthChecks:
         self._show_wait("the failing keys to work again", wait_s * 1000)
         probes = Probes(lambda: stalls.list_key_probes(group))
         await self._run_unrecorded(run_workers, probes, is_over, deadline_ns)
+
+    async def _probe_log(self) -> None:
+        """Test the partitions and coordinators of a simulated log that may still be failing."""
+        topology = self._plan.topology
+        if not self._uses_kafka or topology.applications or not topology.clients:
+            return
+        subjects = dict(topology.subjects)
+        if "liveness" in self._plan.workload.checkers:
+            subjects.pop(log_probe.TRANSACTION, None)  # That checker reports `producer-stuck`.
+        was_read_back = self._recording.phases.read_back_ns is not None
+        suspects = log_probe.list_suspects(self._writer.ops, subjects, was_read_back=was_read_back)
+        if not suspects or self.stalls.stalled or self._find_intolerable_fault(topology.nodes[0].name):
+            return
+        failure = await log_probe.find_stall(self._test, suspects, self.stalls.timeout_s, self._find_doubt())
+        if failure is not None and all(map(self._cluster.running, self._cluster.members)):
+            self._recording.failures.append(failure)
 
     async def _settle_stall(self, run_workers: RunWorkers) -> None:
         """Read once if the writes have stalled and no read was tried, because the signature depends on it."""

@@ -1,4 +1,4 @@
-"""The verdict on a simulated cluster that has not recovered when `recovery.timeout.ms` ends."""
+"""The verdict on a simulated cluster that does not recover from its faults."""
 
 from __future__ import annotations
 
@@ -6,12 +6,22 @@ import asyncio
 import math
 
 import pytest
+from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.failures import identify_anomaly
 from chaos_harness.harness.api.permitted_anomalies import Cost
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.systems.broker.coordination.coordinator_log import (
+    OFFSETS,
+    TRANSACTIONS,
+    CoordinatorLog,
+    KafkaError,
+)
+from chaos_harness.systems.broker.replication.in_sync import InSync
+from chaos_harness.systems.broker.requests.fetch import Fetch, FollowerFetch, _identify_fetch_sender
+from chaos_harness.systems.broker.requests.produce import Produce
 
 pytestmark = pytest.mark.usefixtures("toy")
 
@@ -52,3 +62,69 @@ def test_only_lost_data_excuses_a_cluster_that_never_recovers(monkeypatch, kind,
     expected = ["failed-recovery:never-healthy"] if verdict == "invalid" else []
     assert [identify_anomaly(each) for each in result.anomalies] == expected
     assert ("recovery-timeout" in result.reason_codes) == (verdict == "unknown")
+
+
+BROKEN_AT_S = 4
+
+
+def is_broken(until_s=math.inf):
+    return BROKEN_AT_S < asyncio.get_running_loop().time() < until_s
+
+
+def ignore(service, name, *, until_s=math.inf, spares=lambda context, request: False):
+    async def handle(self, context, request):
+        while is_broken(until_s) and not spares(context, request):  # noqa: ASYNC110
+            await asyncio.sleep(5)
+        return await original(self, context, request)
+
+    original = getattr(service, name)
+    return service, name, handle
+
+
+def keep_loading(topic):
+    def get(self, index):
+        if is_broken() and self.topic == topic:
+            raise KafkaError(ErrorCode.coordinator_load_in_progress, "still loading")
+        return original(self, index)
+
+    original = CoordinatorLog.get_loaded_partition
+    return CoordinatorLog, "get_loaded_partition", get
+
+
+def is_from_follower(context, request):
+    return type(request) is FollowerFetch or _identify_fetch_sender(context.version, request).is_follower
+
+
+NO_FETCHES = ignore(Fetch, "on_fetch", spares=is_from_follower)
+NO_WRITES = ignore(Produce, "on_produce")
+
+
+def run_broker(workload, *faults):
+    schedule = Schedule(faults=faults)
+    settings = {"stall.timeout.ms": 5_000}
+    spec = Spec(
+        system="broker", workload=workload, time_limit_ms=6_000, rate=10, schedule=schedule, settings=settings
+    )
+    return execute_spec(spec, root=None).result
+
+
+@pytest.mark.long
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(
+    ("workload", "damage", "expected"),
+    [
+        ("produce", NO_WRITES, {"stall:writes"}),
+        ("produce", ignore(Produce, "on_produce", until_s=25), set()),
+        ("produce", NO_FETCHES, {"stall:reads"}),
+        ("compacted-kv", NO_FETCHES, {"stall:reads"}),
+        ("eos", keep_loading(OFFSETS), {"stall:reads"}),
+        ("eos", keep_loading(TRANSACTIONS), {"stall:writes"}),
+        ("txn", NO_WRITES, {"producer-stuck"}),
+        ("produce", (InSync, "_maybe_expand_isr", lambda *_: None), {"failed-recovery:never-healthy"}),
+    ],
+)
+def test_a_broker_that_never_works_again_is_invalid(monkeypatch, workload, damage, expected):
+    monkeypatch.setattr(*damage)
+    result = run_broker(workload, Fault(at_ms=1_000, kind="kill", selector="b1", duration_ms=3_500))
+    assert {identify_anomaly(each) for each in result.anomalies} == expected, result.reason
+    assert result.verdict == ("invalid" if expected else "valid")
