@@ -128,3 +128,17 @@ def test_a_broker_that_never_works_again_is_invalid(monkeypatch, workload, damag
     result = run_broker(workload, Fault(at_ms=1_000, kind="kill", selector="b1", duration_ms=3_500))
     assert {identify_anomaly(each) for each in result.anomalies} == expected, result.reason
     assert result.verdict == ("invalid" if expected else "valid")
+
+
+@pytest.mark.long
+def test_a_pause_of_a_broker_that_has_exited_leaves_the_run_valid(tmp_path):
+    schedule = Schedule(
+        faults=(
+            Fault(at_ms=500, kind="disk-full", selector="b1", duration_ms=3_000),
+            Fault(at_ms=2_500, kind="pause", selector="b1", duration_ms=500),
+        )
+    )
+    spec = Spec(system="broker", workload="produce", time_limit_ms=6_000, rate=10, schedule=schedule)
+    outcome = execute_spec(spec, root=tmp_path)
+    paused = [op.value["detail"] for op in outcome.history.faults if (op.f, op.type) == ("pause", "ok")]
+    assert (paused, outcome.result.verdict) == (["b1 was not running"], "valid")
