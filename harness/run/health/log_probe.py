@@ -112,6 +112,8 @@ class _Attempt:
         topic, _, index = name.rpartition("/")
         partition = TopicPartition(topic, int(index))
         self.step = f"fetch the end offset of {name}"
+        if partition.partition >= await self._log.partitions(topic):
+            return  # The workload ended before it had added this partition.
         consumer = await self._open_consumer()
         await consumer.assign([partition])
         consumer.seek(partition, (await consumer.end_offsets([partition]))[partition])

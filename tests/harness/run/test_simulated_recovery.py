@@ -13,6 +13,8 @@ from chaos_harness.harness.api.permitted_anomalies import Cost
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.health import log_probe
+from chaos_harness.harness.run.health.log_probe import Suspect
 from chaos_harness.systems.broker.coordination.coordinator_log import (
     OFFSETS,
     TRANSACTIONS,
@@ -142,3 +144,16 @@ def test_a_pause_of_a_broker_that_has_exited_leaves_the_run_valid(tmp_path):
     outcome = execute_spec(spec, root=tmp_path)
     paused = [op.value["detail"] for op in outcome.history.faults if (op.f, op.type) == ("pause", "ok")]
     assert (paused, outcome.result.verdict) == (["b1 was not running"], "valid")
+
+
+@pytest.mark.campaign
+def test_a_working_broker_passes_every_probe(monkeypatch):
+    suspects = [
+        Suspect(log_probe.PARTITION, "input/0"),
+        Suspect(log_probe.PARTITION, "input/99"),
+        Suspect(log_probe.GROUP, "eos"),
+        Suspect(log_probe.TRANSACTION, "eos-0"),
+    ]
+    monkeypatch.setattr(log_probe, "list_suspects", lambda *_, **__: suspects)
+    result = run_broker("eos", Fault(at_ms=1_000, kind="kill", selector="b1", duration_ms=500))
+    assert (result.verdict, result.remarks) == ("valid", ())
