@@ -162,7 +162,7 @@ class TotalQueueChecker(TableChecker):
         taken = recovered
         limit = int(context.config.get(LIMIT, 0))
         acknowledgement = context.config.get("queue.acknowledgement", "")
-        unseen = UnseenDeliveries(history, context.config) if limit else None
+        unseen = UnseenDeliveries(history, context.config, foreign=context.foreign) if limit else None
         retention = Retention(history, context.config)
         undecided: list[str] = []
         for queue, omitted in queues:

@@ -26,11 +26,13 @@ class Undelivered(NamedTuple):
 class UnseenDeliveries:
     """The operations by which each queue can have delivered an element without a record of it."""
 
-    def __init__(self, history: History, config: Mapping[str, Any]) -> None:
+    def __init__(self, history: History, config: Mapping[str, Any], *, foreign: bool) -> None:
         self.limit = int(config[LIMIT])
         self._prefetch = config.get("queue.prefetch", "auto")
         if self._prefetch == "auto":
-            self._prefetch = "none" if config.get("queue.acknowledgement") == "final" else "buffer"
+            # A run of release 0.8 has not stored whether one receive could acquire several elements.
+            least = "none" if foreign or "queue.prefetch" in config else "batch"
+            self._prefetch = least if config.get("queue.acknowledgement") == "final" else "buffer"
         self._by_queue: dict[Any, list[Operation]] = {}
         queues_of: dict[Process, dict[Any, None]] = {}
         for o in history.operations:

@@ -77,6 +77,8 @@ def test_a_library_may_prefetch(steps, expected):
         ("none", 2, 3, 0, "invalid"),
         ("none", 2, 4, 0, "unknown"),
         ("batch", 2, 2, 0, "unknown"),
+        ("auto", 2, 2, 0, "invalid"),
+        pytest.param(None, 2, 2, 0, "unknown", id="stored by release 0.8"),
         ("buffer", 1, 0, 5, "invalid"),
     ],
 )
@@ -92,7 +94,7 @@ def test_a_timeout_counts_as_a_delivery_only_before_the_drain(prefetch, elements
         for process, (f, value, outcome) in enumerate(steps)
         for place, type in enumerate(("invoke", outcome))
     )
-    context = CheckContext(config=CONFIG | {"queue.prefetch": prefetch})
+    context = CheckContext(config=CONFIG | ({"queue.prefetch": prefetch} if prefetch else {}))
     result = registry.load("checkers", "total-queue").check(history, context)
     assert (result.verdict, result.thin) == (expected, False)
 
