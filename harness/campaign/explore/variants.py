@@ -118,7 +118,7 @@ class Variants:
         runs, and a lighter load or longer timeouts do not make them cheaper.
         """
         is_plain = (number - self._default_run) % 2 == 0 or number < self._default_run or preferred
-        return {} if is_plain else self._variations.choose(self._spec.seed + number)
+        return {} if is_plain else self._variations.choose(number)
 
     def _list_sizes(self) -> list[int]:
         sizes = (apply_if_safe(self._spec, self.plan, "nodes", size).nodes for size in set(SIZES))

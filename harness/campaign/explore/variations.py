@@ -41,10 +41,11 @@ class Variations:
         """Return the names from which each aspect is chosen."""
         return {aspect: list(weights) for aspect, weights in self._weights.items()}
 
-    def choose(self, seed: int) -> dict[str, str]:
+    def choose(self, number: int) -> dict[str, str]:
+        """Return the variations of the simulation or run with this number."""
         chosen = {}
         for aspect, weights in self._weights.items():
-            rng = random.Random(f"{seed}:variation:{aspect}")
+            rng = random.Random(f"{self._plan.spec.seed}:variation:{number}:{aspect}")
             (chosen[aspect],) = rng.choices(list(weights), list(weights.values()))
         return {aspect: name for aspect, name in chosen.items() if name != UNCHANGED}
 

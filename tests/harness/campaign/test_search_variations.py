@@ -8,13 +8,17 @@ import pytest
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
-from chaos_harness.harness.campaign.explore.branching.jobs import JobResult
+from chaos_harness.harness.campaign.explore.branching.branch import BranchDriver
+from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpTracer
+from chaos_harness.harness.campaign.explore.branching.coverage import FeatureObserver
+from chaos_harness.harness.campaign.explore.branching.jobs import Checkpoint, Job, JobResult
 from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
 from chaos_harness.harness.campaign.explore.branching.variants import choose_variant, get_stretch
 from chaos_harness.harness.campaign.explore.enumeration.pace import Pace
 from chaos_harness.harness.campaign.explore.journal import BatchRecord, JobRecord
 from chaos_harness.harness.campaign.explore.variants import Variants
 from chaos_harness.harness.campaign.explore.variations import Variations
+from chaos_harness.harness.faults.actions import list_actions
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 
@@ -43,7 +47,7 @@ def resume(record, spec=TXN, given=()):
 def test_every_variation_is_chosen_for_some_seed():
     variations = make_variations()
     assert variations.list_names() == ALL
-    chosen = {pair for seed in range(40) for pair in variations.describe(variations.choose(seed)).items()}
+    chosen = {pair for n in range(40) for pair in variations.describe(variations.choose(n)).items()}
     assert chosen == {(aspect, name) for aspect, names in ALL.items() for name in names}
 
 
@@ -135,6 +139,18 @@ def test_held_transactions_overlap_at_a_low_rate(workload, f):
     spans = [(op.invoke.time, op.completion.time) for op in held]
     long = [(start, end) for start, end in spans if end - start > 1e9]
     assert any(first[0] < second[0] < first[1] for first in long for second in long)
+
+
+@pytest.mark.parametrize("version", ["", "4.4.0"])
+def test_every_branch_is_checked_only_on_the_model_of_a_release(version):
+    spec = Spec(workload="produce", settings={"kafka.version": version})
+    observer = FeatureObserver(resolve_plan(spec), SimpleNamespace(count_callbacks=int), JumpTracer(set()))
+    job = Job(seed="0", checkpoint=Checkpoint(spec, 5_000), surveyed=spec, fault_kinds=("kill",))
+    actions = list_actions(resolve_plan(spec).topology, ["kill"], 0)
+    drivers = [BranchDriver(job, number, actions, ()) for number in range(20)]
+    for driver in drivers:
+        driver._end_branch(SimpleNamespace(now_ms=9_000, injected_ms={}), observer)
+    assert any(driver.is_abandoned for driver in drivers) == (not version)
 
 
 def test_the_last_real_run_leaves_twice_the_longest_check():

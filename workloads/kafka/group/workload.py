@@ -40,7 +40,7 @@ from ..operations.records import list_partitions
 from ..operations.rereading import ReadsLogBack
 from ..operations.send import Sender
 from ..operations.topics import create_topics
-from ..operations.variations import MOSTLY_LIGHT
+from ..operations.variations import LIGHT
 from .effects import EffectsTopicReader as EffectsTopic
 from .effects import InMemoryEffects, TransactionalEffects
 from .member import Member
@@ -88,7 +88,7 @@ class Group(ReadsLogBack):
             yield Cost("group.lock", config["group.lock"], FENCED, (Cause.UNFENCED,), Blame.WORKLOAD)
 
     def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
-        return (MOSTLY_LIGHT,)
+        return (LIGHT,)
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {

@@ -246,7 +246,9 @@ class BranchDriver:
             if injector.now_ms < self._until_ms:
                 return
         self._is_healing = True
-        self._needs_check |= observer.is_rule_broken or not observer.checks_invariants
+        self._needs_check |= (
+            observer.is_rule_broken or observer.models_release or not observer.checks_invariants
+        )
         self.is_abandoned = not (self._needs_check or self._rng.random() < CHECK_PROBABILITY)
         injector.end_ms = injector.now_ms if self.is_abandoned else injector.now_ms + HEALED_MS
         if not self.is_abandoned:

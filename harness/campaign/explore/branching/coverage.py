@@ -69,6 +69,8 @@ class FeatureObserver:
             self._model is not None and self._model.checks_invariants and not has_user_code
         )
         """True if a bug is likely to show as a suspicious feature."""
+        self.models_release = plan.system.get_release(plan.spec.config) is not None
+        """True if the system has known flaws. They are routine, so no node reports them as broken rules."""
 
     @property
     def is_holding(self) -> bool:

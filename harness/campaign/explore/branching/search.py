@@ -197,7 +197,7 @@ class BranchingSearch:
         else:
             preferred = self._coverage.choose_values(rng)
             probabilities = choose_probabilities(choose_variant(self._spec, number, preferred))
-            variations = self._variations.choose(self._spec.seed + number)
+            variations = self._variations.choose(number)
         return Checkpoint(self._add_variant(number, preferred, probabilities, variations).spec, WARM_UP_MS)
 
     def _add_variant(
