@@ -8,7 +8,7 @@ PROFILE ?= large
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
+.PHONY: kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
 	check-compose check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
@@ -145,6 +145,11 @@ kafka-rules: $(VENV)/installed
 kafka-search: $(VENV)/installed
 	$(BIN)/python benchmarks/real_kafka.py search
 	$(BIN)/python benchmarks/real_kafka.py bugs
+
+# Search the model of the newest Kafka for its two worst flaws (up to three CPU hours), and then for all others (two).
+kafka-flaws: $(VENV)/installed
+	$(BIN)/python benchmarks/kafka_flaws.py find
+	$(BIN)/python benchmarks/kafka_flaws.py hunt
 
 # Test job queues, a lock library and embedded stores through their drivers (about 30 minutes).
 libraries: $(VENV)/installed

@@ -10,10 +10,12 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from ..harness.api.logs import choose_log
 from ..harness.api.nemesis import get_failover_ms
 from ..harness.api.schedule import Fault
 from ..harness.api.topology import PROGRAM, Topology
-from .rhythm import choose_weighted_random_value
+from ..harness.faults.durations import Timeouts, get_timeouts
+from .rhythm import allowed_time_range, choose_weighted_random_value
 
 APP_STEP_PREFIX = "program."
 """The prefix of the step names of an application under test."""
@@ -30,6 +32,17 @@ class Aim(NamedTuple):
     topology: Topology
     rng: random.Random
     config: Mapping[str, Any]
+    time_limit_ms: int = 60_000
+
+    @property
+    def timeouts(self) -> Timeouts:
+        return get_timeouts(self.topology, self.config)
+
+    def draw_duration_ms(self, timeout_ms: int = 0) -> int:
+        """Return a random duration for a fault. If only one timeout matters to it, pass that."""
+        timeouts = self.timeouts.only(timeout_ms) if timeout_ms else self.timeouts
+        allowed = allowed_time_range(self.time_limit_ms)
+        return timeouts.draw_duration_ms(self.rng, allowed.high - allowed.low)
 
     @property
     def role_name_of_data_nodes(self) -> str:
@@ -116,9 +129,16 @@ class Aim(NamedTuple):
         return "controller" if len(self.topology.with_role(QUORUM_ROLE)) >= 3 else None
 
     def choose_random_topic_partition(self) -> str | None:
-        """Choose a random partition, such as `orders/0`, or return None if the run has none."""
-        known = self.topology.subjects.get("leader", ())
-        return self.rng.choice(known) if known else None
+        """Choose a log that serves clients, such as `orders/0` or a coordinator's, or return None if the run
+        has none.
+        """
+        logs = self.topology.client_logs
+        return choose_log(logs, self.rng).name if logs else None
+
+    def choose_selector_for_any_leader(self) -> str:
+        """Return the selector for the leader of a random log, which can be the controller."""
+        logs = self.topology.logs
+        return choose_log(logs, self.rng).leader if logs else self.any_data_node_selector
 
     def choose_selector_for_random_leader(self) -> str:
         partition = self.choose_random_topic_partition()
@@ -132,10 +152,10 @@ class Aim(NamedTuple):
         """Return a selector for a random transaction or group coordinator, or for a leader if there is
         none.
         """
-        for function in ("coordinator", "group-coordinator"):
-            known = self.topology.subjects.get(function, ())
-            if known:
-                return f"{function}({self.rng.choice(known)})"
+        subjects = self.topology.subjects
+        if functions := [name for name in ("coordinator", "group-coordinator") if subjects.get(name)]:
+            function = self.rng.choice(functions)
+            return f"{function}({self.rng.choice(subjects[function])})"
         return self.choose_selector_for_random_leader()
 
     @property

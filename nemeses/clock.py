@@ -26,7 +26,7 @@ class ClockSkew(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_clock_skew_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
@@ -40,7 +40,7 @@ class ClockScatter(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms,
             rng,
@@ -81,7 +81,7 @@ def _draw_clock_skew_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="clock",
         selector=target,
-        duration_ms=aim.rng.randint(3_000, 10_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params=_draw_clock_fault_parameters(aim.rng),
     )
 

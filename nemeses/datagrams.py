@@ -22,7 +22,7 @@ class Datagrams(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms,
             rng,
@@ -45,6 +45,6 @@ def _draw_datagram_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="datagrams",
         selector=choose_weighted_random_value(aim.rng, ((2, aim.any_data_node_selector), (2, "all"))),
-        duration_ms=aim.rng.randint(3_000, 10_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params={name: aim.rng.choice(RATES) for name in what},
     )

@@ -30,7 +30,7 @@ class DiskFull(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_disk_full_fault(aim)], quiet_ms=Range(3_000, 6_000)
         )
@@ -43,7 +43,7 @@ class SlowDisk(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_slow_disk_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
@@ -58,7 +58,7 @@ class KillAtFile(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: _draw_fault_at_operation(aim, self.kind), quiet_ms=Range(2_000, 4_000)
         )
@@ -136,6 +136,6 @@ def _draw_slow_disk_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="slow-disk",
         selector=target,
-        duration_ms=aim.rng.randint(3_000, 10_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params={"latency_ms": latency_ms, "jitter_ms": latency_ms // aim.rng.choice((4, 2, 1))},
     )

@@ -10,7 +10,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
-from .rhythm import Range, choose_weighted_random_value, schedule_episodes
+from .rhythm import choose_weighted_random_value, schedule_episodes
 
 LOSSES = (0.01, 0.05, 0.1, 0.3)
 MAX_CLUSTER_WIDE_LOSS = 0.05
@@ -27,9 +27,9 @@ class Flaky(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
-            time_limit_ms, rng, lambda: [_draw_flaky_link_fault(aim)], quiet_ms=Range(1_000, 4_000)
+            time_limit_ms, rng, lambda: [_draw_flaky_link_fault(aim)], quiet_ms=aim.timeouts.gaps
         )
 
 
@@ -56,6 +56,6 @@ def _draw_flaky_link_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="flaky",
         selector=target,
-        duration_ms=aim.rng.randint(3_000, 10_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params=params,
     )

@@ -37,7 +37,7 @@ class Kill(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_kill_or_stop(aim)], lambda: _draw_random_process_kill_faults(aim)
         )
@@ -45,14 +45,15 @@ class Kill(Nemesis):
             time_limit_ms,
             rng,
             script,
-            quiet_ms=Range(2_500, 5_000),
+            quiet_ms=Range(2_500, 5_000) if aim.has_application_under_test else aim.timeouts.gaps,
             first_whole=aim.has_application_under_test,
         )
 
 
 def _draw_random_process_kill_faults(aim: Aim) -> list[Fault]:
     partition = aim.choose_random_topic_partition() if aim.has_multiple_data_nodes else None
-    down_ms = aim.rng.randint(1_000, aim.session_timeout_ms + 4_000)
+    # The clients of a dead node move at once, so their timeouts do not matter.
+    down_ms = aim.draw_duration_ms(aim.session_timeout_ms)
     steps = [
         step for step in STEPS if step in aim.topology.steps and aim.topology.subjects.get("coordinator")
     ]

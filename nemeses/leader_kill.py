@@ -9,8 +9,9 @@ from typing import Any
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
+from ..harness.faults.durations import LONGEST_FACTOR, OUTLAST_FACTOR, LogRange
 from .aim import Aim
-from .rhythm import Range, schedule_episodes
+from .rhythm import schedule_episodes
 
 
 class LeaderKill(Nemesis):
@@ -25,16 +26,19 @@ class LeaderKill(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
+        failover_ms = aim.session_timeout_ms
 
         def draw_leader_kill() -> list[Fault]:
-            down_ms = aim.session_timeout_ms + rng.randint(1_000, 4_000)
+            down_ms = LogRange(OUTLAST_FACTOR * failover_ms, LONGEST_FACTOR * failover_ms).draw_random_value(
+                rng
+            )
             return [
                 Fault(
                     at_ms=0,
                     kind="kill",
-                    selector=aim.choose_selector_for_random_leader(),
+                    selector=aim.choose_selector_for_any_leader(),
                     duration_ms=down_ms,
                 )
             ]
 
-        return schedule_episodes(time_limit_ms, rng, draw_leader_kill, quiet_ms=Range(2_500, 5_000))
+        return schedule_episodes(time_limit_ms, rng, draw_leader_kill, quiet_ms=aim.timeouts.gaps)

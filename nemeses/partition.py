@@ -42,7 +42,7 @@ class Partition(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         shapes = _iter_network_partition_builders(aim)
         script = (
             (lambda: [_cut_existing_cluster(aim)])
@@ -55,7 +55,7 @@ class Partition(Nemesis):
             time_limit_ms,
             rng,
             script,
-            quiet_ms=Range(3_000, 6_000),
+            quiet_ms=Range(3_000, 6_000) if aim.has_application_under_test else aim.timeouts.gaps,
             first_whole=aim.has_application_under_test,
         )
 
@@ -105,16 +105,14 @@ def _draw_network_partition_fault(
     how: str | None = None,
     clients: bool = False,
     step: str = "",
+    timeout_ms: int = 0,
 ) -> Fault:
-    """Return a network partition fault whose random duration exceeds both the session timeout and the
-    request timeout.
-    """
-    patience_ms = max(aim.session_timeout_ms, aim.request_timeout_ms)
+    """Return a network partition of a random duration. `timeout_ms` is that of `Aim.draw_duration_ms`."""
     return Fault(
         at_ms=0,
         kind="partition",
         selector=selector,
-        duration_ms=patience_ms + aim.rng.randint(1_000, 5_000),
+        duration_ms=aim.draw_duration_ms(timeout_ms),
         params={
             "shape": shape,
             "direction": direction,
@@ -184,7 +182,9 @@ def _cut_links_in_one_direction(aim: Aim) -> Fault:
 def _block_client_responses(aim: Aim) -> Fault:
     """Block responses to clients while their requests are still delivered and executed."""
     target = aim.rng.choice((aim.all_clients_selector, aim.any_client_selector))
-    return _draw_network_partition_fault(aim, target, direction="in", how=aim.rng.choice(("drop", "hold")))
+    return _draw_network_partition_fault(
+        aim, target, direction="in", how=aim.rng.choice(("drop", "hold")), timeout_ms=aim.request_timeout_ms
+    )
 
 
 def _delay_client_requests(aim: Aim) -> Fault:
@@ -197,15 +197,20 @@ def _delay_client_requests(aim: Aim) -> Fault:
     if aim.topology.subjects.get("coordinator") and aim.rng.choice((True, True, False)):
         return _draw_network_partition_fault(
             aim,
-            aim.choose_selector_for_random_coordinator(),
+            f"coordinator({aim.rng.choice(aim.topology.subjects['coordinator'])})",
             shape="clients",
             direction="in",
             how="drop",
             step=TRANSACTION_COMPLETE,
+            timeout_ms=aim.request_timeout_ms,
         )
     target = aim.rng.choice((aim.all_clients_selector, aim.any_client_selector))
     return _draw_network_partition_fault(
-        aim, target, direction="out", how=choose_weighted_random_value(aim.rng, ((3, "drop"), (1, "hold")))
+        aim,
+        target,
+        direction="out",
+        how=choose_weighted_random_value(aim.rng, ((3, "drop"), (1, "hold"))),
+        timeout_ms=aim.request_timeout_ms,
     )
 
 

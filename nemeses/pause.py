@@ -1,8 +1,7 @@
 """Process pauses, as caused by SIGSTOP or a long garbage collection. No state is lost, and other nodes are
 not notified.
 
-Short pauses stay below the session timeout. After a long pause, a node resumes without knowing that it was
-deposed.
+After a pause that outlasts the session timeout, a node resumes without knowing that it was deposed.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ class Pause(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_pause(aim)], lambda: [_draw_node_pause(aim)]
         )
@@ -36,7 +35,7 @@ class Pause(Nemesis):
             time_limit_ms,
             rng,
             script,
-            quiet_ms=Range(2_000, 5_000),
+            quiet_ms=Range(2_000, 5_000) if aim.has_application_under_test else aim.timeouts.gaps,
             first_whole=aim.has_application_under_test,
         )
 
@@ -52,11 +51,7 @@ def _draw_node_pause(aim: Aim) -> Fault:
             (0 if aim.has_application_under_test else 2 if aim.has_clients else 0, aim.any_client_selector),
         ),
     )
-    percent = choose_weighted_random_value(
-        aim.rng, ((2, Range(120, 270)), (1, Range(20, 80)))
-    ).draw_random_value(aim.rng)
-    duration_ms = aim.session_timeout_ms * percent // 100
-    return Fault(at_ms=0, kind="pause", selector=target, duration_ms=duration_ms)
+    return Fault(at_ms=0, kind="pause", selector=target, duration_ms=aim.draw_duration_ms())
 
 
 def _draw_app_pause(aim: Aim) -> Fault:

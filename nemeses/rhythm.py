@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import NamedTuple, TypeVar
 
 import msgspec
 
 from ..harness.api.fault_kind import get_fault_kind
 from ..harness.api.schedule import Condition, Fault, Schedule
+from ..harness.faults.durations import LogRange
 
 T = TypeVar("T")
 
 FIRST_FAULT_MS = 5_000
 QUIET_END_MS = 10_000
 SHORTEST_EPISODE_MS = 500
+MAX_REDRAWS = 3
 
 
 class Range(NamedTuple):
@@ -43,16 +46,21 @@ def schedule_episodes(
     rng: random.Random,
     script: Callable[[], list[Fault]],
     *,
-    quiet_ms: Range,
+    quiet_ms: Range | LogRange,
     first_whole: bool = False,
+    estimate_waits_ms: Callable[[list[Fault]], int] = lambda episode: 0,
 ) -> Schedule:
     """Fill the run with episodes (short groups of related faults), as many as fit. The function `script`
     draws one episode, with times relative to the episode's start.
 
     The last episode is compressed into the remaining time, or dropped if less than half of it fits. The first
     is always included. With `first_whole`, the first episode may extend to the end of the run instead of
-    being compressed.
+    being compressed. The time for which an episode is expected to wait for conditions is kept free.
     """
+
+    def fits(episode: list[Fault], left_ms: int) -> bool:
+        return left_ms - estimate_waits_ms(episode) >= get_duration_of_fault_group_ms(episode) // 2
+
     start, end = allowed_time_range(time_limit_ms)
     faults: list[Fault] = []
     while True:
@@ -61,12 +69,17 @@ def schedule_episodes(
         if left < min(SHORTEST_EPISODE_MS, end // 2):
             break
         episode = script()
+        if isinstance(quiet_ms, LogRange):
+            # Lengths then vary so much that one long episode should not leave the rest of the run empty.
+            others = (script() for _ in range(MAX_REDRAWS if faults else 0))
+            episode = next((each for each in chain([episode], others) if fits(each, left)), episode)
         wanted = get_duration_of_fault_group_ms(episode)
         if first_whole and not faults:
             left = max(left, min(wanted, time_limit_ms - start))
-        if faults and left < wanted // 2:
+        if faults and not fits(episode, left):
             break
         faults += [_shift_and_scale_fault_times(f, start, min(1.0, left / wanted)) for f in episode]
+        end -= estimate_waits_ms(episode)
         start += min(wanted, left) + quiet_ms.draw_random_value(rng)
     return Schedule(tuple(sorted(faults, key=lambda f: f.at_ms)))
 

@@ -29,7 +29,7 @@ class Slow(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_node_latency_fault(aim)], quiet_ms=Range(1_000, 4_000)
         )
@@ -51,7 +51,7 @@ def _draw_node_latency_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="slow",
         selector=target,
-        duration_ms=aim.rng.randint(3_000, 10_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params={"latency_ms": latency_ms, "jitter_ms": latency_ms // aim.rng.choice((4, 2, 1))},
     )
 
@@ -63,7 +63,7 @@ class SlowLinks(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_link_latency_fault(aim)], quiet_ms=Range(1_000, 3_000)
         )
@@ -77,7 +77,7 @@ class SlowMessages(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         """Return the fault schedule. If the system declares no message kinds, all messages are delayed."""
-        aim = Aim(topology, rng, config)
+        aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
             time_limit_ms, rng, lambda: [_draw_message_latency_fault(aim)], quiet_ms=Range(500, 2_000)
         )
@@ -105,7 +105,7 @@ def _draw_link_latency_fault(aim: Aim) -> Fault:
         at_ms=0,
         kind="slow",
         selector=target,
-        duration_ms=aim.rng.randint(2_000, 8_000),
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
         params={
             "latency_ms": latency_ms,
             "jitter_ms": latency_ms // aim.rng.choice((4, 2, 1)),
@@ -140,5 +140,9 @@ def _draw_message_latency_fault(aim: Aim) -> Fault:
         ),
     )
     return Fault(
-        at_ms=0, kind="slow", selector=target, duration_ms=aim.rng.randint(2_000, 8_000), params=params
+        at_ms=0,
+        kind="slow",
+        selector=target,
+        duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
+        params=params,
     )

@@ -15,7 +15,8 @@ INTERNAL_WEIGHT = 0.25
 class ReplicatedLog(msgspec.Struct, frozen=True):
     """Anything that has a leader and followers, such as a partition, a Raft group or a coordinator's state.
 
-    `name` is the argument of the selectors `leader` and `followers`.
+    `name` is the argument of the selectors `leader` and `followers`, and of `replicas` if the log has an
+    in-sync set or is that of the controllers.
     """
 
     name: str
@@ -45,3 +46,17 @@ def choose_log(logs: Sequence[ReplicatedLog], rng: random.Random) -> ReplicatedL
         (purpose,) = rng.choices(list(weights), list(weights.values()))
         logs = [log for log in logs if log.purpose == purpose]
     return rng.choice(logs)
+
+
+def choose_log_in_turn(logs: Sequence[ReplicatedLog], number: int) -> ReplicatedLog | None:
+    """Return the log for the run with this `number`, or None if there are no logs. The purposes take turns,
+    with the weights of `choose_log`, so that a few runs cover them all.
+    """
+    purposes = {log.purpose: log.serves_clients for log in logs}
+    turns = [name for name, serves in purposes.items() if serves] * round(1 / INTERNAL_WEIGHT)
+    turns += [name for name, serves in purposes.items() if not serves]
+    if not turns:
+        return None
+    purpose = turns[number % len(turns)]
+    own = [log for log in logs if log.purpose == purpose]
+    return own[number // len(purposes) % len(own)]

@@ -144,13 +144,13 @@ def group_anomalies_by_name(
             blame=tuple(dict.fromkeys(a.blame for a in found)),
             faults=_find_faults_involved_in_anomaly(found, history),
             signature=found[0].data.get(SIGNATURE, msgspec.UNSET),
-            flaws=_list_flaws(found) or msgspec.UNSET,
+            flaws=list_flaws(found) or msgspec.UNSET,
         )
         for found in sorted(by_name.values(), key=lambda found: severity_sort_key(found[0].name))
     )
 
 
-def _list_flaws(anomalies: list[Anomaly]) -> tuple[str, ...]:
+def list_flaws(anomalies: list[Anomaly]) -> tuple[str, ...]:
     """Return the known flaws behind the anomalies, or none if one of them may have another cause."""
     flaws = [each.flaw for each in anomalies if each.flaw and not each.flaw.contested]
     names = dict.fromkeys(name for flaw in flaws for name in flaw.names)

@@ -8,12 +8,12 @@ depends only on the faults that have started, so a search can add faults as it g
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 import msgspec
 
-from ..api.schedule import Fault
+from ..api.schedule import Condition, Fault
 from ..api.settings import Scope
 from .injector import Injector
 
@@ -45,6 +45,7 @@ class TickedInjector(Injector):
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
+        self.config: Mapping[str, Any] = options.get("config") or {}
         self.faults: list[Fault] = list(self._schedule.faults)
         self.now_ms, self.end_ms = 0, end_ms
         self.injected_ms: dict[int, int] = {}
@@ -72,6 +73,10 @@ class TickedInjector(Injector):
             self._closed = True
             for task in list(self._tasks):
                 task.cancel()
+
+    def holds_now(self, condition: Condition) -> bool:
+        """Return True if the condition is known to hold. Asking does not change the run."""
+        return self._waiter is not None and self._waiter.holds_now(condition)
 
     def end_fault(self, position: int, after_ms: int = 0) -> None:
         """Change the duration of an active fault so that it ends `after_ms` from now."""

@@ -39,6 +39,9 @@ NEMESIS_COUNT_CHOICES: Final = (1, 2, 2, 3)
 """The seed picks one of these values as the number of nemeses for `--nemesis any`."""
 DENSE: Final = "dense"
 DENSE_INTERVAL: Final = 8
+SUCCESSION: Final = "succession"
+SUCCESSION_INTERVAL: Final = 3
+"""The faults of other nemeses would disturb the order of its own, so it gets every third seed to itself."""
 
 
 class FaultPlanner(msgspec.Struct, frozen=True):
@@ -65,6 +68,12 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         given = [name for name in asked if name != ANY]
         if not given and self._should_draw_dense_faults(seed):
             return DENSE
+        if (
+            not given
+            and (seed + 1) % SUCCESSION_INTERVAL == 0
+            and self._is_nemesis_applicable(SUCCESSION, seed)
+        ):
+            return SUCCESSION
         rng = random.Random(f"{seed}:nemesis:{ANY}")
         wanted = rng.choice(NEMESIS_COUNT_CHOICES)
         excluded = {name for name, one in registry.load_available("nemeses") if not one.included_in_any}
@@ -89,7 +98,10 @@ class FaultPlanner(msgspec.Struct, frozen=True):
 
         Each nemesis has its own random stream, so adding one does not change the faults of the others.
         """
-        schedules = [self._generate_nemesis_schedule(name, one, seed) for name, one in _load_nemeses(nemesis)]
+        names = parse_nemesis_names(nemesis)
+        schedules = [
+            self._generate_nemesis_schedule(name, one, seed, names) for name, one in _load_nemeses(nemesis)
+        ]
         return self.system.adjust_schedule(merge(*schedules), self.topology)
 
     def validate_schedule(self, schedule: Schedule, nemesis: str = "none") -> None:
@@ -138,21 +150,38 @@ class FaultPlanner(msgspec.Struct, frozen=True):
             is_due and registry.is_simulated(self.spec.backend) and self._is_nemesis_applicable(DENSE, seed)
         )
 
-    def _generate_nemesis_schedule(self, name: str, nemesis: Nemesis, seed: int) -> Schedule:
+    def _generate_nemesis_schedule(
+        self, name: str, nemesis: Nemesis, seed: int, names: list[str]
+    ) -> Schedule:
         rng = random.Random(f"{seed}:nemesis:{name}")
         # Clients that run inside the harness cannot be paused, so a pause-only nemesis must choose among
         # nodes.
         spared = nemesis.needs == {"pause"} and "pause" not in self.backend.client_faults
-        seen = msgspec.structs.replace(self.topology, clients=()) if spared else self.topology
+        omitted = self._list_omitted_kinds(nemesis, names)
+        clients = () if spared else self.topology.clients
+        seen = msgspec.structs.replace(self.topology, clients=clients, omitted_kinds=omitted)
 
         def generate(topology: Topology) -> Schedule:
             return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, self.config, seed)
 
         schedule = self.system.aim_nemesis(generate, nemesis.needs, seen, self.config, rng)
-        omitted = nemesis.optional - self.backend.get_capabilities_for(self.system)
+        return Schedule(tuple(fault for fault in schedule.faults if fault.kind not in omitted))
+
+    def _list_omitted_kinds(self, nemesis: Nemesis, names: list[str]) -> tuple[str, ...]:
+        """Return the optional kinds of a nemesis that cannot be injected, that need root or FUSE, or that the
+        configuration need not survive together with the nemeses in `names`.
+        """
+        omitted = set(nemesis.optional - self.backend.get_capabilities_for(self.system))
         if not self.config.get(DISK_LAYER.name):
             omitted |= {kind for kind in nemesis.optional if self._needs_disk_layer(frozenset({kind}))}
-        return Schedule(tuple(fault for fault in schedule.faults if fault.kind not in omitted))
+        if not self.system.has_peer_traffic:
+            omitted |= nemesis.optional & {"partition", "slow"}
+        if "power" in nemesis.optional and (
+            needs_disk_images(self.system, frozenset({"power"}))
+            or not self._guarantees_hold_with(names, "power")
+        ):
+            omitted.add("power")
+        return tuple(sorted(omitted))
 
     def _needs_disk_layer(self, kinds: frozenset[str]) -> bool:
         return needs_disk_layer(self.system, kinds, self.spec.backend)

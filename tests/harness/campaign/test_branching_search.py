@@ -244,6 +244,7 @@ def test_a_failover_kills_the_suspect_or_some_replicas_and_waits_for_the_previou
 @pytest.mark.parametrize(("is_changing", "is_widened"), [(True, False), (False, True)])
 def test_a_branch_adds_actions_only_while_the_state_stays_the_same(monkeypatch, is_changing, is_widened):
     monkeypatch.setattr(branch, "FIRST_FOCUS_PROBABILITY", 1)
+    monkeypatch.setattr(branch, "FIRST_EPISODE_PROBABILITY", 0)
     monkeypatch.setattr(branch, "FOCUS_SIZES", (1,))
     job = Job(seed="0", checkpoint=Checkpoint(PRODUCE, 1_000), surveyed=PRODUCE, fault_kinds=FAULT_KINDS)
     actions, counts = list_actions(resolve_plan(PRODUCE).topology, FAULT_KINDS, 0), []

@@ -213,11 +213,11 @@ def test_leader_kill_targets_only_leaders() -> None:
         resolve_plan(Spec(system="quorum", workload="register", nemesis="leader-kill"))
 
 
-def test_any_chooses_what_it_chose_in_release_0_2() -> None:
+def test_any_gives_every_third_seed_to_succession() -> None:
     assert [resolve_plan(Spec(nemesis="any", seed=seed)).spec.nemesis for seed in range(4)] == [
         "pause+kill",
         "slow-disk+kill",
-        "late-messages+flaky",
+        "succession",
         "deposed-controller",
     ]
 

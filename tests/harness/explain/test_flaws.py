@@ -7,7 +7,7 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.releases import FlawEvidence
 from chaos_harness.harness.api.results import Anomaly, Blame, ControlRun, Result, UnsafeSetting, Verdict
-from chaos_harness.harness.campaign.runs import _list_flaws
+from chaos_harness.harness.campaign.runs import list_flaws
 from chaos_harness.harness.explain.flaws import name_flaws
 from chaos_harness.harness.run.checking.accepted_flaws import waive_flaws
 from chaos_harness.harness.run.checking.verdict import RunResult
@@ -141,7 +141,7 @@ def test_a_finding_is_known_only_if_flaws_explain_all_its_anomalies():
     [known] = check([LOST], [LEADER], {"last-known-leader": ()}).anomalies
     contested = replace(known, flaw=replace(known.flaw, contested=True))
     lists = [[known], [known, LOST], [contested]]
-    assert [_list_flaws(each) for each in lists] == [("last-known-leader",), (), ()]
+    assert [list_flaws(each) for each in lists] == [("last-known-leader",), (), ()]
 
 
 def test_accepting_a_flaw_leaves_another_bug_invalid():

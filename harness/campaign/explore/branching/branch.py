@@ -12,6 +12,8 @@ from ....api.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
 from ....faults.ticks import TickedInjector
 from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
+from .episodes import ACTION as EPISODE_ACTION
+from .episodes import EpisodeDriver
 from .failovers import TAKEOVER_MS, FailoverScheduler
 from .holds import HoldScheduler, list_holds
 from .jobs import TICK_MS, WARM_UP_MS, Branch, Discovery, Job
@@ -26,6 +28,9 @@ FIRST_FOCUS_PROBABILITY = 0.8
 """The share of branches that repeat a few actions, from a checkpoint and from the start. A mix of all actions
 keeps the cluster down for too long to hit a narrow window in its normal operation.
 """
+EPISODE_PROBABILITY = 0.2
+FIRST_EPISODE_PROBABILITY = 0.4
+"""The share of branches that are one episode on a log, from a checkpoint and from the start."""
 FOCUS_SIZES = (1, 1, 2, 2, 3)
 FOCUS_GAPS_MS = (1_500, 3_000)
 FOCUS_LENGTH_MS = 20_000
@@ -101,6 +106,15 @@ class BranchDriver:
         self._failover: tuple[int, str] | None = None
         """The time and the suspect of the next forced failover."""
         self._needs_check = number == 0 or is_focused or is_first
+        probability = FIRST_EPISODE_PROBABILITY if is_first else EPISODE_PROBABILITY
+        has_lead = self._suspect or self._suspicious_ms
+        self._is_episode = (
+            not has_lead and random.Random(f"{job.seed}:{number}:episode").random() < probability
+        )
+        self._episode: EpisodeDriver | None = None
+        if self._is_episode:
+            self._until_ms = self._limit_ms = self._latest_ms
+            self._needs_check = True
         self._is_healing = False
         self.is_abandoned = False
         """True if the branch has ended and is not worth the cost of a check."""
@@ -136,6 +150,8 @@ class BranchDriver:
             self._end_branch(injector, observer)
         elif is_start and self._suspect:
             self._start_fault(injector, [self._suspect], SUSPECT_TARGETING_ATTEMPTS)
+        elif now_ms >= self._quiet_until_ms and self._is_episode:
+            self._advance_episode(injector)
         elif now_ms >= self._quiet_until_ms:
             probability = max(self._event_probability if observer.event_nodes else 0, self._tick_probability)
             if self._rng.random() < (FIRST_ACTION_PROBABILITY if is_start else probability):
@@ -150,6 +166,14 @@ class BranchDriver:
             discoveries=tuple(self._discoveries),
             suspects=self._suspects,
         )
+
+    def _advance_episode(self, injector: TickedInjector) -> None:
+        if self._episode is None:
+            self._episode = EpisodeDriver(injector, self._all_actions, self._rng)
+            self._used.append(EPISODE_ACTION)
+        self._episode.advance()
+        if self._episode.is_over:
+            self._until_ms = self._limit_ms = injector.now_ms
 
     def _widen_focus(self, count: int, now_ms: int) -> None:
         chosen = self._rng.choices(self._all_actions, [each.weight for each in self._all_actions], k=count)

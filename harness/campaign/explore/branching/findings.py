@@ -29,6 +29,15 @@ class _Known(NamedTuple):
     """The kinds of fault in the finding's run."""
 
 
+class _Seen(NamedTuple):
+    """An anomaly of a branch or a run, with what is known about its cause."""
+
+    identity: str
+    kinds: Collection[str]
+    blames_server: bool
+    flaws: Collection[str]
+
+
 class Findings:
     """Adds findings to `exploration`. `BranchingSearch` describes the functions."""
 
@@ -55,11 +64,11 @@ class Findings:
         kinds = {fault.kind for fault in branch.faults}
         has_new = False
         for identity in branch.anomalies:
-            blames_server = identity in branch.server_anomalies
-            if self._is_new(identity, kinds, blames_server=blames_server):
+            seen = _Seen(identity, kinds, identity in branch.server_anomalies, branch.flaws.get(identity, ()))
+            if self._is_new(seen):
                 has_new = True
                 continue
-            is_known = self._has_cause(identity, kinds, blames_server=blames_server)
+            is_known = self._has_cause(seen)
             counts = self._exploration.repeats if is_known else self._exploration.unlisted
             counts[identity] = counts.get(identity, 0) + 1
         return has_new
@@ -89,28 +98,32 @@ class Findings:
         finally:
             self._keep(spec, run)
 
-    def _list_alike(self, identity: str, *, blames_server: bool) -> list[_Known]:
+    def _list_alike(self, seen: _Seen) -> list[_Known]:
         """Return the findings of an anomaly. One that a setting or a flaw explains must not hide a bug."""
         return [
             each
             for each in self._known
-            if each.finding.identity == identity and (each.finding.blames_server or not blames_server)
+            if each.finding.identity == seen.identity
+            and (each.finding.blames_server or not seen.blames_server)
         ]
 
-    def _has_cause(self, identity: str, kinds: Collection[str], *, blames_server: bool) -> bool:
-        alike = self._list_alike(identity, blames_server=blames_server)
-        return any(is_repeat(each.finding, each.kinds, identity, kinds) for each in alike)
+    def _has_cause(self, seen: _Seen) -> bool:
+        alike = self._list_alike(seen)
+        if seen.flaws:
+            # A flaw is one cause whatever faults preceded it, and must not hide another flaw.
+            return {flaw for each in alike for flaw in each.finding.flaws or ()}.issuperset(seen.flaws)
+        return any(is_repeat(each.finding, each.kinds, seen.identity, seen.kinds) for each in alike)
 
-    def _is_new(self, identity: str, kinds: Collection[str], *, blames_server: bool) -> bool:
-        has_room = len(self._list_alike(identity, blames_server=blames_server)) < MAX_CAUSES
-        return has_room and not self._has_cause(identity, kinds, blames_server=blames_server)
+    def _is_new(self, seen: _Seen) -> bool:
+        has_room = bool(seen.flaws) or len(self._list_alike(seen)) < MAX_CAUSES
+        return has_room and not self._has_cause(seen)
 
     def _list_new(self, spec: Spec, run: RunLine) -> list[Finding]:
         kinds = _list_kinds(spec)
         return [
             each
             for each in run.anomalies
-            if self._is_new(each.identity, kinds, blames_server=each.blames_server)
+            if self._is_new(_Seen(each.identity, kinds, each.blames_server, each.flaws or ()))
         ]
 
     def _keep(self, spec: Spec, run: RunLine) -> None:
@@ -140,9 +153,11 @@ class Findings:
             nonlocal longest_s
             run = try_run(msgspec.structs.replace(spec, schedule=Schedule(faults)))
             longest_s = max(longest_s, run.wall_seconds)
-            # A server's bug must not be replaced by the same anomaly with a known cause.
+            # A bug or a flaw must not be replaced by the same anomaly with another cause.
             return any(
-                each.identity == finding.identity and (each.blames_server or not finding.blames_server)
+                each.identity == finding.identity
+                and (each.blames_server or not finding.blames_server)
+                and (not finding.flaws or not set(finding.flaws).isdisjoint(each.flaws or ()))
                 for each in run.anomalies
             )
 

@@ -74,6 +74,8 @@ class Branch(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     situations: tuple[str, ...] = ()
     server_anomalies: tuple[str, ...] = ()
     """The `anomalies` that are blamed on the server."""
+    flaws: dict[str, tuple[str, ...]] = {}
+    """The known flaws to which each of the `anomalies` is attributed, if it has any."""
     unrecovered: bool = False
 
 

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import os
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import NoReturn
 
 import msgspec
 
 from ....api.errors import UserError
 from ....api.failures import identify_anomaly
-from ....api.results import Blame
+from ....api.results import Anomaly, Blame
 from ....api.schedule import Schedule
 from ....api.spec import Spec
 from ....faults.ticks import TickedInjector
@@ -22,6 +22,7 @@ from ....run.execution.execute import execute_and_check_planned_run
 from ....run.planning.plan import resolve_plan
 from ....sim.forking import CAN_FORK, fork_simulation
 from ....sim.stdlib_patches import keep_stdlib_patches_installed
+from ...runs import list_flaws
 from .action_selection import select_actions
 from .branch import BranchDriver
 from .code_coverage import JumpTracer
@@ -121,8 +122,16 @@ class _JobRunner:
                     if each.blame is Blame.SERVER and (not each.flaw or each.flaw.contested)
                 )
             ),
+            flaws=_map_flaws(result.anomalies),
             situations=tuple(name for name, count in result.situations.items() if count),
         )
+
+
+def _map_flaws(anomalies: Sequence[Anomaly]) -> dict[str, tuple[str, ...]]:
+    grouped: dict[str, list[Anomaly]] = {}
+    for anomaly in anomalies:
+        grouped.setdefault(identify_anomaly(anomaly), []).append(anomaly)
+    return {identity: flaws for identity, group in grouped.items() if (flaws := list_flaws(group))}
 
 
 class _ReplayingJob(_JobRunner):

@@ -12,11 +12,11 @@ import msgspec
 from ....api.disk_settings import DISK_LAYER
 from ....api.errors import UserError
 from ....api.fault_kind import get_fault_kind
+from ....api.logs import choose_log_in_turn
 from ....api.request_delay import LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ....api.schedule import Fault, Schedule
 from ....api.settings import ANY
 from ....api.spec import Spec
-from ....api.system_features import RoleUnknownError
 from ....clusters.disk_images.image import check_disk_image_support
 from ....disk.layer import check_layer_support
 from ....nodes.faketime import can_skew_clocks
@@ -31,8 +31,10 @@ from ..variants import apply_if_safe, choose_fault_kinds, get_fixed_settings, is
 from .schedules import build_batch, get_timing
 
 
-def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
-    """Return the steps that `nemesis` selects. Raises `UserError` if it names anything else."""
+def find_repertoire(plan: Plan, nemesis: str, number: int = 0) -> Repertoire:
+    """Return the steps that `nemesis` selects for the run with this `number`. Raises `UserError` if it names
+    anything else.
+    """
     kinds = [each.nemesis or each.kind for each in PRIMITIVES.values()]
     names = parse_nemesis_names(nemesis)
     if unknown := [name for name in names if name not in (ANY, *kinds)]:
@@ -40,17 +42,18 @@ def find_repertoire(plan: Plan, nemesis: str) -> Repertoire:
             f"--nemesis {unknown[0]}: --strategy enumerate supports only any, "
             f"{', '.join(dict.fromkeys(kinds))}: choose from these, or use --strategy mutate"
         )
-    subjects = plan.topology.subjects.get("leader", ()) if plan.system.reports_leaders else ()
+    log = choose_log_in_turn(plan.topology.logs, number) if plan.system.reports_leaders else None
     founders = plan.topology.founders
     nodes = min(plan.spec.nodes, len(founders))  # some systems ignore --nodes
-    empty = Repertoire(nodes, (), subjects[0] if subjects else None, is_durable(plan))
-    empty = empty._replace(reports_followers=_reports_followers(plan, empty.subject or ""))
+    empty = Repertoire(nodes, (), log.name if log else None, is_durable(plan))
+    empty = empty._replace(reports_followers=log is None or log.reports_followers)
     steps = [
         Step(name, action=action)
         for name, primitive in PRIMITIVES.items()
         if (primitive.nemesis or primitive.kind) in names
         or (ANY in names and primitive.is_default and _is_safe(plan, name))
         if _is_supported(plan, empty, Step(name, "any"))
+        if name != "hand-over" or log is None or log.serves_clients
         for action in (sorted(plan.system.admin_actions) if name == ADMIN else [""])
     ]
     replicas = tuple(node.name for node in founders if node.role == founders[0].role)
@@ -112,15 +115,6 @@ class PatternPlanner:
         if not faults:
             raise UserError("it has no faults")
         return faults
-
-
-def _reports_followers(plan: Plan, subject: str) -> bool:
-    try:
-        with contextlib.suppress(RoleUnknownError):
-            plan.system.view(plan.topology).select("followers", subject)
-    except KeyError:
-        return False
-    return True
 
 
 def _is_supported(plan: Plan, repertoire: Repertoire, step: Step) -> bool:

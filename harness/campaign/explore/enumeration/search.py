@@ -179,7 +179,7 @@ class EnumeratingSearch:
         preferred = self._selector.pattern_settings if kind == "settings" else {}
         variant, unproven = self._variants.choose(number, preferred)
         plan = resolve_plan(variant)
-        repertoire = find_repertoire(plan, self._spec.nemesis)
+        repertoire = find_repertoire(plan, self._spec.nemesis, 0 if kind == "settings" else number)
         timing = get_timing(plan, self._pace.restart_ms)
         rng = random.Random(f"{self._spec.seed}:batch:{number}")
         neglected = self._variants.coverage.rank_kinds(

@@ -148,14 +148,14 @@ def test_an_edited_file_is_read_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "least_s"), [("", 4), ("failover = 12", 13), ("def failover(node): ...", 4)], ids=str
+    ("line", "failover_s"), [("", 3), ("failover = 12", 12), ("def failover(node): ...", 3)], ids=str
 )
-def test_faults_last_until_others_have_taken_over(tmp_path: Path, line: str, least_s: int) -> None:
+def test_faults_last_until_others_have_taken_over(tmp_path: Path, line: str, failover_s: int) -> None:
     file = written(tmp_path, f"start = 'sleep {{port}}'\n{line}\n{CALLS}")
     plan = resolve_plan(Spec(system=str(file), workload="register", nemesis="partition", backend="local"))
-    first = plan.schedule.faults[0]
-    assert first.duration_ms is not None
-    assert least_s * 1000 <= first.duration_ms <= (least_s + 4) * 1000
+    assert (
+        1_250 * failover_s <= max(fault.duration_ms for fault in plan.schedule.faults) <= 3_000 * failover_s
+    )
 
 
 def test_argument_may_be_longer_than_a_file_name(tmp_path: Path) -> None:

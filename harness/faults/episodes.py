@@ -1,0 +1,319 @@
+"""Episodes: a few faults that follow each other at the leader, the followers and the controller of one log.
+
+The members of a log have slightly stale views of each other while they react to a fault or a heal. A second
+fault at that moment exposes bugs that no single one does (KIP-101, KIP-279, KIP-497). An episode knows no
+system: it needs only selectors, conditions and timeouts.
+
+An episode is a list of moves. `build_faults` turns them into a schedule, and the branching search makes them
+one at a time.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Literal, NamedTuple
+
+import msgspec
+
+from ..api.logs import ReplicatedLog, choose_log
+from ..api.schedule import Condition, Fault
+from ..api.topology import PROGRAM, Topology
+from .durations import LogRange, get_timeouts
+
+Role = Literal["leader", "follower", "controller"]
+
+FAULT_COUNTS = (2, 2, 3, 3, 3, 3, 4, 4, 1)
+ROLE_WEIGHTS: Mapping[Role, float] = {"leader": 4, "follower": 4, "controller": 1}
+"""The last fault always replaces the leader, because clients see what a follower lacks only if it leads."""
+DISABLING_SHARES: Mapping[Role, float] = {"leader": 0.8, "follower": 0.3, "controller": 1.0}
+"""A leader's fault matters most if it is replaced, and a follower's if it lags but can still be elected."""
+HEAL_PROBABILITY = 0.3
+"""The probability that a fault ends before the next one starts, which lets leadership return to a node."""
+WAIT_PROBABILITY = 0.5
+"""The share of moves that follow the cluster's reaction. The others interrupt it."""
+WRITES_PROBABILITY = 0.25
+WRITES = 3
+PATIENCE_FACTOR = 2
+"""A wait gives up after this many times its expected length."""
+MIN_DELAY_MS = 10
+
+
+class Way(NamedTuple):
+    """One way to hinder a node. A fault on links affects those to `others`, or else to all nodes."""
+
+    kind: str
+    weight: float
+    others: Literal["", "replicas", "leader", "controllers"] = ""
+
+
+WAYS = (
+    Way("kill", 3),
+    Way("pause", 1.5),
+    Way("power", 1),
+    Way("stop", 0.5),
+    Way("partition", 2),
+    Way("partition", 1, "controllers"),
+    Way("partition", 2, "replicas"),
+    Way("partition", 1, "leader"),
+    Way("slow", 1, "replicas"),
+)
+KINDS = frozenset(way.kind for way in WAYS)
+
+
+class Move(NamedTuple):
+    """The start of `fault`, or else the end of the fault of move number `heals`.
+
+    It is made `delay_ms` after its `waits`, which begin with the previous move.
+    """
+
+    waits: tuple[Condition, ...]
+    delay_ms: int
+    fault: Fault | None = None
+    heals: int = -1
+
+
+class _Reaction(NamedTuple):
+    """What the cluster does after a move. Without a condition, only the clock tells when it has finished."""
+
+    condition: Condition | None
+    expected_ms: int
+
+
+class _Active(NamedTuple):
+    move: int
+    role: Role
+    disables: bool
+    healable_ms: int
+    """The earliest end. A cut that is too short stops no message."""
+
+
+def draw_episode(
+    topology: Topology, config: Mapping[str, Any], kinds: Collection[str], rng: random.Random
+) -> list[Move]:
+    """Return the moves of a random episode with these `kinds` of fault, or none if no kind suits the cluster.
+
+    In a cluster without leaders, any healthy node takes the place of the leader and of the followers.
+    """
+    return _Builder(topology, config, kinds, rng).draw()
+
+
+def build_faults(moves: Sequence[Move]) -> list[Fault]:
+    """Return the faults of an episode, with times that count from its start."""
+    faults: dict[int, Fault] = {}
+    now_ms = 0
+    for number, move in enumerate(moves):
+        now_ms += MIN_DELAY_MS if move.waits else move.delay_ms
+        delayed = (msgspec.structs.replace(each, delay_ms=move.delay_ms) for each in move.waits[-1:])
+        waits = (*move.waits[:-1], *delayed)
+        if move.fault is not None:
+            when = (*waits, *move.fault.start_conditions) or msgspec.UNSET
+            faults[number] = msgspec.structs.replace(move.fault, at_ms=now_ms, start_when=when)
+        else:
+            fault = faults[move.heals]
+            faults[move.heals] = msgspec.structs.replace(
+                fault, duration_ms=now_ms - fault.at_ms, end_when=waits or msgspec.UNSET
+            )
+    return list(faults.values())
+
+
+def estimate_waits_ms(faults: Iterable[Fault]) -> int:
+    """Return roughly how long the conditions of an episode stop the clock of a schedule."""
+    waits = [each for fault in faults for each in fault.conditions if each.otherwise == "continue"]
+    return sum(each.timeout_ms // PATIENCE_FACTOR + each.delay_ms for each in waits)
+
+
+class _Builder:
+    def __init__(
+        self, topology: Topology, config: Mapping[str, Any], kinds: Collection[str], rng: random.Random
+    ) -> None:
+        self._rng = rng
+        self._timeouts = get_timeouts(topology, config)
+        self._log = choose_log(topology.logs, rng) if topology.logs else None
+        internal = [log for log in topology.logs if not log.serves_clients]
+        self._controllers = internal[0] if internal and self._log not in internal else None
+        servers = [node for node in topology.founders if node.role != PROGRAM] or topology.founders
+        self._servers = f"{servers[0].role}s"
+        peers = sum(node.role == servers[0].role for node in servers)
+        self._replicas = 3 if self._log in internal else min(peers, config.get("replication.factor", peers))
+        possible = {
+            "": len(servers) > 1,
+            "replicas": self._replicas > 1,
+            "leader": self._replicas > 2,
+            "controllers": self._controllers is not None and bool(topology.with_role("controller")),
+        }
+        self._ways = [
+            way for way in WAYS if way.kind in kinds and (possible[way.others] or not _is_on_links(way))
+        ]
+        self._moves: list[Move] = []
+        self._active: list[_Active] = []
+        self._reaction: _Reaction | None = None
+        self._deposed: _Active | None = None
+        """The fault of a leader whose successor no move has waited for."""
+        self._elapsed_ms = 0
+
+    def draw(self) -> list[Move]:
+        rng = self._rng
+        count = rng.choice(FAULT_COUNTS)
+        for remaining in reversed(range(count)):
+            if self._active and rng.random() >= 1 - HEAL_PROBABILITY:
+                self._heal(rng.choice(self._active))
+            self._strike(self._choose_role() if remaining else "leader", is_last=not remaining)
+            while remaining and not self._can_elect():
+                self._heal(next(each for each in self._active if each.disables), waits=False)
+        while len(self._active) > 1:
+            self._heal(self._active[0], waits=self._deposed is not None and self._can_elect())
+        for last in self._active:
+            hold = self._timeouts.draw_duration_ms if count == 1 else self._timeouts.gaps.draw_random_value
+            self._moves.append(Move((), hold(rng), heals=last.move))
+        return self._moves
+
+    def _choose_role(self) -> Role:
+        roles = [each.role for each in self._active]
+        is_possible = {
+            "leader": True,
+            "follower": len(roles) - roles.count("controller") < self._replicas - 1,
+            "controller": self._controllers is not None and "controller" not in roles,
+        }
+        weights = [weight * is_possible[role] for role, weight in ROLE_WEIGHTS.items()]
+        return self._rng.choices(list(ROLE_WEIGHTS), weights)[0]
+
+    def _can_elect(self) -> bool:
+        disabled = sum(each.disables and each.role != "controller" for each in self._active)
+        return (disabled if self._log and self._log.lag_ms else 2 * disabled) < self._replicas
+
+    def _strike(self, role: Role, *, is_last: bool) -> None:
+        log = self._controllers if role == "controller" else self._log
+        way = self._choose_way(role, log, 1.0 if is_last else DISABLING_SHARES[role])
+        if way is None:
+            return
+        if way.kind == "power":
+            self._ways.remove(way)  # A cluster need not survive the loss of data on several nodes.
+        fault = Fault(
+            at_ms=0,
+            kind=way.kind,
+            selector=self._select(role, log),
+            params=self._draw_params(way, log),
+            start_when=Condition("restored") if way.kind == "power" else msgspec.UNSET,
+        )
+        waits, delay_ms = self._time_move(waits=True if role == "leader" and self._deposed else None)
+        self._add(Move(waits, delay_ms, fault))
+        failover_ms = self._timeouts.failover_ms
+        healable_ms = self._elapsed_ms + failover_ms // 3 * _is_on_links(way)
+        active = _Active(len(self._moves) - 1, role, _disables(way, log), healable_ms)
+        self._active.append(active)
+        if active.disables and role != "follower":
+            self._deposed = active if role == "leader" else self._deposed
+            # A new controller needs a failover of its own.
+            self._react("leader-changed", log, failover_ms * (2 if self._lacks_controller(role) else 1))
+        elif self._deposed is None and log and log.lag_ms:
+            self._react("isr-changed", log, min(log.lag_ms, failover_ms) if active.disables else log.lag_ms)
+        elif self._deposed is None:
+            self._react("writes", log, failover_ms // 2)
+
+    def _heal(self, active: _Active, *, waits: bool | None = None) -> None:
+        conditions, delay_ms = self._time_move(waits=waits)
+        delay_ms = max(delay_ms, active.healable_ms - self._elapsed_ms)
+        self._add(Move(conditions, delay_ms, heals=active.move))
+        self._active.remove(active)
+        if self._deposed == active:
+            self._deposed = None
+        if self._deposed is None:
+            has_isr = self._log and self._log.lag_ms and active.role != "controller"
+            self._react("isr-changed" if has_isr else "", self._log, self._timeouts.failover_ms)
+
+    def _lacks_controller(self, role: Role) -> bool:
+        return role != "controller" and any(each.role == "controller" for each in self._active)
+
+    def _react(self, name: str, log: ReplicatedLog | None, expected_ms: int) -> None:
+        is_observable = name == "writes" or (name and log and log.reports_leader)
+        condition = self._expect(name, log, expected_ms) if is_observable else None
+        self._reaction = _Reaction(condition, expected_ms)
+
+    def _expect(self, name: str, log: ReplicatedLog | None, expected_ms: int) -> Condition:
+        """Return a condition that a correct cluster may never meet, so the episode continues without it."""
+        of, count = ("", WRITES) if name == "writes" or log is None else (log.name, 1)
+        return Condition(name, of, count, timeout_ms=PATIENCE_FACTOR * expected_ms, otherwise="continue")
+
+    def _time_move(self, *, waits: bool | None) -> tuple[tuple[Condition, ...], int]:
+        """Return the conditions and the delay of the next move. `waits` decides whether it follows the
+        cluster's reaction or interrupts it, and None leaves that to chance.
+        """
+        rng, failover_ms = self._rng, self._timeouts.failover_ms
+        if self._reaction is None:
+            return (), 0
+        if not (rng.random() < WAIT_PROBABILITY if waits is None else waits):
+            expected_ms = self._reaction.expected_ms
+            delay_ms = LogRange(max(MIN_DELAY_MS, expected_ms / 20), expected_ms).draw_random_value(rng)
+            self._reaction = self._reaction._replace(expected_ms=expected_ms - delay_ms)
+            return (), delay_ms
+        if self._deposed is not None and self._lacks_controller("leader"):
+            self._react("leader-changed", self._log, 2 * failover_ms)
+        self._deposed = None
+        condition, expected_ms = self._reaction
+        delay_ms = LogRange(MIN_DELAY_MS, failover_ms).draw_random_value(rng)
+        if condition is None:
+            return (), expected_ms + delay_ms
+        if condition.condition != "writes" and rng.random() >= 1 - WRITES_PROBABILITY:
+            return (condition, self._expect("writes", None, failover_ms // 2)), delay_ms
+        return (condition,), delay_ms
+
+    def _add(self, move: Move) -> None:
+        self._moves.append(move)
+        self._elapsed_ms += move.delay_ms
+
+    def _choose_way(self, role: Role, log: ReplicatedLog | None, disabling_share: float) -> Way | None:
+        ways = [
+            way
+            for way in self._ways
+            if (way.others != "leader" or role == "follower")
+            and (way.others != "controllers" or role != "controller")
+        ]
+        disables = self._rng.random() < disabling_share
+        ways = [way for way in ways if _disables(way, log) == disables] or ways
+        return self._rng.choices(ways, [way.weight for way in ways])[0] if ways else None
+
+    def _select(self, role: Role, log: ReplicatedLog | None) -> str:
+        if log is not None and role != "follower":
+            return log.leader
+        has_healed = bool(self._moves) and self._moves[-1].fault is None
+        if has_healed and self._rng.random() < 0.5:
+            return "healed"
+        return f"one-of({log.followers if log else self._servers}-faulty)"
+
+    def _draw_params(self, way: Way, log: ReplicatedLog | None) -> dict[str, Any]:
+        rng = self._rng
+        if not _is_on_links(way):
+            return {"torn": rng.choice((False, True))} if way.kind == "power" else {}
+        others = {
+            "": "",
+            "replicas": f"replicas({log.name})"
+            if log and (log.lag_ms or not log.serves_clients)
+            else self._servers,
+            "leader": log.leader if log else f"one-of({self._servers}-faulty)",
+            "controllers": "controllers",
+        }[way.others]
+        params: dict[str, Any] = {"to": others} if others else {}
+        if way.kind == "slow":
+            failover_ms = self._timeouts.failover_ms
+            latency_ms = LogRange(failover_ms / 10, failover_ms).draw_random_value(rng)
+            return params | {"latency_ms": latency_ms, "jitter_ms": 0, "direction": rng.choice(("in", "out"))}
+        return params | {
+            "shape": "isolate",
+            "direction": rng.choice(("both", "both", "both", "both", "in", "out")),
+            "how": rng.choice(("drop", "drop", "hold", "reject")),
+            "clients": not others and rng.choice((False, False, True)),
+        }
+
+
+def _is_on_links(way: Way) -> bool:
+    return way.kind in ("partition", "slow")
+
+
+def _disables(way: Way, log: ReplicatedLog | None) -> bool:
+    """Return True if the node can neither lead nor be elected. Where controllers elect the leader, a node
+    that is only cut off from the other replicas still can.
+    """
+    if way.kind == "slow" or way.others == "leader":
+        return False
+    return way.others != "replicas" or not (log and log.lag_ms)

@@ -1,0 +1,86 @@
+"""Episodes in the branching search, and findings that known flaws explain."""
+
+import msgspec
+import pytest
+
+from chaos_harness.harness.api.results import Blame, Verdict
+from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.engine import Budget
+from chaos_harness.harness.campaign.explore.branching import branch, episodes
+from chaos_harness.harness.campaign.explore.branching.findings import Findings
+from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Job
+from chaos_harness.harness.campaign.explore.branching.simulation import build_run_spec, run_job
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
+from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.faults.episodes import Move
+from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.planning.plan import resolve_plan
+
+KILL = Fault(at_ms=0, kind="kill", selector="leader(orders/0)")
+
+
+@pytest.mark.long
+def test_an_episode_strikes_the_next_leader_and_replays_from_its_faults(monkeypatch):
+    elected = episodes.Condition("leader-changed", of="orders/0", timeout_ms=9_000)
+    moves = [Move((), 0, KILL), Move((elected,), 100, KILL), Move((), 40, heals=0), Move((), 200, heals=1)]
+    monkeypatch.setattr(episodes, "draw_episode", lambda *_: moves)
+    monkeypatch.setattr(branch, "FIRST_EPISODE_PROBABILITY", 1)
+    spec = Spec(workload="produce", rate=10.0, settings={"fault.tick.ms": 20, "produce.partitions": 1})
+    checkpoint = Checkpoint(spec, 1_000)
+    job = Job(
+        seed="0", checkpoint=checkpoint, surveyed=spec, fault_kinds=("kill",), max_branches=1, can_fork=False
+    )
+    (found,) = run_job(job).branches
+    first, second = found.faults
+    assert (found.verdict, found.actions) == ("valid", (episodes.ACTION,))
+    assert first.selector != second.selector
+    assert 2_500 < second.at_ms - first.at_ms < 4_000
+    assert (first.at_ms + first.duration_ms, second.duration_ms) == (second.at_ms + 40, 240)
+
+    replay = build_run_spec(Checkpoint(spec, 0, found.faults))
+    result = execute_spec(msgspec.structs.replace(replay, time_limit_ms=found.end_ms), root=None).result
+    assert {name for name, count in result.situations.items() if count} == set(found.situations)
+
+
+def test_runs_on_real_servers_take_the_logs_in_turn():
+    plan = resolve_plan(Spec(workload="eos", nemesis="none"))
+    topics = [find_repertoire(plan, "kill", number).subject.partition("/")[0] for number in range(3)]
+    assert topics == ["input", "__transaction_state", "__consumer_offsets"]
+
+
+@pytest.mark.parametrize(
+    ("flaws", "kind", "is_new"),
+    [
+        (("first",), "kill", False),
+        (("first",), "pause", False),
+        (("second",), "kill", True),
+        (("first", "second"), "kill", True),
+        ((), "kill", True),
+    ],
+)
+def test_a_flaw_hides_only_itself(flaws, kind, is_new):
+    findings = Findings(
+        Exploration(), Budget(), store_run=None, try_run=None, on_kept=lambda *_: None, observe=lambda _: None
+    )
+    run = RunLine(
+        seed=0,
+        verdict=Verdict.INVALID,
+        reason=None,
+        anomalies=(Finding("torn-txn", 1, "", blame=(Blame.SERVER,), flaws=("first",)),),
+        ops={},
+        situations={},
+        sim_seconds=0,
+        wall_seconds=0,
+        dir=None,
+    )
+    findings.keep_reduced(Spec(schedule=Schedule((KILL,))), run)
+    later = Branch(
+        faults=(msgspec.structs.replace(KILL, kind=kind),),
+        end_ms=0,
+        anomalies=("torn-txn",),
+        flaws={"torn-txn": flaws} if flaws else {},
+        server_anomalies=() if flaws else ("torn-txn",),
+    )
+    assert findings.classify(later) == is_new

@@ -1,0 +1,155 @@
+"""Episodes of faults on one log, and the durations of faults."""
+
+import random
+from collections import Counter
+from itertools import pairwise
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chaos_harness.harness.api.logs import ReplicatedLog, choose_log, choose_log_in_turn
+from chaos_harness.harness.api.schedule import Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.faults.durations import Timeouts, get_timeouts
+from chaos_harness.harness.faults.episodes import KINDS, build_faults, draw_episode
+from chaos_harness.harness.run.planning.plan import resolve_plan
+from tests.seeds import examples
+
+CLUSTERS = {
+    "broker": Spec(workload="eos", nemesis="none"),
+    "one broker": Spec(
+        workload="produce",
+        nemesis="none",
+        nodes=1,
+        settings={"replication.factor": 1, "min.insync.replicas": 1},
+    ),
+    "raft": Spec(system="quorum", workload="register", nemesis="none", settings={"conflict": "raft"}),
+    "leaderless": Spec(system="quorum", workload="register", nemesis="none", nodes=5),
+}
+
+
+@pytest.fixture(scope="module")
+def plans():
+    return {name: resolve_plan(spec) for name, spec in CLUSTERS.items()}
+
+
+def draw(plan, count=400, kinds=KINDS):
+    return [draw_episode(plan.topology, plan.spec.config, kinds, random.Random(n)) for n in range(count)]
+
+
+def list_strikes(moves):
+    return [move.fault for move in moves if move.fault]
+
+
+@pytest.mark.parametrize("cluster", CLUSTERS)
+@examples(15)
+@given(rng=st.randoms(use_true_random=False), kinds=st.sets(st.sampled_from(sorted(KINDS))))
+def test_an_episode_is_a_legal_schedule_in_the_order_of_its_moves(plans, cluster, rng, kinds):
+    plan = plans[cluster]
+    moves = draw_episode(plan.topology, plan.spec.config, kinds, rng)
+    faults = build_faults(moves)
+    resolve_plan(msgspec.structs.replace(CLUSTERS[cluster], schedule=Schedule(tuple(faults))))
+    assert {fault.kind for fault in faults} <= kinds
+    assert sum(fault.kind == "power" for fault in faults) <= 1
+    starts = dict(zip((n for n, move in enumerate(moves) if move.fault), faults, strict=True))
+    assert sorted(move.heals for move in moves if not move.fault) == list(starts)
+    times = [
+        starts[n].at_ms if move.fault else starts[move.heals].at_ms + starts[move.heals].duration_ms
+        for n, move in enumerate(moves)
+    ]
+    assert all(earlier < later for earlier, later in pairwise(times))
+
+
+def test_an_episode_stays_on_one_log_and_ends_at_its_leader(plans):
+    logs = plans["broker"].topology.logs
+    chosen = Counter()
+    for moves in draw(plans["broker"]):
+        *others, last = list_strikes(moves)
+        (log,) = [each for each in logs if each.leader == last.selector]
+        chosen[log.purpose] += 1
+        own = {log.leader, f"one-of({log.followers}-faulty)", "healed", logs[-1].leader}
+        assert {fault.selector for fault in others} <= own
+    assert set(chosen) == {"data", "transactions", "groups", "metadata"}
+
+
+def test_a_second_leader_fails_only_after_its_election(plans):
+    plan = plans["raft"]
+    pairs = [
+        (first, second)
+        for moves in draw(plan, kinds={"kill"})
+        for first, second in pairwise(moves)
+        if first.fault and second.fault and first.fault.selector == second.fault.selector
+        if first.fault.selector.startswith("leader")
+    ]
+    assert pairs
+    assert all(second.waits[0].condition == "leader-changed" for _, second in pairs)
+
+
+def test_faults_interrupt_and_follow_the_reactions_to_faults_and_heals(plans):
+    timings = {
+        ("fault" if before.fault else "heal", move.waits[0].condition if move.waits else "")
+        for moves in draw(plans["broker"])
+        for before, move in pairwise(moves)
+        if move.fault
+    }
+    assert timings >= {
+        ("fault", ""),
+        ("fault", "leader-changed"),
+        ("fault", "isr-changed"),
+        ("heal", ""),
+        ("heal", "isr-changed"),
+    }
+
+
+def test_a_cluster_without_leaders_waits_for_no_election(plans):
+    waits = {wait.condition for moves in draw(plans["leaderless"]) for move in moves for wait in move.waits}
+    assert waits == {"writes"}
+
+
+@pytest.mark.parametrize(
+    ("system", "nemesis", "settings", "has_power"),
+    [
+        ("broker", "succession", {}, True),
+        ("broker", "succession+wipe", {}, False),
+        ("broker", "succession", {"replication.factor": 1, "min.insync.replicas": 1}, False),
+    ],
+)
+def test_succession_cuts_the_power_only_if_that_is_tolerated(system, nemesis, settings, has_power):
+    spec = Spec(system=system, workload="produce", nemesis=nemesis, settings=settings, time_limit_ms=900_000)
+    assert ("power" in resolve_plan(spec).schedule.kinds) == has_power
+
+
+def test_each_purpose_gets_the_same_share_and_the_controllers_less():
+    logs = [
+        *(ReplicatedLog(f"orders/{n}") for n in range(9)),
+        ReplicatedLog("offsets", "groups"),
+        ReplicatedLog("metadata", "metadata", serves_clients=False),
+    ]
+    rng = random.Random(0)
+    drawn = Counter(choose_log(logs, rng).purpose for _ in range(9_000))
+    assert [round(count, -3) for _, count in sorted(drawn.items())] == [4_000, 4_000, 1_000]
+    turns = [choose_log_in_turn(logs, number).purpose for number in range(9)]
+    assert turns == ["data", "groups"] * 4 + ["metadata"]
+
+
+def test_durations_reach_from_below_the_shortest_timeout_to_beyond_the_longest():
+    rng = random.Random(0)
+    durations = sorted(Timeouts(9_000, 4_000, 60_000).draw_duration_ms(rng) for _ in range(1_000))
+    assert 1_000 <= durations[0] < 1_100
+    assert 170_000 < durations[-1] <= 180_000
+    assert durations[500] < 40_000, "a uniform scale would give 90 seconds"
+
+
+def test_a_short_run_has_only_faults_that_fit_and_cause_a_failover():
+    rng = random.Random(0)
+    assert all(
+        3_000 < Timeouts(3_000, 2_000, 60_000).draw_duration_ms(rng, 12_000) <= 8_000 for _ in range(200)
+    )
+
+
+@pytest.mark.parametrize(("workload", "longest_ms"), [("produce", 3_000), ("group", 6_000), ("txn", 10_000)])
+def test_only_the_timeouts_of_the_workload_matter(workload, longest_ms):
+    plan = resolve_plan(Spec(workload=workload, nemesis="none"))
+    assert get_timeouts(plan.topology, plan.spec.config) == (3_000, 2_000, longest_ms)
