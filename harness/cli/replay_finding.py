@@ -20,7 +20,7 @@ from ..api.settings import format_setting_value
 from ..campaign.engine import Budget
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.process_pool import ProcessPool
-from ..campaign.runs import Finding, RunLine, summarize_run
+from ..campaign.runs import Finding, RunLine, group_anomalies_by_name, summarize_run
 from ..campaign.shrink.case import does_run_show_anomaly, replace_spec_fields
 from ..campaign.shrink.search import RUNS_PER_PROCESS
 from ..campaign.tally import summarize_runs
@@ -91,7 +91,7 @@ def _choose_finding(folder: Path, asked: str | None) -> Finding:
         raise UserError(
             f"{folder} has no readable {store.RESULT}: create a run with one by `chaos replay {folder}`"
         )
-    findings = summarize_run(outcome).anomalies
+    findings = group_anomalies_by_name(outcome.result.anomalies, store.read_run_history(folder))
     if not findings:
         raise UserError(f"{folder}: the run has no anomaly, so there is nothing to confirm")
     for finding in findings:

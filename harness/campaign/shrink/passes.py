@@ -69,16 +69,19 @@ def propose_tiny_runs(case: Case) -> Iterator[Spec]:
 
 
 def propose_single_episodes(case: Case) -> Iterator[Spec]:
-    """Yield short runs that each have one group of faults, beginning with the groups that are involved in
-    the anomaly.
+    """Yield short runs with one group of faults each: those that are involved in the anomaly, all from the
+    first of these to the last, and then each episode, beginning with those that are involved.
     """
     faults = _get_scheduled_faults(case)
-    named = [faults[position] for position in case.named or ()]
+    positions = case.named or ()
+    named = tuple(faults[position] for position in positions)
+    groups = [named, faults[min(positions) : max(positions) + 1]] if named else []
     episodes = [each.faults for each in split_into_episodes(0, faults)]
-    for episode in sorted(episodes, key=lambda each: not any(fault in named for fault in each)):
+    groups += sorted(episodes, key=lambda each: not any(fault in named for fault in each))
+    for group in (each for each in groups if len(each) < len(faults)):
         # The times of a schedule exclude its waits.
-        waits = {OVERTIME.name: case.spec.time_limit_ms} if any(f.conditions for f in episode) else {}
-        for spec in _propose_only_faults(case, episode) if len(episode) < len(faults) else ():
+        waits = {OVERTIME.name: case.spec.time_limit_ms} if any(f.conditions for f in group) else {}
+        for spec in _propose_only_faults(case, group):
             yield replace_spec_fields(spec, settings=spec.settings | waits)
 
 

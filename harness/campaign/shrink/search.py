@@ -73,13 +73,16 @@ class Search:
         self._tried: set[bytes] = set()
         self._case: Case
 
-    def run(self, case: Case) -> ShrinkResult:
-        """Shrink the case. Raise `UserError` if the original case does not reproduce its anomaly."""
+    def run(self, case: Case, *, is_verified: bool = False) -> ShrinkResult:
+        """Shrink the case. Unless it `is_verified`, first repeat it, and raise `UserError` if it does not
+        reproduce its anomaly.
+        """
         before = case.size
         interrupted = False
         self._case = case
         try:
-            self._case = self._reproduce_original_failure(case) or case
+            if not is_verified:
+                self._case = self._reproduce_original_failure(case) or case
             self._shrink_until_no_progress()
         except KeyboardInterrupt:
             interrupted = True

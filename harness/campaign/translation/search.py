@@ -16,6 +16,7 @@ from ...api.errors import UserError
 from ...api.hit_rate import HitRate
 from ...api.nemesis import get_failover_ms
 from ...api.releases import ModelledRun
+from ...api.results import Blame
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 from ...explain import needed_steps
@@ -130,10 +131,10 @@ class Translator:
         def tell(name: str, smaller: Case, runs: int) -> None:
             self._tell(f"reducing the finding: {smaller.size.short_description} after {runs} runs")
 
-        try:
-            shrunk = Search(self._pool, self._finding.name, budget, tell, PASSES).run(Case(spec, 0))
-        except UserError:
-            return recorded, False  # Another version recorded it, but the record is all that is needed.
+        flaws = frozenset(self._finding.flaws or ())
+        # Without control runs, a candidate may get another blame, but it must be suspected of the same flaw.
+        case = Case(spec, 0, named=self._finding.faults, flaws=flaws, blame=frozenset(Blame if flaws else ()))
+        shrunk = Search(self._pool, self._finding.name, budget, tell, PASSES).run(case, is_verified=True)
         if shrunk.interrupted:
             raise KeyboardInterrupt
         if shrunk.final_size.faults == shrunk.before.faults:
