@@ -70,9 +70,9 @@ class RepeatedSearch(Search):
     first = FailureRate()
     root: Path | None = None
 
-    def run(self, case: Case) -> ShrinkResult:
+    def run(self, case: Case, *, is_verified: bool = False) -> ShrinkResult:
         self._failed: list[RunLine] = []
-        shrunk = super().run(case)
+        shrunk = super().run(case, is_verified=is_verified)
         for run in self._failed:
             if run is not shrunk.case.run:
                 delete_run_directory(run)

@@ -76,16 +76,16 @@ def list_singled_out(trace: Trace) -> set[str]:
     return hosts
 
 
-def rank_logs(trace: Trace, suspects: Sequence[str]) -> list[str]:
+def rank_logs(trace: Trace) -> list[str]:
     """Return the logs that serve clients, beginning with the one that is most likely to matter.
 
-    `suspects` has a log for each piece of evidence. After those come the logs whose leaders were hit most.
+    After the suspects come the logs whose leaders were hit most.
     Of several logs with the same replicas in the same order, only the first is returned.
     """
     logs = [log.name for log in trace.topology.client_logs]
     views = [(strike, trace.build_view(strike.start_ns)) for strike in trace.strikes]
     hits = {log: sum(view.select("leader", log) == each.targets for each, view in views) for log in logs}
-    evidence, replicas = Counter(suspects), trace.find_replicas()
+    evidence, replicas = Counter(trace.suspects), trace.find_replicas()
     by_replicas: dict[tuple[str, ...], str] = {}
     for log in sorted(logs, key=lambda log: (-evidence[log], -hits[log])):
         if log in replicas:

@@ -21,7 +21,6 @@ from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 from ...explain import needed_steps
 from ...run.planning.plan import Plan, resolve_plan
-from ...run.stored import store
 from ..engine import Budget
 from ..process_pool import ProcessPool
 from ..runs import Finding
@@ -96,12 +95,12 @@ class Translator:
             )
             return build_real_test(simulation, run, system=system, backend=backend, overrides=overrides)
 
-        recorded = read_trace(folder, plan.system, plan.topology)
+        recorded = read_trace(folder, plan, self._finding)
         build_real(recorded)
         reduced, is_reduced = self._reduce(recorded)
         unrestricted = build_real(reduced)
         trace, substitutions = make_portable(reduced, lambda fault: _can_inject(unrestricted, fault))
-        logs = rank_logs(trace, self._list_suspect_logs(folder, trace))
+        logs = rank_logs(trace)
         chosen, best = self._choose_candidate(simulation, trace, logs)
         spec = chosen.apply(build_real(trace))
         spec = replace_spec_fields(spec, schedule=add_warm_up(chosen.schedule, chosen.rate))
@@ -142,13 +141,7 @@ class Translator:
         with tempfile.TemporaryDirectory(prefix="chaos-replay-") as root:
             [(_, run)] = self._pool.run([(0, shrunk.case.spec)], Path(root))
             assert run.dir is not None
-            return read_trace(Path(run.dir), plan.system, plan.topology), not shrunk.exhausted
-
-    def _list_suspect_logs(self, folder: Path, trace: Trace) -> list[str]:
-        """Return the log of each piece of evidence for the finding's known flaws."""
-        history = store.read_run_history(folder)
-        evidence = self._plan.system.find_flaw_evidence(self._plan.spec.config, history, trace.events, ())
-        return [each.log for each in evidence if each.flaw in (self._finding.flaws or ())]
+            return read_trace(Path(run.dir), plan, self._finding), not shrunk.exhausted
 
     def _choose_candidate(
         self, simulation: Spec, trace: Trace, logs: Sequence[str]

@@ -18,7 +18,9 @@ from ...api.schedule import Fault
 from ...api.system import ClusterView, System
 from ...api.topology import Link, Topology
 from ...run.execution.execute import load_stored_run_outcome
+from ...run.planning.plan import Plan
 from ...run.stored import store
+from ..runs import Finding
 
 
 class Strike(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,6 +49,8 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True):
     events: Sequence[NodeEvent]
     start_ns: int
     end_ns: int
+    suspects: Sequence[str] = ()
+    """A log for each piece of evidence of the finding's known flaws, or else for each of its anomalies."""
 
     def build_view(self, time_ns: int) -> ClusterView:
         """Return the view in which a selector would have been resolved at that time."""
@@ -79,21 +83,26 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True):
         return replicas
 
 
-def read_trace(folder: Path, system: System, topology: Topology) -> Trace:
+def read_trace(folder: Path, plan: Plan, finding: Finding) -> Trace:
     """Read a stored run. Raises `UserError` if it has no complete main phase."""
     outcome = load_stored_run_outcome(folder)
     phases = outcome.result.phases if outcome else None
-    if phases is None or phases.main_ns is None or phases.main_end_ns is None:
+    if outcome is None or phases is None or phases.main_ns is None or phases.main_end_ns is None:
         raise UserError(
             f"{folder}: the result does not say when the faults began: repeat it with `chaos replay`"
         )
     faults = store.read_fault_schedule(folder).faults
-    strikes = _find_strikes(store.read_run_history(folder), faults, phases.main_end_ns)
+    history, events = store.read_run_history(folder), store.read_node_events(folder)
+    strikes = _find_strikes(history, faults, phases.main_end_ns)
+    anomalies = [each for each in outcome.result.anomalies if each.name == finding.name]
+    evidence = plan.system.find_flaw_evidence(plan.spec.config, history, events, anomalies)
+    logs = [each.log for each in evidence if each.log and each.flaw in (finding.flaws or ())]
     return Trace(
-        system=system,
-        topology=topology,
+        system=plan.system,
+        topology=plan.topology,
+        suspects=logs or [each.where for each in anomalies if each.where],
         strikes=tuple(sorted(strikes, key=lambda strike: strike.start_ns)),
-        events=store.read_node_events(folder),
+        events=events,
         start_ns=phases.main_ns,
         end_ns=phases.main_end_ns,
     )

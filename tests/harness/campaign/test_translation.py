@@ -7,6 +7,7 @@ import random
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.schedule import Condition, Fault
@@ -154,8 +155,8 @@ def test_evidence_outranks_hit_leaders_and_equal_logs_count_once():
     layouts = {"accounts/0": "b1 b3 b4", "accounts/1": "b2 b3 b4", "accounts/2": "b3 b4 b1"}
     events = [change(2, nodes[:2], nodes, 0, log, nodes) for log, nodes in layouts.items()]
     whole = trace(strike("kill", "b2", 100), events=events)
-    assert rank_logs(whole, []) == ["accounts/1", "accounts/0", "accounts/2"]
-    assert rank_logs(whole, [LOG]) == [LOG, "accounts/1", "accounts/2"]
+    assert rank_logs(whole) == ["accounts/1", "accounts/0", "accounts/2"]
+    assert rank_logs(replace(whole, suspects=[LOG])) == [LOG, "accounts/1", "accounts/2"]
 
 
 @pytest.mark.parametrize("shape", ["ring", "bridge", "halves"])
