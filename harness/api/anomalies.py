@@ -87,6 +87,8 @@ class Row(msgspec.Struct, frozen=True):
     - `writes`: True if each instance is one acknowledged write, so the count can be shown as a share of all
       writes.
     - `causes`: the mechanisms that can produce the anomaly.
+    - `at_end`: True if it describes the end of the run, but cites only earlier operations. Its cause can
+      then follow all of them.
     """
 
     meaning: str
@@ -94,6 +96,7 @@ class Row(msgspec.Struct, frozen=True):
     loss: bool = False
     writes: bool = False
     causes: frozenset[Cause] = frozenset()
+    at_end: bool = False
 
 
 def _read_table() -> dict[str, Row]:

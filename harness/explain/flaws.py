@@ -8,6 +8,7 @@ chance.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -88,13 +89,14 @@ def _find_suspects(
         return {}
     # Whatever blocks clients for good may have happened at any earlier time.
     began = 0 if _is_stuck(anomaly.name) else min(times)
+    ended = math.inf if get_anomaly_definition(anomaly.name).at_end else max(times)
     named = {anomaly.where or "", *iter_json_strings([anomaly.data, *([op.key, op.value] for op in ops)])}
     places = {"", *named, *(place.rpartition("/")[0] for place in named)}
     suspects: dict[str, FlawEvidence] = {}
     for each in sorted(relevant, key=lambda each: each.start):
         # An application's anomaly names its input, and not the partitions through which its data passed.
         is_near = anomaly.blame is Blame.WORKLOAD or not places.isdisjoint(each.places)
-        if is_near and each.start <= max(times) and began <= each.end:
+        if is_near and each.start <= ended and began <= each.end:
             suspects.setdefault(each.flaw, each)
     return suspects
 

@@ -87,6 +87,11 @@ def test_a_flaw_that_blocks_clients_may_have_acted_earlier():
     assert anomaly.flaw.names == ("last-known-leader",)
 
 
+def test_a_flaw_can_tear_a_transaction_after_it_has_ended():
+    [anomaly] = check([replace(LOST, name="torn-txn")], [replace(LEADER, start=201, end=300)]).anomalies
+    assert anomaly.flaw.names == ("last-known-leader",)
+
+
 def test_a_control_run_with_the_anomaly_clears_the_flaw():
     assert check([LOST], [LEADER], {"last-known-leader": ("lost-write",)}, ["flaw:*"]).anomalies == [LOST]
 
