@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ..harness.audit.experiments.fixes import format_settings_change
 from ..harness.audit.run import AuditResult
 from ..harness.files.atomic_write import write_atomically
-from . import audit_limits, audit_text
+from . import audit_flaws, audit_limits, audit_text
 from .audit_verdict import find_cause_and_remedy, list_limits, name_topics
 from .html import REPORT, _read_report_asset_file, get_jinja_environment, render_report
 from .page import build_report_template_data
@@ -104,6 +104,7 @@ def render_audit_html_page(result: AuditResult) -> str:
             remedy=remedy,
             limits=list(list_limits(result)),
             text=audit_text,
+            flaws=audit_flaws,
             wording=audit_limits,
             columns=audit_text.select_columns(result),
             link=make_link_to_run_report,

@@ -19,7 +19,7 @@ from ..harness.audit.experiments.table import Cell, Row
 from ..harness.audit.model import Inputs, Patch, Setting
 from ..harness.audit.request import PRODUCTS, find_product_of
 from ..harness.audit.run import AuditResult
-from . import audit_limits
+from . import audit_flaws, audit_limits
 from .audit_verdict import MAX_NAMED_TOPICS as MAX_NAMED_TOPICS
 from .audit_verdict import describe_unresolved as describe_unresolved
 from .audit_verdict import format_headline, list_conditions, list_limits, list_own_risks, name_topics
@@ -144,6 +144,12 @@ def format_audit_summary(
         ),
         *(_format_patch(patch) for fix in required for patch in fix.patches),
     ]
+    # Unless something else is wrong, the flaws are the only findings that can lose data.
+    flaws = _format_flaws(result)
+    if result.verdict is Verdict.VALID:
+        findings = [*flaws, *findings]
+    else:
+        findings += flaws
     room = lines - 1 - sum(map(len, findings))
     end = [*limits, *conditions, *closing]
     # After a loss, its fix matters more than the conditions.
@@ -157,6 +163,19 @@ def format_audit_summary(
             break
         shown += finding
     return _add_verdict(result, [*shown, *end], colour)
+
+
+def _format_flaws(result: AuditResult) -> list[list[str]]:
+    """Return the lines of each known flaw that the summary names, and of its verified fix."""
+    flaws = audit_flaws.select_for_summary(result.flaws)
+    blocks: list[list[str]] = []
+    for flaw in flaws:
+        text = audit_flaws.describe_briefly(flaw)
+        if fix := next((fix for fix in result.fixes if flaw.name in fix.prevents), None):
+            text = f"{text.rpartition('; ')[0]}; verified fix: {format_settings_change(fix.change)}"
+        heading = [] if blocks else _wrap_text(f"{audit_flaws.choose_heading(flaw)}:")
+        blocks.append([*heading, *_wrap_text(f"{text}.", "- ")])
+    return blocks
 
 
 def _format_conditions(result: AuditResult, limits: Iterable[Limit]) -> list[str]:
@@ -279,6 +298,10 @@ def format_audit_result_for_terminal(
     )
     lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
     lines += _format_section("Risks", map(describe_risk, result.risks))
+    for flaw in result.flaws[:1]:
+        lines += _format_section(
+            audit_flaws.choose_heading(flaw), map(audit_flaws.describe_fully, result.flaws)
+        )
     for fix in result.fixes:
         lines += [
             "",

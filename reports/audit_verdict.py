@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ..harness.api.results import Verdict
 from ..harness.audit.experiments.assessment import RiskResult
 from ..harness.audit.experiments.fixes import format_settings_change
+from ..harness.audit.experiments.flaw_checks import FlawResult, list_deciding
 from ..harness.audit.experiments.limits import Condition, LimitResult
 from ..harness.audit.experiments.needs import falls_short, lacks_rate
 from ..harness.audit.experiments.risks import Diagnosis as Diagnosis
@@ -15,6 +16,7 @@ from ..harness.audit.experiments.side_effects import SideEffect
 from ..harness.audit.model import Need, Unresolved
 from ..harness.audit.quantities import format_duration
 from ..harness.audit.run import AuditResult
+from . import audit_flaws
 from .audit_limits import describe_condition, describe_shortfall
 
 MAX_NAMED_TOPICS = 3
@@ -33,6 +35,9 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
     open_risks = [risk for risk in risks if risk.state in ("found", "inconclusive", "not-tested")]
     if limit := find_leading_limit(result):
         return _describe_limit(result, limit)
+    if flaw := _find_leading_flaw(result, open_risks):
+        cause = f"{flaw.name}, a known flaw of {flaw.release} ({audit_flaws.STATES[flaw.state]})"
+        return Diagnosis(f"{cause}: {audit_flaws.describe_harm(flaw)}", audit_flaws.describe_remedy(flaw))
     if result.verdict is Verdict.INVALID:
         if result.causes or not found:
             return _describe_causes(result)
@@ -54,6 +59,17 @@ def find_cause_and_remedy(result: AuditResult) -> Diagnosis:
     if len(reasons := {row.loss.detail for row in unclear}) == 1:
         return Diagnosis(f"{cause}: {reasons.pop()}", "see the report for the runs")
     return Diagnosis(cause, "see the report for the reason")
+
+
+def _find_leading_flaw(result: AuditResult, open_risks: Sequence[RiskResult]) -> FlawResult | None:
+    """Return the tolerated flaw that explains the verdict, if nothing in the configuration does."""
+    flaw = next(iter(list_deciding(result.flaws)), None)
+    if result.verdict is Verdict.UNKNOWN:
+        return None if result.interrupted or result.unresolved or open_risks else flaw
+    names = {each.name for each in result.flaws}
+    required = (row for row in result.rows if row.failure in result.tolerated and row.failure not in names)
+    has_own_loss = result.causes or (any(row.loses_data for row in required) and not result.unresolved)
+    return flaw if flaw and flaw.state == "found" and not has_own_loss else None
 
 
 def list_own_risks(result: AuditResult) -> list[RiskResult]:
@@ -200,6 +216,7 @@ def list_limits(result: AuditResult, *, brief: bool = False) -> Iterator[str]:
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:
         yield f"accepted risks: {', '.join(accepted)}"
     others = [row.failure for row in result.rows if row.loses_data and row.failure not in result.tolerated]
+    others = [name for name in others if all(flaw.name != name for flaw in result.flaws)]
     # A user who has selected a scenario wants to know its result.
     others = [name for name in others if result.omitted or (name not in advisory and name not in general)]
     if others and not result.unresolved:

@@ -594,6 +594,7 @@ def _render_differences(kind: str) -> str:
             "Clients": each.clients,
             "Kafka's code": each.code,
             "Report": each.report and report,
+            "Precondition": each.precondition,
             "Workaround": each.workaround,
             "Test": f"{test}. Not run on Kafka: {each.simulated_only}" if each.simulated_only else test,
         }

@@ -63,7 +63,11 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     clients: str = "all"
     report: str = ""
     """The address of a published report, or the anchor of our own in docs/reference/bug-reports.md."""
+    precondition: str = ""
+    """What must happen for it to do harm, as a clause. The summary of an audit names a flaw that has one."""
     workaround: str = ""
+    remedy: dict[str, Any] = {}
+    """The settings that remove it without making anything else less safe."""
     needs: frozenset[str] = frozenset()
     """The capabilities that a workload must use to meet it."""
     when: tuple[dict[str, Any], ...] = ()
@@ -81,6 +85,8 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     """The program that shows it on the real product, if `test` does not."""
     real_settings: dict[str, Any] = {}
     """Settings that only the test on the real product needs."""
+    audit_settings: dict[str, Any] = {}
+    """Settings that the test needs in an audit, where it has the user's timeouts."""
     simulated_only: str = ""
     """Why the test cannot run on the real product."""
 

@@ -32,6 +32,7 @@ from .experiments.assessment import (
 )
 from .experiments.failures import ALL, SINGLE_NODE, select_failure_types_by_name
 from .experiments.fixes import Fix, FixSearch, add_limit_fix
+from .experiments.flaw_checks import FlawFindings, FlawResult, check_flaws, judge_flaws
 from .experiments.limits import LimitResult, merge_limits
 from .experiments.needs import check_needs, split_needs
 from .experiments.runner import AuditProgress, Runner
@@ -91,6 +92,8 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     """Notes that accompany every verdict, as clauses."""
     cassandra: cassandra_config.Configuration | None = None
     """The counterpart of `configuration`, which is Kafka's, in an audit of Cassandra or ScyllaDB."""
+    flaws: tuple[FlawResult, ...] = ()
+    """The known flaws of the release that the configuration can meet. Those that ran also have a row."""
 
     @property
     def product(self) -> Product:
@@ -127,20 +130,24 @@ class Audit:
         self.limits = [test.limit for each in (self.subject, *self._others) for test in each.list_limits({})]
         """The limits as they follow from the settings, before any test."""
         check_needs(scenarios, self._needs, self.limits)
-        self._every = self.subject.list_failures({})
-        chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
+        self._flaws = self.subject.list_flaws()
+        own = self.subject.list_failures({})
+        self._every = (*own, *(test.failure for test in self._flaws if test.failure))
+        chosen = self._chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
         known = [failure.name for failure in self._every]
         self._notes = tuple(
             f"the verdict does not cover --tolerate {name}, because --only leaves it out"
             for name in dict.fromkeys(scenarios)
             if name in known and name not in chosen
         )
-        self._failures = [failure for failure in self._every if failure.name in chosen]
-        self._tolerated = tuple(
-            name
-            for name in select_failure_types_by_name((SINGLE_NODE, *scenarios), self._every)
-            if name in chosen
-        )
+        self._failures = [failure for failure in own if failure.name in chosen]
+        untested = [
+            test.flaw.name for test in self._flaws if not test.failure and test.flaw.name in scenarios
+        ]
+        words = (SINGLE_NODE, *(name for name in scenarios if name not in untested))
+        tolerated = [name for name in select_failure_types_by_name(words, self._every) if name in chosen]
+        self._tolerated = tuple(failure.name for failure in own if failure.name in tolerated)
+        self._tolerated_flaws = (*(name for name in tolerated if name not in self._tolerated), *untested)
 
     def run(
         self,
@@ -165,6 +172,7 @@ class Audit:
         required: list[Fix | None] = [None] * len(subjects)
         try:
             assessments, topics = self._assess_all(runner, seeds)
+            known = self._check_flaws(runner, seeds)
             for place, (subject, assessment) in enumerate(zip(subjects, assessments, strict=True)):
                 if request.fixes:
                     found = self._find_fixes(subject, assessment, runner, seeds)
@@ -177,6 +185,7 @@ class Audit:
         except KeyboardInterrupt:
             runner.is_stopped = True
             assessments, topics = self._assess_all(runner, seeds)
+            known = self._check_flaws(runner, seeds)
             effects = self._explain(assessments[0], runner, seeds)
         runner.lift_budget()  # The few runs that trace a cause belong to the verdict.
         rows = assessments[0].rows
@@ -191,6 +200,7 @@ class Audit:
                 [
                     Verdict.UNKNOWN if runner.is_stopped else Verdict.VALID,
                     *(each.verdict for each in assessments),
+                    judge_flaws(known.flaws),
                 ]
             ),
             risks=tuple(
@@ -219,10 +229,11 @@ class Audit:
             seed=request.seed,
             seeds=seeds,
             runs=runner.runs,
-            tolerated=self._tolerated,
-            omitted=tuple(failure.name for failure in self._every if failure not in self._failures),
-            rows=tuple(rows),
-            fixes=tuple(fixes),
+            tolerated=(*self._tolerated, *self._tolerated_flaws),
+            omitted=tuple(failure.name for failure in self._every if failure.name not in self._chosen),
+            rows=(*rows, *known.rows),
+            fixes=(*fixes, *known.fixes),
+            flaws=tuple(known.flaws),
             unfixed=tuple(
                 row.failure for row in rows if has_searched and row.loses_data and row.failure not in fixed
             ),
@@ -256,6 +267,10 @@ class Audit:
             if subject.topics:
                 topics.append(summarize_topics(subject, runner, assessments[-1], self._tolerated, seeds))
         return assessments, topics
+
+    def _check_flaws(self, runner: Runner, seeds: int) -> FlawFindings:
+        verify = self._request.fixes
+        return check_flaws(runner, self._flaws, self._chosen, self._tolerated_flaws, seeds, verify=verify)
 
     def _explain(self, assessment: Assessment, runner: Runner, seeds: int) -> tuple[SideEffect, ...]:
         rows = () if assessment.unresolved else assessment.rows

@@ -66,7 +66,7 @@ MAX_WARNINGS = 4
     help="Save what --bootstrap has read, without secrets, as a file that can be audited later.",
 )
 @click.option("--dry-run", is_flag=True, help="Show how the inputs are interpreted, and run nothing.")
-@click.option("--kafka-version", metavar="X.Y", help="Version of Apache Kafka on the brokers.")
+@click.option("--kafka-version", metavar="X.Y[.Z]", help="Version of Apache Kafka on the brokers.")
 @click.option(
     "--ignore",
     multiple=True,

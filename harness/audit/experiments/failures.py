@@ -73,6 +73,10 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     """Situations in which a run without a loss proves nothing, each with the reason."""
     risk: str = ""
     """The named risk that the scenario tests. The scenario is left out if the user accepts that risk."""
+    observer: int | None = None
+    """The client that starts to write when the outage begins, and whose writes show the pause."""
+    flaw: str = ""
+    """The known flaw that the scenario tests. Only an anomaly that chaos attributes to it counts."""
 
 
 class ScenarioGroup(msgspec.Struct, frozen=True):

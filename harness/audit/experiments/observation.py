@@ -26,7 +26,7 @@ PROBED_FRACTION = 0.4
 
 The part before it allows for a failover.
 """
-BACKGROUND_KINDS = ("slow", "advance-time")
+BACKGROUND_KINDS = ("slow", "advance-time", "away")
 """The faults that set the scene, and make no node fail."""
 NS_PER_MS = 1_000_000
 
@@ -75,9 +75,14 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         )
         return Observation(seed=spec.seed, dir=str(folder), doubt=doubt)
     harms: dict[Harm, str] = {}
+    unexplained = ""
     for anomaly in (anomaly for checked in result.results for anomaly in checked.anomalies):
-        if anomaly.name in scenario.harms:
+        if anomaly.name not in scenario.harms:
+            continue
+        if not scenario.flaw or (anomaly.flaw and scenario.flaw in anomaly.flaw.names):
             harms.setdefault(scenario.harms[anomaly.name], anomaly.summary)
+        elif not anomaly.allowed:
+            unexplained = f"the run shows {anomaly.name}, but not that {scenario.flaw} is its cause"
     writes = [
         operation for operation in history.operations if operation.f in WRITES and operation.outcome == "ok"
     ]
@@ -85,6 +90,11 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
     if FAILED_WRITE in scenario.harms and (write := next(failed, None)):
         harms.setdefault(scenario.harms[FAILED_WRITE], f"a {write.f} was not acknowledged")
     outages = [window for window in windows if window.fault == scenario.outage]
+    observed = writes
+    if scenario.observer is not None:
+        observed = [
+            each for each in writes if int(each.invoke.process) % scenario.clients == scenario.observer
+        ]
     # A fault at the very start only prepares the scenario.
     first_fault_ns = min(
         (window.start_ns for window in windows if scenario.faults[window.fault].at_ms), default=history.end_ns
@@ -99,6 +109,7 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         harms.setdefault("lost", "the partition could not be read again after the disk was erased")
     doubt = (
         _explain_unexercised(scenario, result, history, windows, len(victims))
+        or ("" if harms else unexplained)
         or ("" if calm else "no write was acknowledged before the first fault")
         or _explain_unexpected_isr_size(folder, spec, scenario, windows)
         or _explain_blind_spot(scenario, result, history, lost=any(harm in harms for harm in LOSSES))
@@ -109,7 +120,7 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         harms=harms,
         doubt=doubt,
         unavailable=any(_writes_stopped(outage, writes) for outage in outages) if outages and calm else None,
-        pause_ms=max((_measure_longest_write_gap_ms(outage, writes) for outage in outages), default=None),
+        pause_ms=max((_measure_longest_write_gap_ms(outage, observed) for outage in outages), default=None),
         latency_ms=median(calm) if calm else None,
         elected_uncleanly=bool(result.situations.get("unclean-election")),
     )

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from ..model import Change, Inputs, Patch, RiskName
 from .failures import Explanation, Harm, ScenarioGroup
+from .flaws import FlawTest
 from .limits import LimitTest
 from .risks import RiskKind
 
@@ -51,6 +52,10 @@ class Subject(Protocol):
 
     def list_limits(self, change: Change) -> Sequence[LimitTest]:
         """Return how long each party may be away once `change` is applied to the settings."""
+        return ()
+
+    def list_flaws(self) -> Sequence[FlawTest]:
+        """Return the known flaws of the audited release that this configuration can meet."""
         return ()
 
     def explain_harm(self, harm: Harm, failure: str) -> Explanation | None:

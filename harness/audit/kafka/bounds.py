@@ -12,6 +12,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from ...api.releases import parse_version
 from ..experiments.failures import MAX_REPLICAS
 from .config import Configuration
 from .config.defaults import (
@@ -26,6 +27,8 @@ from .config.defaults import (
     TRANSACTIONS_REPLICATION,
     UNCLEAN,
 )
+from .config.releases import RELEASES
+from .config.stand_ins import fit_release
 from .config.strength import rank
 
 _SIMULATED = {
@@ -64,10 +67,12 @@ def apply_bound(configuration: Configuration, bound: dict[str, str]) -> Configur
     settings |= {"replication.factor": str(replicas), MIN_ISR: str(min(int(settings[MIN_ISR]), replicas))}
     if settings["acks"] != "all":
         settings["enable.idempotence"] = "false"
+    release = fit_release(parse_version(configuration.model_settings[RELEASES.setting]), settings)
     commits = [bound[name] == "true" for name in (AUTO_COMMIT, OFFSET_STORE) if name in bound]
     return replace(
         configuration,
         chaos_settings=settings,
+        model_settings={**configuration.model_settings, RELEASES.setting: str(release)},
         replication_factor=replicas,
         offsets_replication_factor=min(
             configuration.brokers,

@@ -10,17 +10,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
 from ...api.expiry import ADVANCE_TIME, AWAY
 from ...api.schedule import Fault
 from ...api.spec import Spec
 from ..experiments.failures import FAILED_WRITE, Harm, Scenario, ScenarioGroup
+from ..experiments.limits import LimitTest
 from ..experiments.runner import Trial
+from .config.defaults import GROUP_TIMEOUTS_MS
 from .scenarios import GROUP_SETTINGS, TABLE_HARMS, TABLE_SETTINGS
 
 RETAINED_BYTES = 8_192
 """The value of `retention.bytes` in a run, which cannot write gigabytes."""
 TIMEOUT_MS = 3_000
-"""The value of a client's timeout in a run. Advancing the clocks does not shorten a timeout."""
+MAX_TIMEOUT_MS = 900_000
+"""The longest timeout of a client that a run waits out. Advancing the clocks does not shorten a timeout."""
 BATCH_BYTES = 73
 """The size of a batch that holds one record of the workload `group`."""
 SENDS_PER_SECOND = 60
@@ -47,6 +52,7 @@ _THREE_BROKERS = Spec(
 )
 _GROUP = {
     **GROUP_SETTINGS,
+    **GROUP_TIMEOUTS_MS,
     "group.partitions": 1,
     "group.crash.probability": 0,
     "group.record.ms": 0,
@@ -54,6 +60,18 @@ _GROUP = {
     "linger.ms": 0,
     "final.reads": "once",
 }
+
+
+def use_settings(test: LimitTest, settings: Mapping[str, Any]) -> LimitTest:
+    """Return the test with further settings for its runs, such as the release."""
+    if (build := test.build_trial) is None:
+        return test
+
+    def build_trial(absence: int) -> Trial:
+        failure, scenario = build(absence)
+        return Trial(failure, replace(scenario, settings={**settings, **scenario.settings}))
+
+    return test._replace(build_trial=build_trial)
 
 
 def outlast_retention(settings: Mapping[str, Any], away_ms: int) -> Trial:
@@ -160,16 +178,21 @@ def return_late(away_ms: int) -> Trial:
     return _build(_THREE_BROKERS, description, "produce", settings, harms, faults, clients=1)
 
 
-def outlast_delivery(away_ms: int) -> Trial:
+def outlast_delivery(away_ms: int, timeout_ms: int = TIMEOUT_MS) -> Trial:
     # The bundled producer ignores the timeout if it is idempotent.
-    settings = {"delivery.timeout.ms": TIMEOUT_MS, "request.timeout.ms": 1_000, "enable.idempotence": False}
+    settings = {
+        "delivery.timeout.ms": timeout_ms,
+        "request.timeout.ms": min(1_000, timeout_ms),
+        "enable.idempotence": False,
+    }
     return _cut_off_producer("produce", {**settings, "produce.partitions": 1}, away_ms, rate=20, clients=1)
 
 
-def outlast_transaction(away_ms: int) -> Trial:
+def outlast_transaction(away_ms: int, timeout_ms: int = TIMEOUT_MS) -> Trial:
     settings = {
-        "transaction.timeout.ms": TIMEOUT_MS,
-        "transaction.abort.timed.out.transaction.cleanup.interval.ms": CHECK_MS,
+        "transaction.timeout.ms": timeout_ms,
+        "delivery.timeout.ms": 2 * away_ms + timeout_ms,
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms": max(CHECK_MS, timeout_ms // 100),
         "txn.partitions": 1,
         "txn.length": 8,
         **{f"txn.{hazard}.probability": 0 for hazard in ("abort", "crash", "stall")},
@@ -183,10 +206,12 @@ def _cut_off_producer(workload: str, settings: Mapping[str, Any], away_ms: int, 
         Fault(at_ms=500, kind="partition", selector="brokers", duration_ms=away_ms, params={"to": "clients"}),
     )
     description = "a producer cannot reach the brokers while it sends"
+    # Only the timeout under test may end an operation.
+    settings = {**settings, "op.timeout.ms": 2 * away_ms + 10_000}
     return _build(_ONE_BROKER, description, workload, settings, {FAILED_WRITE: "stopped"}, faults, **load)
 
 
-def retry_late(kept_ms: int, away_ms: int) -> Trial:
+def retry_late(kept_ms: int, away_ms: int, record_age_ms: int = 0) -> Trial:
     params = {"to": PRODUCER, "direction": "out"}
     faults = (
         Fault(at_ms=500, kind="partition", selector="brokers", duration_ms=3 * PAUSE_MS, params=params),
@@ -194,6 +219,7 @@ def retry_late(kept_ms: int, away_ms: int) -> Trial:
     )
     settings = {
         "producer.id.expiration.ms": kept_ms,
+        "producer.clock.offset.ms": -record_age_ms,
         "log.retention.ms": -1,
         "final.reads": "once",
         "request.timeout.ms": 2 * PAUSE_MS,

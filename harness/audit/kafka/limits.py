@@ -5,7 +5,7 @@ docs/reference/audit-limits.md lists every setting by which Kafka forgets someth
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from math import ceil, inf
 from typing import Any
@@ -14,18 +14,23 @@ from msgspec.structs import replace
 
 from ..experiments.failures import Harm
 from ..experiments.limits import Condition, Limit, LimitTest
-from ..model import Change, RiskName
+from ..experiments.runner import Trial
+from ..model import Change, Need, RiskName
 from ..quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, format_duration
 from . import limit_scenarios as scenarios
 from .config.defaults import (
+    BUFFER_MEMORY,
     CLEANUP_POLICY,
     COMPACTION_LAG,
     DELETE_RETENTION,
+    MAX_BLOCK,
     MAX_INT,
     MAX_LONG,
+    MAX_TRANSACTION_TIMEOUT,
     OFFSET_RESET,
     OFFSETS_RETENTION,
     PRODUCER_EXPIRY,
+    QUEUE_KBYTES,
     REPLICATION,
     RETENTION_BYTES,
     RETENTION_MS,
@@ -42,7 +47,6 @@ CONSUMER_AWAY = "consumer-away"
 PARTITION_IDLE = "partition-idle"
 BROKER_AWAY = "broker-away"
 PRODUCER_AWAY = "producer-away"
-MAX_TRANSACTION_TIMEOUT = "transaction.max.timeout.ms"
 MEGABYTE = 1_000_000
 
 NO_LAG = Condition("no consumer lags that far")
@@ -56,6 +60,9 @@ LATEST_VALUES = Condition(
 NOT_COMPACTED = Condition("no topic is compacted", "pass their descriptions")
 REMOTE_STORAGE = Condition("the remote storage deletes nothing by itself")
 RECENT_KAFKA = Condition("Kafka is 2.1 or later", "--kafka-version")
+ROOM_IN_BUFFER = Condition("the producer's buffer does not fill up first", "--assume write-rate=SIZE/s")
+ONE_PARTITION_EACH = Condition("no producer writes more than the write rate")
+FEW_RECORDS = Condition("queue.buffering.max.messages is not reached first")
 UNKNOWN_RATE = Condition("the size is not reached first", "--assume write-rate=SIZE/s")
 
 _AFTER_DELETION = {
@@ -216,6 +223,14 @@ def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
             consequence=f"a running group loses its offset; after a restart, {consequence}",
         )
         yield LimitTest(idle, partial(scenarios.leave_partition_idle, settings, harm), raise_to)
+    elif _has_consumer_protocol(expiry):
+        idle = replace(
+            limit,
+            name=PARTITION_IDLE,
+            conditions=(COMMITS_ON_RECORDS,),
+            consequence=f"any stop of the whole group can delete its offset, and {consequence}",
+        )
+        yield LimitTest(idle, partial(scenarios.leave_partition_idle, settings, harm), raise_to)
     if expiry.offsets_topic and (topic_ms := _find_retention_ms(expiry, expiry.offsets_topic)) is not None:
         origin = expiry.offsets_topic[CLEANUP_POLICY].origin
         deleted = replace(
@@ -251,15 +266,19 @@ def _list_producer_limits(expiry: Expiry) -> Iterator[LimitTest]:
         )
         return dict.fromkeys((setting, *[MAX_TRANSACTION_TIMEOUT] * is_above_maximum), str(value))
 
-    def scale(limit: Limit, build_trial: Any) -> LimitTest:
+    def wait_out(name: str, limit: Limit, build_trial: Callable[..., Trial]) -> LimitTest:
+        is_too_long = (limit.after_ms or 0) > scenarios.MAX_TIMEOUT_MS
+        timeout_ms = int(RULES[name].default) if is_too_long else limit.after_ms or 0
         return LimitTest(
             limit,
-            build_trial,
+            partial(build_trial, timeout_ms=timeout_ms),
             partial(raise_timeout, limit.setting),
-            margin_ms=scenarios.TIMEOUT_MS // 2,
-            stand_in=scenarios.TIMEOUT_MS,
+            margin_ms=max(scenarios.TIMEOUT_MS // 2, timeout_ms // 20),
+            stand_in=timeout_ms if is_too_long else None,
         )
 
+    if buffer := _limit_buffer(expiry):
+        yield buffer
     delivery_ms, retries = int(values["delivery.timeout.ms"]), int(values["retries"])
     if delivery_ms == int(MAX_LONG):
         endless = Limit(name=PRODUCER_AWAY, consequence="sends wait until the cluster is back", advisory=True)
@@ -268,28 +287,79 @@ def _list_producer_limits(expiry: Expiry) -> Iterator[LimitTest]:
         )
     else:
         conditions = (Condition(f"retries={retries} lasts that long"),) * (retries < int(MAX_INT))
+        conditions += (ROOM_IN_BUFFER,) * (buffer is None and expiry.client != "aiokafka")
         consequence = "sends fail and must be repeated"
-        yield scale(
-            describe("delivery.timeout.ms", consequence, conditions=conditions), scenarios.outlast_delivery
-        )
+        limit = describe("delivery.timeout.ms", consequence, conditions=conditions)
+        yield wait_out("delivery.timeout.ms", limit, scenarios.outlast_delivery)
     if values["transactional.id"].text:
         aborted = "its open transaction is aborted, and cannot be resumed"
-        yield scale(describe("transaction.timeout.ms", aborted), scenarios.outlast_transaction)
+        limit = describe("transaction.timeout.ms", aborted)
+        yield wait_out("transaction.timeout.ms", limit, scenarios.outlast_transaction)
         fenced = describe(TRANSACTIONAL_ID_EXPIRY, "its next transaction fails, and it must be restarted")
         raise_to = partial(_set_time, fenced.setting)
         yield LimitTest(fenced, None, raise_to, untested="the bundled broker keeps transactional IDs forever")
+    yield from _limit_sequences(expiry)
+
+
+def _limit_buffer(expiry: Expiry) -> LimitTest | None:
+    """Return the time for which the producer can hold new records, if it is known or a need depends on it."""
+    values, rate = expiry.cluster, expiry.facts.write_rate
+    if expiry.client not in ("java", "librdkafka"):
+        return None
+    is_java = expiry.client == "java"
+    size = int(values[BUFFER_MEMORY]) if is_java else 1_024 * int(values[QUEUE_KBYTES])
+    blocks_ms = int(values[MAX_BLOCK]) if is_java else 0
+    if not rate and (expiry.needs.get(PRODUCER_AWAY, Need()).ms or 0) <= blocks_ms:
+        return None
+    limit = _describe(
+        expiry,
+        None,
+        BUFFER_MEMORY if is_java else QUEUE_KBYTES,
+        name=PRODUCER_AWAY,
+        after_ms=blocks_ms + int(size / rate * SECOND_MS) if rate else None,
+        after_bytes=None if rate else size,
+        harm="stopped",
+        advisory=True,
+        consequence="new sends fail, because the buffer is full" + f" for {MAX_BLOCK}" * is_java,
+        conditions=(ONE_PARTITION_EACH,) * bool(rate) + (FEW_RECORDS,) * (not is_java),
+    )
+
+    def raise_to(ms: int) -> Change:
+        # Waiting costs no memory, but librdkafka cannot wait.
+        if is_java:
+            return {MAX_BLOCK: str(ceil(ms / MINUTE_MS) * MINUTE_MS)}
+        return {QUEUE_KBYTES: str(min(int(MAX_INT), ceil((rate or 0) * ms / SECOND_MS / 1_024)))}
+
+    untested = "the bundled producer has no such buffer"
+    return LimitTest(limit, None, raise_to if rate else None, untested=untested, needs_run=False)
+
+
+def _limit_sequences(expiry: Expiry) -> Iterator[LimitTest]:
+    """Yield the limit of idempotence. A producer expires counted from the timestamp of its last record."""
+    values = expiry.cluster
     kept_ms = int(values[PRODUCER_EXPIRY])
-    if values["enable.idempotence"].text == "true" and retries and kept_ms < delivery_ms:
-        limit = describe(
-            PRODUCER_EXPIRY,
-            "a retry is written a second time",
-            harm="duplicated",
-            advisory=False,
-            conditions=(LAST_RECORD,),
-        )
-        if expiry.version and expiry.version < PRODUCER_EXPIRY_SINCE:
-            limit = replace(limit, setting=TRANSACTIONAL_ID_EXPIRY)
-        yield LimitTest(limit, partial(scenarios.retry_late, kept_ms), partial(_set_time, limit.setting))
+    # An open transaction keeps its producer, however old its records are.
+    ages = (_get_record_age_ms(expiry, each) for each in expiry.topics.values())
+    age_ms = 0 if values["transactional.id"].text else max(ages)
+    is_retried = int(values["retries"]) and kept_ms - age_ms < int(values["delivery.timeout.ms"])
+    if values["enable.idempotence"].text != "true" or not is_retried:
+        return
+    aged = f", as its timestamp is {format_duration(age_ms)} old" if age_ms else ""
+    limit = _describe(
+        expiry,
+        None,
+        PRODUCER_EXPIRY,
+        name=PRODUCER_AWAY,
+        after_ms=max(0, kept_ms - age_ms),
+        maximum_ms=max(0, int(MAX_INT) - age_ms) if age_ms else None,
+        harm="duplicated",
+        consequence=f"a retry is written a second time{aged}",
+        conditions=(LAST_RECORD,),
+    )
+    if expiry.version and expiry.version < PRODUCER_EXPIRY_SINCE:
+        limit = replace(limit, setting=TRANSACTIONAL_ID_EXPIRY)
+    trial = partial(scenarios.retry_late, kept_ms, record_age_ms=age_ms)
+    yield LimitTest(limit, trial, lambda ms: _set_time(limit.setting, ms + age_ms))
 
 
 def _describe(expiry: Expiry, topic: str | None, setting: str, /, **fields: Any) -> Limit:
@@ -366,6 +436,11 @@ def _counts_from_commit(expiry: Expiry) -> bool:
     return bool(expiry.facts.is_standalone or (expiry.version and expiry.version < EMPTY_GROUP_RULE_SINCE))
 
 
+def _has_consumer_protocol(expiry: Expiry) -> bool:
+    """Return True for a KIP-848 group. Once it is empty, its offsets expire counted from their commits."""
+    return expiry.cluster["group.protocol"].text == "consumer"
+
+
 def _list_timestamp_conditions(expiry: Expiry, values: Values) -> tuple[Condition, ...]:
     return (FRESH_RECORDS,) * (_has_producer_timestamps(values) and expiry.facts.record_age_ms is None)
 
@@ -380,6 +455,7 @@ def _list_group_settings(expiry: Expiry) -> dict[str, Any]:
     """Return the user's settings for a run in which a consumer group is away."""
     return {
         OFFSETS_RETENTION: float(expiry.cluster[OFFSETS_RETENTION].text),
+        **({"group.protocol": "consumer"} if _has_consumer_protocol(expiry) else {}),
         "offsets.retention.start": "commit" if _counts_from_commit(expiry) else "empty",
         # A consumer with `none` would stop, and a run could then not show what it has missed.
         OFFSET_RESET: "latest" if expiry.cluster[OFFSET_RESET].text == "latest" else "earliest",

@@ -16,7 +16,7 @@ from .config import Configuration, live_cluster
 from .config.formats.log_blocks import MARKER
 from .config.snapshot import Snapshot, SnapshotSource
 from .explanations import REDELIVERY, UNTESTED_OPERATIONS
-from .limits import FRESH_RECORDS, NO_LAG, SUBSCRIBED
+from .limits import FRESH_RECORDS, NO_LAG, ROOM_IN_BUFFER, SUBSCRIBED
 from .risks import RISKS
 from .subject import APACHE, BUNDLED, SAFE_REPLICAS, KafkaSubject
 
@@ -51,7 +51,11 @@ def _load(files: ReadOptions, target: Target) -> KafkaSubject:
             "or omit --system to simulate the bundled broker"
         )
     extra = {key: value for key, value in files.overrides.items() if is_apache and key == KAFKA_VERSION}
-    overrides = {key: value for key, value in files.overrides.items() if key not in extra}
+    overrides = {key: value for key, value in files.overrides.items() if key != KAFKA_VERSION}
+    if not is_apache and (version := files.overrides.get(KAFKA_VERSION)):
+        if files.kafka_version not in (None, version):
+            raise UserError(f"--set {KAFKA_VERSION} contradicts --kafka-version: pass only --kafka-version")
+        files = replace(files, kafka_version=version)
     return KafkaSubject(replace(files, overrides=overrides), target.system, target.backend, extra, sources)
 
 
@@ -82,7 +86,7 @@ KAFKA = Product(
     general=(
         *UNTESTED_OPERATIONS,
         REDELIVERY,
-        *(condition.text for condition in (NO_LAG, FRESH_RECORDS, SUBSCRIBED)),
+        *(condition.text for condition in (NO_LAG, FRESH_RECORDS, SUBSCRIBED, ROOM_IN_BUFFER)),
         "power-loss-everywhere",
     ),
     checks=_CHECKS,

@@ -20,6 +20,7 @@ from .scenarios import (
     STUCK_TIMEOUTS,
     choose_safe_settings,
 )
+from .timing import Timing, stretch_fault
 
 DOWN_MS = 1_000
 
@@ -30,6 +31,7 @@ def list_risk_scenarios(configuration: Configuration, policy: str) -> Iterator[t
     The scenarios run with the values in `configuration`, so they also verify a fix. `policy` is a value of
     `group.policy`.
     """
+    timing = Timing(configuration.chaos_settings)
     group = {
         **GROUP_SETTINGS,
         "group.policy": policy,
@@ -46,7 +48,26 @@ def list_risk_scenarios(configuration: Configuration, policy: str) -> Iterator[t
     safe = choose_safe_settings(configuration.brokers)
     for failure, scenario in scenarios:
         losses = {anomaly: harm for anomaly, harm in scenario.harms.items() if harm == "lost"}
-        yield failure, replace(scenario, harms=losses, settings={**safe, **scenario.settings})
+        scenario = replace(scenario, harms=losses, settings={**safe, **scenario.settings})
+        yield failure, _stretch(scenario, timing)
+
+
+def _stretch(scenario: Scenario, timing: Timing) -> Scenario:
+    """Return the scenario at the pace of the audited timeouts."""
+    factor = timing.failover_factor
+    if scenario.workload == "group":
+        # A member that has lost its coordinator or crashed blocks the others for one session.
+        factor = max(factor, timing.join_ms / JOIN_MS, 2 * timing.group_session_ms / scenario.time_limit_ms)
+    waits = {
+        name: round(scenario.settings[name] * factor) for name in STUCK_TIMEOUTS if name in scenario.settings
+    }
+    return replace(
+        scenario,
+        time_limit_ms=round(scenario.time_limit_ms * factor),
+        rate=round(scenario.rate / factor, 2),
+        faults=tuple(stretch_fault(fault, factor) for fault in scenario.faults),
+        settings={**scenario.settings, **waits},
+    )
 
 
 def _start_without_offsets(group: dict[str, object]) -> Scenario:

@@ -4,6 +4,8 @@ A failure at a random moment rarely meets the few milliseconds in which a record
 The scenarios therefore widen that window: the failing broker first loses contact with its followers, either
 briefly or until they have left the ISR. Only that broker is at fault, so this is still the failure of a
 single node.
+
+The durations and rates here suit timeouts of a few seconds. `Timing` stretches them to the audited ones.
 """
 
 from __future__ import annotations
@@ -17,11 +19,19 @@ from ...api.expiry import AWAY
 from ...api.schedule import Fault
 from ..experiments.failures import PARTITION, Harm, Scenario, ScenarioGroup
 from ..model import RiskName
-from .config.defaults import GROUP_TIMEOUTS_MS, MAX_INT
+from .config.defaults import MAX_INT
+from .timing import Timing
 
 LEADER = f"leader({PARTITION})"
 FOLLOWER = f"one-of(followers({PARTITION}))"
 START_MS = 1_500
+RATE = 20
+OBSERVER = 4
+"""The client that measures a pause. The workload `produce` writes with its even clients."""
+UNREPLICATED_WRITES = 8
+"""The fewest operations that must be due while the leader is cut off from its followers."""
+CRASH_SESSIONS = 4
+"""How long consumers keep crashing, in session timeouts. Each crash stops a partition for one."""
 UNANSWERED_MS = 600
 """How long one producer gets no responses before the failure, so that it must retry records that
 were written.
@@ -59,6 +69,7 @@ OFFLINE_TIMEOUTS = {"recovery.timeout.ms": 20_000, "final.timeout.ms": 15_000}
 """Apache Kafka can leave a partition offline if its only replica returns with an empty disk, so a long wait
 is pointless.
 """
+RECORD_MS = 20
 GROUP_SETTINGS = {
     "log.cleanup.policy": "delete",
     "group.partitions": 2,
@@ -66,10 +77,9 @@ GROUP_SETTINGS = {
     "group.stall.probability": 0,
     "group.leave.probability": 0,
     "group.away.max.ms": 300,
-    "group.record.ms": 20,
+    "group.record.ms": RECORD_MS,
     "auto.commit.interval.ms": 500,
     "auto.offset.reset": "earliest",
-    **GROUP_TIMEOUTS_MS,
 }
 GROUP_FAILURES = ("consumer-crash", "added-partitions")
 """The failures whose runs have a consumer group. The others check only the log."""
@@ -82,7 +92,6 @@ SAFE_SETTINGS = {
     "retries": int(MAX_INT),
     "max.in.flight.requests.per.connection": 5,
     "unclean.leader.election.enable": False,
-    "eligible.leader.replicas.version": 1,
 }
 TABLE_SETTINGS = {
     "compacted-kv.partitions": 1,
@@ -174,6 +183,27 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         )
 
     @property
+    def _timing(self) -> Timing:
+        return Timing(self.config)
+
+    @property
+    def _writing_ms(self) -> int:
+        """The time in which the producers write about ten times."""
+        return max(START_MS, self._timing.stretch(1_000))
+
+    @property
+    def _unanswered_ms(self) -> int:
+        return self._timing.stretch(UNANSWERED_MS)
+
+    @property
+    def _unreplicated_ms(self) -> int:
+        """How long the followers can miss writes, and still be in sync."""
+        return min(self._timing.stretch(UNREPLICATED_MS), int(self.config["replica.lag.time.max.ms"]) // 2)
+
+    def _choose_rate(self, rate: float) -> float:
+        return max(self._timing.slow_down(rate), UNREPLICATED_WRITES * 1_000 // self._unreplicated_ms)
+
+    @property
     def _replication_factor(self) -> int:
         return int(self.config["replication.factor"])
 
@@ -186,21 +216,31 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
 
     @property
     def _fault_start_ms(self) -> int:
-        return START_MS + self._extra_time_for_real_brokers_ms
+        return self._writing_ms + self._extra_time_for_real_brokers_ms
 
     @property
     def _leader_election_duration_ms(self) -> int:
         """The milliseconds from a leader's failure until a new leader has been elected and has accepted
         writes.
         """
-        return int(self.config["broker.session.timeout.ms"]) + 2_000 + self._extra_time_for_real_brokers_ms
+        elected_ms = int(self.config["broker.session.timeout.ms"]) + 1_000
+        return elected_ms + self._writing_ms + self._extra_time_for_real_brokers_ms
 
     @property
     def _outage_duration_ms(self) -> int:
         """A fault duration in milliseconds that is long enough for producers to time out, find the new
         leader and write to it.
         """
-        return self._leader_election_duration_ms + 2 * int(self.config["request.timeout.ms"])
+        return self._crash_duration_ms + self._attempt_ms
+
+    @property
+    def _crash_duration_ms(self) -> int:
+        """The same for a broker whose host refuses connections, so that no retry waits for it."""
+        return self._leader_election_duration_ms + self._attempt_ms
+
+    @property
+    def _attempt_ms(self) -> int:
+        return int(self.config["request.timeout.ms"]) + int(self.config["retry.backoff.ms"])
 
     @property
     def _isr_shrink_duration_ms(self) -> int:
@@ -210,7 +250,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         """
         return (
             int(self.config["replica.lag.time.max.ms"]) * 3 // 2
-            + 1_500
+            + self._writing_ms
             + self._extra_time_for_real_brokers_ms
         )
 
@@ -223,26 +263,35 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             )
 
         start = self._fault_start_ms
-        unreplicated_ms = min(UNREPLICATED_MS, int(self.config["replica.lag.time.max.ms"]) // 2)
-        end = start + UNANSWERED_MS + unreplicated_ms
+        unreplicated_ms = self._unreplicated_ms
+        end = start + self._unanswered_ms + unreplicated_ms
         unanswered = self._make_dropped_responses_fault()
         if self._replication_factor == 1:
             faults = (unanswered, make_leader_fault(end, self._leader_election_duration_ms))
             scenario = self._producer_scenario(f"the only replica {verb}", *faults, victims=1, outage=1)
             if kind == "wipe":
-                settings = {**scenario.settings, **OFFLINE_TIMEOUTS}
+                settings = {**scenario.settings, **self._list_offline_waits()}
                 scenario = msgspec.structs.replace(scenario, erases_only_copy=True, settings=settings)
             return (scenario,)
         alone = start + self._isr_shrink_duration_ms
-        return (
-            self._producer_scenario(
-                f"the leader {verb} while its latest writes are not replicated or not yet acknowledged",
-                unanswered,
-                _make_leader_partition_fault(end - unreplicated_ms, end, {"shape": "peers"}),
-                make_leader_fault(end, self._outage_duration_ms),
-                victims=1,
-                outage=2,
+        # The other producers are already waiting when the leader fails, so their timeouts end sooner.
+        idle = Fault(
+            at_ms=0, kind=AWAY, selector=f"client-{OBSERVER}", duration_ms=end, params={"party": "producer"}
+        )
+        sudden = self._producer_scenario(
+            f"the leader {verb} while its latest writes are not replicated or not yet acknowledged",
+            idle,
+            unanswered,
+            _make_leader_partition_fault(end - unreplicated_ms, end, {"shape": "peers"}),
+            make_leader_fault(
+                end, self._crash_duration_ms if kind in ("kill", "wipe") else self._outage_duration_ms
             ),
+            victims=1,
+            outage=3,
+            observer=OBSERVER,
+        )
+        return (
+            msgspec.structs.replace(sudden, clients=OBSERVER + 1),
             self._producer_scenario(
                 "the leader loses contact with its followers until it is the only in-sync "
                 f"replica, and then {verb}",
@@ -257,15 +306,17 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         # A real broker takes an unpredictable time to start, so only the restart that matters is scheduled:
         # the leader's.
         restarted = self._replication_factor if self.simulated else 1
-        away_ms = self._leader_election_duration_ms
-        start = self._fault_start_ms
-        length = restarted * (away_ms + 3_000)
+        # No client waits for a timeout here, so a shorter and busier run is enough.
+        factor = self._timing.failover_factor
+        away_ms = int(self.config["broker.session.timeout.ms"]) + 2_000 + self._extra_time_for_real_brokers_ms
+        start = round(START_MS * factor) + self._extra_time_for_real_brokers_ms
+        length = restarted * (away_ms + round(3_000 * factor))
         lag = Fault(
-            at_ms=start - 1_000,
+            at_ms=start - round(1_000 * factor),
             kind="slow",
             selector="brokers",
             duration_ms=length,
-            params={"latency_ms": 150, "to": "brokers"},
+            params={"latency_ms": min(round(150 * factor), self._unreplicated_ms // 4), "to": "brokers"},
         )
         selector = f"replicas({PARTITION})" if self.simulated else LEADER
         restart = Fault(
@@ -277,24 +328,25 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         )
         faults = (lag, restart) if self._replication_factor > 1 else (restart,)
         who = "each replica in turn is" if self.simulated else "the leader is"
-        description = (
-            f"{who} shut down cleanly and restarted, while replication lags by a fraction of a second"
+        description = f"{who} shut down cleanly and restarted, while replication lags a little"
+        scenario = self._producer_scenario(description, *faults, victims=restarted, outage=len(faults) - 1)
+        return msgspec.structs.replace(
+            scenario, time_limit_ms=start + length + SETTLE_MS, rate=round(RATE / factor, 2)
         )
-        return self._producer_scenario(description, *faults, victims=restarted, outage=len(faults) - 1)
 
     def _two_broker_scenarios(self) -> tuple[Scenario, ...]:
         if self.brokers < 2:
             return ()
         start = self._fault_start_ms
         outage = (
-            self._outage_duration_ms if self._replication_factor > 2 else self._leader_election_duration_ms
+            self._crash_duration_ms if self._replication_factor > 2 else self._leader_election_duration_ms
         )
         other = FOLLOWER if self._replication_factor > 1 else f"one-of(brokers-{LEADER})"
         # The other broker fails first, while the leader is still known. Both return together.
-        end = start + UNANSWERED_MS + UNREPLICATED_MS
+        end = start + self._unanswered_ms + self._unreplicated_ms
         unanswered = self._make_dropped_responses_fault()
         lagging = (
-            (_make_leader_partition_fault(end - UNREPLICATED_MS, end, {"shape": "peers"}),)
+            (_make_leader_partition_fault(end - self._unreplicated_ms, end, {"shape": "peers"}),)
             if self._replication_factor > 1
             else ()
         )
@@ -357,7 +409,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             for number in range(replicas - shared)
         ]
         wipe = Fault(
-            at_ms=lost_ms, kind="wipe", selector=f"isr({PARTITION})", duration_ms=self._outage_duration_ms
+            at_ms=lost_ms, kind="wipe", selector=f"isr({PARTITION})", duration_ms=self._crash_duration_ms
         )
         lagging = "the other racks fall behind, and then " if stalls else ""
         scenario = self._producer_scenario(
@@ -369,18 +421,23 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             outage=len(stalls),
             erases_only_copy=not stalls,
         )
-        return (msgspec.structs.replace(scenario, settings={**scenario.settings, **OFFLINE_TIMEOUTS}),)
+        return (
+            msgspec.structs.replace(scenario, settings={**scenario.settings, **self._list_offline_waits()}),
+        )
+
+    def _list_offline_waits(self) -> dict[str, int]:
+        return {name: round(ms * self._timing.failover_factor) for name, ms in OFFLINE_TIMEOUTS.items()}
 
     def _list_delete_scenarios(self) -> tuple[Scenario, ...]:
         if not (self.is_compacted and self.simulated):
             return ()
         leader = "leader(table/0)"
-        end = START_MS + UNREPLICATED_MS
+        end = self._fault_start_ms + self._unreplicated_ms
         lag = Fault(
-            at_ms=START_MS,
+            at_ms=self._fault_start_ms,
             kind="partition",
             selector=leader,
-            duration_ms=UNREPLICATED_MS + 100,
+            duration_ms=self._unreplicated_ms + 100,
             params={"shape": "peers"},
         )
         kill = Fault(at_ms=end, kind="kill", selector=leader, duration_ms=self._leader_election_duration_ms)
@@ -388,7 +445,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             description="the leader of a compacted topic crashes while its latest deletes are not replicated",
             workload="compacted-kv",
             time_limit_ms=end + self._leader_election_duration_ms,
-            rate=40,
+            rate=self._choose_rate(40),
             clients=3,
             harms=TABLE_HARMS,
             faults=(lag, kill) if self._replication_factor > 1 else (kill,),
@@ -398,7 +455,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         return (scenario,)
 
     def _build_growth_scenario(self) -> Scenario:
-        join_ms = JOIN_MS // 2 + 2 * self._extra_time_for_real_brokers_ms
+        join_ms = self._timing.join_ms + 2 * self._extra_time_for_real_brokers_ms
         # The producer waits until the members have joined, so that only a new partition lacks an offset.
         wait = Fault(
             at_ms=0, kind=AWAY, selector="client-0", duration_ms=join_ms, params={"party": "producer"}
@@ -427,7 +484,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         )
 
     def _build_power_outage_scenario(self) -> Scenario:
-        end = self._fault_start_ms + UNANSWERED_MS
+        end = self._fault_start_ms + self._unanswered_ms
         unanswered = self._make_dropped_responses_fault()
         power = Fault(at_ms=end, kind="power", selector="all", duration_ms=self._leader_election_duration_ms)
         return self._producer_scenario(
@@ -435,16 +492,22 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         )
 
     def _build_consumer_crash_scenario(self) -> Scenario:
+        time_limit_ms = max(25_000, self._timing.join_ms + CRASH_SESSIONS * self._timing.group_session_ms)
+        factor = time_limit_ms / 25_000
         return Scenario(
             description=(
                 "members of a consumer group crash before, during and after processing, and are replaced"
             ),
             workload="group",
-            time_limit_ms=25_000,
-            rate=30,
+            time_limit_ms=time_limit_ms,
+            rate=round(RATE / factor, 2),
             clients=3,
             harms=GROUP_HARMS,
-            settings={**GROUP_SETTINGS, "group.policy": self.policy},
+            settings={
+                **GROUP_SETTINGS,
+                "group.policy": self.policy,
+                "group.record.ms": round(RECORD_MS * factor),
+            },
             client_crashes=True,
         )
 
@@ -452,7 +515,7 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         """Return a fault that withholds the leader's responses from one producer until that producer's
         requests have timed out.
         """
-        end = self._fault_start_ms + UNANSWERED_MS + int(self.config["request.timeout.ms"])
+        end = self._fault_start_ms + self._unanswered_ms + int(self.config["request.timeout.ms"])
         return _make_leader_partition_fault(self._fault_start_ms, end, {"to": "client-0", "direction": "out"})
 
     def _producer_scenario(self, description: str, *faults: Fault, **expected: Any) -> Scenario:
@@ -463,8 +526,8 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         return Scenario(
             description=description,
             workload="produce",
-            time_limit_ms=max(fault.at_ms + (fault.duration_ms or 0) for fault in faults) + SETTLE_MS,
-            rate=30,
+            time_limit_ms=max(fault.at_ms + (fault.duration_ms or 0) for fault in faults) + self._writing_ms,
+            rate=self._choose_rate(RATE),
             clients=3,
             harms=LOG_HARMS,
             faults=faults,

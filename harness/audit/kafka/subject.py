@@ -17,6 +17,7 @@ from ...api.fault_kind import get_fault_kind
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ..experiments.failures import MAX_REPLICAS, PARTITION, Explanation, Harm, Scenario, ScenarioGroup
+from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
 from ..experiments.needs import falls_short, find_need, lacks_rate
 from ..experiments.subject import Subject
@@ -43,7 +44,10 @@ from .config.files import read_and_parse_config_files
 from .config.precedence import OTHER_TOPICS
 from .config.racks import Racks, read_racks
 from .config.reading import build_configuration
+from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT
 from .explanations import UNTESTED_OPERATIONS, describe_purposes, explain_harm
+from .flaws import list_flaw_tests
+from .limit_scenarios import use_settings
 from .limits import is_compacted, list_limits, list_topic_limits
 from .risk_scenarios import list_risk_scenarios
 from .risks import RISKS
@@ -54,6 +58,7 @@ from .scenarios import (
     PRODUCE_SETTINGS,
     KafkaScenarios,
 )
+from .timing import Timing, choose_divisor, list_divided_timeouts
 
 BUNDLED = "broker"
 APACHE = "kafka"
@@ -110,6 +115,8 @@ class KafkaSubject(Subject):
                 f"an audit tests at most {MAX_REPLICAS} replicas, not {replicas}: "
                 f"pass --set replication.factor={MAX_REPLICAS}"
             )
+        if not registry.is_simulated(backend):
+            self.configuration = _divide_timeouts(self.configuration)
         self._expiry = read_expiry(self._files)
         self._racks = read_racks(self._files, self.configuration.brokers, self._expiry.facts.racks)
         groups = _split_groups(self.configuration.topic_groups, self._expiry, self._racks, options)
@@ -175,7 +182,8 @@ class KafkaSubject(Subject):
             ),
             (
                 "The runs that test a limit are simulated, with safe replication. Segments close and "
-                "periodic checks run at once, so Kafka can keep data for longer than the limit says."
+                "periodic checks run at once, so Kafka can keep data for longer than the limit says. "
+                "Their sessions are short, because these add only seconds to an absence."
             ),
             (
                 "In the test runs, automatic commits happen every "
@@ -263,7 +271,12 @@ class KafkaSubject(Subject):
 
     def list_limits(self, change: Change) -> list[LimitTest]:
         expiry = self._expiry.select(self.topics)
-        return list_limits(expiry.reread(self._apply(change).after) if change else expiry)
+        tests = list_limits(expiry.reread(self._apply(change).after) if change else expiry)
+        return [use_settings(test, self.configuration.model_settings) for test in tests]
+
+    def list_flaws(self) -> list[FlawTest]:
+        cluster = _resolve_test_cluster_spec(self.configuration, BUNDLED, "sim", {})
+        return list(list_flaw_tests(self.configuration, cluster, _choose_commit_policy(self.configuration)))
 
     def explain_harm(self, harm: Harm, failure: str) -> Explanation:
         return explain_harm(self.configuration, harm, failure)
@@ -364,8 +377,20 @@ class KafkaSubject(Subject):
             )
 
         return tuple(
-            msgspec.structs.replace(failure, scenarios=list_scenarios(failure)) for failure in failures
+            msgspec.structs.replace(
+                failure,
+                scenarios=tuple(_use_consumer(each, configuration) for each in list_scenarios(failure)),
+            )
+            for failure in failures
         )
+
+
+def _use_consumer(scenario: Scenario, configuration: Configuration) -> Scenario:
+    """Give a scenario for a group the consumer's client, which can differ from the producer's."""
+    if scenario.workload != "group" or configuration.client == configuration.consumer_client:
+        return scenario
+    client = PLAIN_CLIENT if configuration.consumer_client == "aiokafka" else EXTENDED_CLIENT
+    return msgspec.structs.replace(scenario, settings={**scenario.settings, CLIENT: client})
 
 
 def _split_groups(
@@ -391,7 +416,27 @@ def _split_groups(
 def _choose_commit_policy(configuration: Configuration) -> str:
     if configuration.commits_before_processing:
         return "auto-commit-async"
-    return "auto-commit" if configuration.auto_commit else "commit-after"
+    if configuration.auto_commit:
+        return "auto-commit"
+    return "eos" if configuration.exactly_once else "commit-after"
+
+
+def _divide_timeouts(configuration: Configuration) -> Configuration:
+    """Return the configuration with a record of how the runs in real time shorten its timeouts."""
+    if not (divided := list_divided_timeouts(configuration)):
+        return configuration
+    text = (
+        f"The runs in real time divide all timeouts by {choose_divisor(configuration)}, "
+        "which keeps their order. Their pauses are shorter than yours would be."
+    )
+    configured = {each.name: each.configured_ms for each in configuration.scaled_timeouts}
+    scaled = (
+        msgspec.structs.replace(each, configured_ms=configured.get(each.name, each.configured_ms))
+        for each in divided
+    )
+    return msgspec.structs.replace(
+        configuration, scaled_timeouts=tuple(scaled), assumptions=(*configuration.assumptions, text)
+    )
 
 
 def _annotate_overrides(configuration: Configuration) -> Configuration:
@@ -423,12 +468,19 @@ def _resolve_test_cluster_spec(
 
     Raises `UserError` if the system rejects its settings.
     """
-    settings: dict[str, Any] = dict(configuration.chaos_settings)
+    # The profile gives Kafka's defaults to the timeouts that the audit does not read.
+    settings: dict[str, Any] = {"timeout.profile": "kafka", **configuration.chaos_settings}
+    if not registry.is_simulated(backend):
+        settings |= {each.name: each.tested_ms for each in list_divided_timeouts(configuration)}
+        settings["timeout.divisor"] = choose_divisor(configuration)
+    settings = Timing(settings).list_waits() | settings
     if system == APACHE:
         declared = {setting.name for setting in registry.load("systems", APACHE).settings}
         settings = {key: value for key, value in settings.items() if key in declared} | {
             "process.roles": "broker"
         }
+    else:
+        settings |= configuration.model_settings
     if not registry.is_simulated(backend):
         settings |= REAL_SETTINGS
     asked = Spec(
@@ -474,8 +526,7 @@ def _explain_retry_risks(config: Mapping[str, Any]) -> dict[Harm, str]:
 
 def _explain_retention_risk(configuration: Configuration) -> str:
     """Return a warning if the retention settings let Apache Kafka delete the records of an open
-    transaction. The test runs cannot show this loss, because the bundled broker never deletes such
-    records.
+    transaction. The scenarios cannot show this loss, because their retention is long.
     """
     found = [configuration.find_setting(name) for name in ("log.retention.ms", "transaction.timeout.ms")]
     retention_ms, timeout_ms = (
@@ -498,7 +549,7 @@ def _list_untested_risks(
     failure: str, configuration: Configuration, config: Mapping[str, Any]
 ) -> tuple[str, ...]:
     """Return the risks that the scenarios of a failure do not cover for this configuration."""
-
+    policy = _choose_commit_policy(configuration)
     caveats = (
         (
             failure == "rolling-restart",
@@ -514,7 +565,7 @@ def _list_untested_risks(
             failure == "two-brokers-down" and config["log.flush.interval.messages"] != 1,
             "Both brokers keep their page cache. If one loses power or its disk while "
             "no third replica is in sync, Apache Kafka can lose acknowledged records: "
-            "it elects the last known leader, whereas the bundled broker elects the longest log.",
+            "it elects the last known leader, whether or not that has the longest log.",
         ),
         (
             failure == "two-brokers-down" and configuration.replication_factor > MAX_SHRINKABLE_REPLICAS,
@@ -540,7 +591,11 @@ def _list_untested_risks(
             ),
         ),
         (
-            failure == "consumer-crash" and not configuration.commits_before_processing,
+            failure == "consumer-crash" and policy == "eos",
+            "Assumes that the application writes its results and its offsets in one transaction.",
+        ),
+        (
+            failure == "consumer-crash" and policy in ("auto-commit", "commit-after"),
             "Assumes that the application finishes each record before it "
             + ("polls again." if configuration.auto_commit else "commits its offset."),
         ),

@@ -3,7 +3,7 @@
 The offsets of an empty group expire `offsets.retention.minutes` after the group became empty, or after the
 commit if that was later. In a group with members, only offsets of topics that no member subscribes to expire,
 counted from the commit. An offset never expires while a commit for it is being written or is pending in a
-transaction.
+transaction. In Kafka, those of an empty KIP-848 group count from their commit (`offsets-expire-from-commit`).
 
 With `offsets.retention.start=commit`, every offset expires counted from its commit. That was the rule before
 Kafka 2.1, and still is for a consumer that assigns its partitions itself.

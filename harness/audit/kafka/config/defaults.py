@@ -25,7 +25,7 @@ CLIENT_LABELS: Mapping[Client, str] = {
 }
 Use = Literal["safety", "timeout", "tuning", "limit", "context"]
 """How an audit uses a setting. safety and tuning: runs use the value; an unresolved value is an error only
-for safety. timeout: runs use the value or a shorter one. limit: only the runs that test a
+for safety. timeout: runs use the value, which real ones divide. limit: only the runs that test a
 limit use the value. context: only for assumptions, risks and contradictions.
 """
 
@@ -82,6 +82,10 @@ TRANSACTIONAL_ID_EXPIRY = "transactional.id.expiration.ms"
 LOG_DIRS = "log.dirs"
 METADATA_DIR = "metadata.log.dir"
 DEFAULT_LOG_DIR = "/tmp/kafka-logs"
+BUFFER_MEMORY = "buffer.memory"
+MAX_BLOCK = "max.block.ms"
+QUEUE_KBYTES = "queue.buffering.max.kbytes"
+MAX_TRANSACTION_TIMEOUT = "transaction.max.timeout.ms"
 VOTERS = "controller.quorum.voters"
 TRANSACTIONS_MIN_ISR = "transaction.state.log.min.isr"
 GROUP_TIMEOUTS_MS = {
@@ -90,7 +94,7 @@ GROUP_TIMEOUTS_MS = {
     "group.consumer.session.timeout.ms": 1_500,
     "group.consumer.heartbeat.interval.ms": 300,
 }
-"""The timeouts of a consumer group in the test runs."""
+"""The timeouts of a consumer group in the runs that test a limit of hours or days."""
 _RULES = (
     Rule("broker", REPLICATION, "1", "safety", minimum=1, topic_name="replication.factor"),
     Rule("broker", MIN_ISR, "1", "safety", minimum=1, topic_name=MIN_ISR),
@@ -108,7 +112,7 @@ _RULES = (
     Rule("broker", "offsets.topic.replication.factor", "3", "context", minimum=1),
     Rule("broker", "group.min.session.timeout.ms", "6000", "context"),
     Rule("broker", "group.max.session.timeout.ms", "1800000", "context"),
-    Rule("broker", "transaction.max.timeout.ms", "900000", "context"),
+    Rule("broker", MAX_TRANSACTION_TIMEOUT, "900000", "context"),
     Rule("broker", "log.retention.ms", "604800000", "limit", minimum=-(2**63), topic_name="retention.ms"),
     Rule("broker", RETENTION_BYTES, "-1", "limit", minimum=-(2**63), topic_name="retention.bytes"),
     Rule("broker", CLEANUP_POLICY, "delete", "limit", minimum=None, topic_name="cleanup.policy"),
@@ -134,6 +138,9 @@ _RULES = (
     Rule("producer", "retry.backoff.ms", TIMEOUTS["retry.backoff.ms"], "tuning"),
     Rule("producer", "linger.ms", "5", "tuning"),
     Rule("producer", "batch.size", "16384", "tuning"),
+    Rule("producer", BUFFER_MEMORY, "33554432", "limit"),
+    Rule("producer", MAX_BLOCK, "60000", "limit"),
+    Rule("producer", QUEUE_KBYTES, "1048576", "limit", minimum=1),
     Rule("producer", "transactional.id", "", "context", minimum=None),
     Rule("consumer", "enable.auto.commit", "true", "safety", BOOLEAN, has_chaos_setting=False),
     Rule("consumer", "enable.auto.offset.store", "true", "safety", BOOLEAN, has_chaos_setting=False),
@@ -171,11 +178,12 @@ CLIENT_DEFAULTS: Mapping[Client, Mapping[str, str]] = {
 }
 """The defaults that differ from those of the Java client."""
 UNSUPPORTED: Mapping[Client, frozenset[str]] = {
-    "java": frozenset({"enable.auto.offset.store"}),
-    "librdkafka": frozenset(),
-    "kafka-python": frozenset({"enable.auto.offset.store", "group.protocol"}),
+    "java": frozenset({"enable.auto.offset.store", QUEUE_KBYTES}),
+    "librdkafka": frozenset({BUFFER_MEMORY, MAX_BLOCK}),
+    "kafka-python": frozenset({"enable.auto.offset.store", "group.protocol", BUFFER_MEMORY, QUEUE_KBYTES}),
     "aiokafka": frozenset(
         {"enable.auto.offset.store", "group.protocol", "retries", IN_FLIGHT, "delivery.timeout.ms"}
+        | {BUFFER_MEMORY, MAX_BLOCK, QUEUE_KBYTES}
     ),
 }
 """The settings that a client does not have. It behaves as their defaults describe."""

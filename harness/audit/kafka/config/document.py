@@ -299,6 +299,8 @@ class Document:
     """The place of a Strimzi cluster whose nodes and disks are declared by node pools."""
     has_elr: bool | None = None
     """Whether eligible leader replicas are on, if the cluster has reported it."""
+    transaction_version: int | None = None
+    """The level of the feature `transaction.version`, if the cluster has reported it."""
     services: list[Service] = field(default_factory=list)
     racks: dict[int, str] = field(default_factory=dict)
     """The rack of each broker, as a cluster reports it."""

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
-from ...model import Origin
+from ...model import Need, Origin
 from .client_rules import apply_implied_defaults
 from .defaults import (
     CLEANUP_POLICY,
@@ -21,6 +21,7 @@ from .defaults import (
 from .document import OFFSETS_TOPIC, Level
 from .facts import Facts
 from .files import Files
+from .model import Client
 from .precedence import Precedence, Resolution, Value
 from .releases import get_first_with
 from .unresolved import list_open_ambiguities
@@ -50,6 +51,9 @@ class Expiry:
     facts: Facts
     shows_topics: bool
     shows_consumer: bool
+    client: Client = "java"
+    """The producer's library."""
+    needs: Mapping[str, Need] = field(default_factory=dict)
 
     def select(self, topics: Iterable[str]) -> Expiry:
         return replace(self, topics={name: self.topics[name] for name in topics} or self.topics)
@@ -98,6 +102,8 @@ def read_expiry(files: Files, only: Sequence[str | None] = ()) -> Expiry:
         facts=files.facts,
         shows_topics=files.shows_topics(),
         shows_consumer=files.has_consumer(),
+        client=files.clients["producer"],
+        needs=files.options.needs,
     )
 
 
@@ -120,7 +126,8 @@ def _find_doubts(precedence: Precedence, resolution: Resolution) -> dict[str, st
     snapshot = resolution.files.effective.get("topic")
     for name, value in resolution.values.items():
         # The snapshots of release 0.7 and earlier lack most of these settings.
-        if snapshot and RULES[name].use == "limit" and value.entry is None and name != RETENTION_MS:
+        is_limit = (RULES[name].component, RULES[name].use) == ("broker", "limit")
+        if snapshot and is_limit and value.entry is None and name != RETENTION_MS:
             doubts[name] = f"{snapshot.path} does not show {name}"
     for entry, problem in resolution.unusable.items():
         if rule := precedence.assigned_definition(entry):

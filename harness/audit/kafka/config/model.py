@@ -29,8 +29,8 @@ class Purpose(msgspec.Struct, frozen=True):
 
 
 class ScaledTimeout(msgspec.Struct, frozen=True):
-    """A timeout from the user's configuration that the audit shortens in its test runs, so that a fault of
-    a few seconds exceeds the timeout.
+    """A timeout from the user's configuration that the test runs change, because they run in real time, or
+    because no run could last that long.
     """
 
     name: str
@@ -89,6 +89,12 @@ class Configuration(msgspec.Struct, frozen=True):
     purposes: tuple[Purpose, ...] = ()
     untested: tuple[str, ...] = ()
     """The parts of the inputs that no scenario tests, such as what a connector does."""
+    has_consumer: bool = False
+    """True if an input configures a consumer."""
+    has_kip_890: bool = True
+    """Whether the producer gets a new epoch for each transaction, if the cluster supports that."""
+    model_settings: Mapping[str, str] = {}
+    """The further settings that make the bundled broker behave as the audited release."""
 
     def find_setting(self, name: str) -> Setting | None:
         """Return the effective setting with the given name, which may be the name in chaos or the name in

@@ -83,6 +83,9 @@ def build_configuration(files: Files) -> Configuration:
         ),
         purposes=tuple(_list_purposes(precedence, resolution)),
         untested=tuple(dict.fromkeys(files.programs.untested)),
+        has_consumer=files.has_consumer(),
+        has_kip_890=translation.stand_ins.has_kip_890,
+        model_settings=translation.stand_ins.model_settings,
     )
 
 
@@ -139,6 +142,7 @@ def _list_audit_assumptions(
         f"{cluster.evidence} (--brokers)."
     )
     yield from files.assumptions
+    yield from translation.stand_ins.assumptions
     creators: dict[str, list[str]] = {}
     for topic in files.programs.new_topics:
         creators.setdefault(topic.creator, []).append(topic.name)
@@ -192,4 +196,4 @@ def _list_audit_assumptions(
         scaled = ", ".join(
             f"{each.name} {each.configured_ms} to {each.tested_ms}" for each in translation.scaled
         )
-        yield f"The test runs change these timeouts so that faults of a few seconds exceed them: {scaled}."
+        yield f"The test runs change these timeouts, which are too extreme to simulate: {scaled}."

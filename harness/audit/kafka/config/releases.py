@@ -5,11 +5,11 @@ from __future__ import annotations
 from ....api import registry
 from ....api.releases import Releases
 
-_RELEASES: Releases = registry.load("systems", "broker").releases
-NEWEST = _RELEASES.newest[:2]
-TIMEOUTS = {name: str(ms) for name, ms in _RELEASES.timeouts.items()}
+RELEASES: Releases = registry.load("systems", "broker").releases
+NEWEST = RELEASES.newest[:2]
+TIMEOUTS = {name: str(ms) for name, ms in RELEASES.timeouts.items()}
 
 
 def get_first_with(feature: str) -> tuple[int, int]:
     """Return the major and minor version of the first release that has a feature."""
-    return _RELEASES.get_first_with(feature)[:2]
+    return RELEASES.get_first_with(feature)[:2]

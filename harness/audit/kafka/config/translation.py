@@ -12,9 +12,9 @@ from ....api.settings import format_setting_value
 from .cluster import Cluster
 from .defaults import (
     ELR,
-    GROUP_TIMEOUTS_MS,
     MAX_INT,
     MAX_LONG,
+    MAX_TRANSACTION_TIMEOUT,
     MIN_ISR,
     REPLICATION,
     RULES,
@@ -23,9 +23,13 @@ from .defaults import (
 from .model import ScaledTimeout
 from .names import accepting_roles
 from .precedence import Resolution
+from .stand_ins import StandIns, choose_stand_ins
 
-MAX_DELAY_MS = 1000
-"""The longest `linger.ms` and `retry.backoff.ms` that fit into the scaled timeouts."""
+MAX_DELAY_MS = 300_000
+"""The longest timeout that a scenario waits out. Some applications set them to weeks."""
+MIN_FETCH_WAIT_MS = 100
+"""With less, idle followers would take up most of a run's CPU time."""
+_NEVER_AWAITED = ("delivery.timeout.ms", "transaction.timeout.ms", "max.poll.interval.ms")
 
 
 @dataclass
@@ -34,12 +38,11 @@ class Translation:
     scaled: list[ScaledTimeout] = field(default_factory=list)
     notes: dict[str, str] = field(default_factory=dict)
     """By Kafka's name, how the tested value differs from the configured one."""
+    stand_ins: StandIns = field(default_factory=StandIns)
 
 
 def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
-    """Convert the effective Kafka settings to chaos settings. Each timeout is capped at its chaos default,
-    so that a fault of a few seconds exceeds it.
-    """
+    """Convert the effective Kafka settings to chaos settings, including the release and the client."""
     declared = {setting.name: setting for setting in registry.load("systems", "broker").settings}
     result = Translation()
     for name, rule in RULES.items():
@@ -54,16 +57,15 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
             ] == "librdkafka":
                 number = int(MAX_INT)  # 0 means no limit
             limits = [int(MAX_LONG), setting.maximum]
-            if rule.use == "timeout":
-                limits.append(int(setting.default))
-            elif name.endswith(".ms"):
+            if name.endswith(".ms") and name not in _NEVER_AWAITED:
                 limits.append(MAX_DELAY_MS)
             elif name == MIN_ISR:
                 limits.append(int(resolution.values[REPLICATION]))
             tested = int(
                 max(min(number, *(limit for limit in limits if limit is not None)), setting.minimum or 0)
             )
-            tested = GROUP_TIMEOUTS_MS.get(name, tested)
+            if name == "replica.fetch.wait.max.ms":
+                tested = max(tested, MIN_FETCH_WAIT_MS)
             if tested != number:
                 result.notes[name] = f"tested as {tested}"
                 if name.endswith(".ms"):
@@ -77,6 +79,8 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
             "this setting is tested as if the log were never flushed, "
             "because only the value 1 protects every record"
         )
+    if int(result.settings["transaction.timeout.ms"]) > int(declared[MAX_TRANSACTION_TIMEOUT].default):
+        result.settings[MAX_TRANSACTION_TIMEOUT] = result.settings["transaction.timeout.ms"]
     result.settings[ELR] = "0" if cluster.without_elr else "1"
     for name, text in resolution.files.options.overrides.items():
         if find_any_definition(name) is not None:
@@ -85,4 +89,8 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
             result.settings[name] = format_setting_value(declared[name].parse(text))
         elif not accepting_roles(name):
             raise make_unknown_name_error("--set key", name, {*declared, *RULES})
+    files = resolution.files
+    is_transactional = bool(resolution.values["transactional.id"].text) or files.programs.exactly_once
+    result.stand_ins = choose_stand_ins(files, result.settings, is_transactional=is_transactional)
+    result.settings = dict(result.stand_ins.settings)
     return result

@@ -403,11 +403,11 @@ def test_interrupted_audit_stores_its_partial_result(audit, stop_after, producer
 
 
 def test_dry_run_shows_one_tested_value_and_writes_nothing(audit):
-    Path("s").write_text(SAFE)
+    Path("s").write_text(SAFE + "replica.lag.time.max.ms=86400000")
     result = CliRunner().invoke(chaos, ["audit", "s", "--dry-run"])
     text = " ".join(result.stdout.split())
     assert result.exit_code == 0
-    assert "tested as 1500" in text and " session.timeout.ms 45000 to 1500" in text
+    assert text.count("tested as 300000") == 1 and ": replica.lag.time.max.ms 86400000 to 300000." in text
     assert [path.name for path in Path().iterdir()] == ["s"]
 
 

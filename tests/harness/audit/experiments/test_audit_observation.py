@@ -7,12 +7,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from chaos_harness.harness.api.results import Anomaly, KnownFlaw
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.audit.experiments.failures import Scenario, ScenarioGroup
 from chaos_harness.harness.audit.experiments.observation import read_findings_of_finished_run
 from chaos_harness.harness.audit.kafka.scenarios import LEADER, LOG_HARMS, PRODUCE_SETTINGS
+from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.stored import store
 
 SCENARIO = Scenario(
     description="the leader crashes briefly",
@@ -60,6 +63,18 @@ def test_a_run_that_followed_its_scenario_is_conclusive(crash) -> None:
 )
 def test_a_run_that_missed_its_scenario_proves_nothing(crash, expected, doubt) -> None:
     assert doubt in read_findings_of_finished_run(*crash, msgspec.structs.replace(SCENARIO, **expected)).doubt
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("cause", "harms"), [("tested", ["lost"]), ("other", [])])
+def test_a_scenario_for_a_flaw_counts_only_what_that_flaw_caused(crash, monkeypatch, cause, harms) -> None:
+    result = store.read_result(crash[0], RunResult)
+    flaw = KnownFlaw(names=(cause,), release="4.4.0", evidence="", proven=True)
+    loss = Anomaly(name="lost-write", summary="a record is gone", ops=(), flaw=flaw)
+    result.results = (msgspec.structs.replace(result.results[0], anomalies=(loss,)),)
+    monkeypatch.setattr(store, "read_result", lambda folder, kind: result)
+    observed = read_findings_of_finished_run(*crash, msgspec.structs.replace(SCENARIO, flaw="tested"))
+    assert (list(observed.harms), bool(observed.doubt)) == (harms, not harms)
 
 
 @pytest.mark.long

@@ -68,7 +68,7 @@ def test_properties_syntax(write_files, content, line):
         ({"p": "client.id=a"}, {"client": "aiokafka"}, "acks=1 max.in.flight.requests.per.connection=1"),
         ({"p": "enable_idempotence=True"}, {"client": "aiokafka"}, "acks=all"),
         ({"p": "bootstrap_servers=a\nacks=0"}, {}, "acks=0 linger.ms=0"),
-        ({"p": "message.timeout.ms=0"}, {}, "delivery.timeout.ms=15000 enable.idempotence=false"),
+        ({"p": "message.timeout.ms=0"}, {}, "delivery.timeout.ms=2147483647 enable.idempotence=false"),
         ({"p": "transactional.id=${ID}"}, {"client": "librdkafka"}, "enable.idempotence=true"),
         ({"p": "producer.acks=1\nconsumer.auto.offset.reset=none"}, {}, "acks=1 auto.offset.reset=none"),
         ({"p": "acks=${env:A}"}, {"variables": {"A": "0"}}, "acks=0"),
@@ -76,7 +76,7 @@ def test_properties_syntax(write_files, content, line):
         (
             {"p": "replica.lag.time.max.ms=900"},
             {},
-            "replica.lag.time.max.ms=900 broker.session.timeout.ms=3000",
+            "replica.lag.time.max.ms=900 broker.session.timeout.ms=9000",
         ),
         ({"p": "zookeeper.connect=z"}, {}, "eligible.leader.replicas.version=0"),
         ({"p": "min.insync.replicas=2"}, {}, "min.insync.replicas=1"),

@@ -234,6 +234,7 @@ def _add_version(document: Document, snapshot: Snapshot, defaults: Mapping[str, 
     elif version := parse_kafka_version(defaults.get("inter.broker.protocol.version", "")):
         document.version = version, origin
     document.has_elr = snapshot.features.get(ELR, 0) > 0
+    document.transaction_version = snapshot.features.get("transaction.version", 0)
 
 
 def _reject_edit(name: str, value: str) -> Edit:

@@ -1,0 +1,164 @@
+"""Derives from the table of Kafka's flaws those that a configuration can meet, and a scenario for each.
+
+A flaw's scenario is its directed test from that table, with the audited release, client and timeouts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api.releases import Difference, Version, parse_version
+from ...api.spec import Spec
+from ..experiments.failures import Harm, Scenario, ScenarioGroup
+from ..experiments.flaws import Flaw, FlawTest, Remedy
+from ..model import Patch
+from .config import Configuration
+from .config.defaults import RULES
+from .config.releases import RELEASES
+from .config.stand_ins import CLIENT, EXTENDED_CLIENT, FIRST_WITH_LEVELS, PLAIN_CLIENT
+from .scenarios import GROUP_SETTINGS, choose_safe_settings
+from .timing import Timing, stretch_fault
+
+GROUPS, TRANSACTIONS = "groups", "log-transactions"
+HARMS: Mapping[str, Harm] = {
+    **dict.fromkeys(("lost-write", "torn-txn", "eos-loss", "consume-lost", "lso-stuck"), "lost"),
+    **dict.fromkeys(("duplicate", "eos-duplicate", "consume-duplicate", "aborted-read"), "duplicated"),
+    "offset-regression": "duplicated",
+}
+"""Readers never get past a transaction that does not end, and an aborted record is followed by its retry."""
+MAX_OPERATIONS = 300
+MAX_BACKOFF_MS = 1_000
+"""The pause between retries that the Java client and librdkafka reach in a long outage (KIP-580)."""
+MIN_BROKERS = 4
+"""With fewer, a coordinator also leads a partition that its clients wait for, which hides some flaws."""
+_LATENCIES = ("sim.latency.min.ms", "sim.latency.max.ms", "sim.latency.tail.ms")
+_PLAIN_GROUP = {"group.protocol": "classic", "partition.assignment.strategy": "range"}
+"""The plain client has no other."""
+
+
+def list_flaw_tests(configuration: Configuration, cluster: Spec, policy: str) -> Iterator[FlawTest]:
+    """Yield the flaws that the configuration can meet.
+
+    `cluster` is its resolved simulated cluster, and `policy` is a value of `group.policy`.
+    """
+    release = parse_version(cluster.config[RELEASES.setting])
+    config = {**cluster.config, CLIENT: EXTENDED_CLIENT if configuration.has_kip_890 else PLAIN_CLIENT}
+    features = {GROUPS} if configuration.has_consumer else set()
+    features |= {TRANSACTIONS} if configuration.transactional or configuration.exactly_once else set()
+    for difference in RELEASES.list_flaws(release, config):
+        if not difference.needs <= features:
+            continue
+        flaw = _describe(difference, release, configuration)
+        if not _can_run(difference, configuration):
+            yield FlawTest(flaw)
+            continue
+        failure = _build_failure(difference, configuration, cluster, policy, config[CLIENT])
+        yield FlawTest(flaw, failure, _find_remedy(difference, release, config, failure))
+
+
+def _describe(difference: Difference, release: Version, configuration: Configuration) -> Flaw:
+    later = (each for each in map(parse_version, RELEASES.modelled) if each > release)
+    anomalies = (difference.test and difference.test.expect) or difference.expect
+    harms = dict.fromkeys(HARMS[name] for name in anomalies if name in HARMS)
+    # A consumer without transactions repeats records after any rebalance.
+    if GROUPS in difference.needs and not configuration.exactly_once:
+        harms.pop("duplicated", None)
+    return Flaw(
+        name=difference.name,
+        release=f"Kafka {release}",
+        effect=difference.effect,
+        precondition=difference.precondition,
+        workaround=difference.workaround,
+        fixed_in=next((str(each) for each in later if not difference.is_in(each)), ""),
+        harms=tuple(harms),
+    )
+
+
+def _can_run(difference: Difference, configuration: Configuration) -> bool:
+    """Return True if the flaw belongs to a feature, and its test says something about this configuration.
+
+    A test that needs its own retention or replication does not. Neither does one for three brokers, if the
+    cluster is smaller.
+    """
+    test = difference.test
+    if test is None or not difference.needs or configuration.brokers < 3:
+        return False
+    own = {name for name, rule in RULES.items() if rule.use in ("safety", "limit")}
+    return own.isdisjoint(test.settings) and "replication.factor" not in test.settings
+
+
+def _build_failure(
+    difference: Difference, configuration: Configuration, cluster: Spec, policy: str, client: str
+) -> ScenarioGroup:
+    test = difference.test
+    assert test is not None
+    factor = Timing(cluster.config).failover_factor
+    quieter = max(1.0, test.rate * test.time_limit_ms / 1_000 / MAX_OPERATIONS)
+    faults = tuple(stretch_fault(fault, factor, fewer=quieter) for fault in test.schedule.faults)
+    # With a safe topic and producer, only the flaw can do harm. The user's timeouts replace the test's.
+    settings = {
+        **choose_safe_settings(configuration.brokers),
+        **{name: value for name, value in test.settings.items() if name not in RELEASES.timeouts},
+        "isolation.level": "read_committed",
+        "linger.ms": 0,
+        "retry.backoff.ms": max(cluster.config["retry.backoff.ms"], MAX_BACKOFF_MS),
+        "final.reads": "once",
+        # A slower network keeps as many operations in flight as the test's higher rate does.
+        **{name: cluster.config[name] * factor * quieter for name in _LATENCIES},
+        **difference.audit_settings,
+    }
+    if TRANSACTIONS in difference.needs or configuration.exactly_once:
+        settings |= {CLIENT: client, **(_PLAIN_GROUP if client == PLAIN_CLIENT else {})}
+    workload, clients = test.workload, test.concurrency
+    if workload == "eos" and not configuration.exactly_once:
+        workload, clients = "group", 3
+        settings = {name: value for name, value in settings.items() if not name.startswith("eos.")}
+        settings |= {**GROUP_SETTINGS, "group.policy": policy, "group.crash.probability": 0}
+        faults = tuple(replace(each, selector=each.selector.replace("(eos)", "(workers)")) for each in faults)
+    description = difference.precondition or f"the faults of the test for {difference.name} happen"
+    scenario = Scenario(
+        description=description,
+        workload=workload,
+        time_limit_ms=round(test.time_limit_ms * factor),
+        rate=round(test.rate / factor / quieter, 2),
+        clients=clients,
+        harms=HARMS,
+        flaw=difference.name,
+        faults=faults,
+        settings=settings,
+    )
+    nodes = max(test.nodes, cluster.nodes, MIN_BROKERS)
+    return ScenarioGroup(
+        difference.name,
+        description[0].upper() + description[1:],
+        False,
+        (scenario,),
+        cluster=Spec(nodes=nodes, settings=cluster.settings),
+        caveats=(f"A known flaw of Kafka, tested on {nodes} brokers with safe replication.",),
+    )
+
+
+def _find_remedy(
+    difference: Difference, release: Version, config: Mapping[str, Any], failure: ScenarioGroup
+) -> Remedy | None:
+    change = {name: value for name, value in difference.remedy.items() if config[name] != value}
+    if not change or release < FIRST_WITH_LEVELS:
+        return None
+    (scenario,) = failure.scenarios
+    changed = replace(failure, scenarios=(replace(scenario, settings={**scenario.settings, **change}),))
+    commands = tuple(
+        f"kafka-features --bootstrap-server HOST:PORT upgrade --feature {name}={value}"
+        for name, value in change.items()
+        if name.endswith(".version")
+    )
+    # The extended client stands in for the Java client.
+    shown = {name: "java" if name == CLIENT else str(value) for name, value in change.items()}
+    return Remedy(
+        shown,
+        changed,
+        (Patch("the cluster", "", commands),) * bool(commands),
+        ("The producer must use the Java client from 4.0 (--client java).",) * (CLIENT in change),
+    )

@@ -1,0 +1,47 @@
+"""The wording of the known flaws in an audit's result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..harness.audit.experiments.flaw_checks import FlawResult
+
+STATES = {
+    "found": "shown in a run",
+    "not-found": "not shown in these runs",
+    "inconclusive": "runs inconclusive",
+    "not-tested": "not tested",
+}
+
+
+def select_for_summary(flaws: Iterable[FlawResult]) -> list[FlawResult]:
+    """Return the flaws that a run has shown, and the others that can do harm and have a precondition."""
+    shown = (flaw for flaw in flaws if flaw.state == "found" or (flaw.precondition and flaw.harms))
+    return sorted(shown, key=lambda flaw: flaw.state != "found")
+
+
+def choose_heading(flaw: FlawResult) -> str:
+    return f"Risks from known flaws of {flaw.release}, which decide the verdict only with --tolerate NAME"
+
+
+def describe_harm(flaw: FlawResult) -> str:
+    """Return a clause with the flaw's harm and its precondition."""
+    harm = "duplicated" if flaw.harms == ("duplicated",) else "lost"
+    if not flaw.precondition:
+        return flaw.effect[0].lower() + flaw.effect[1:].rstrip(".")
+    return f"data can be {harm} if {flaw.precondition}"
+
+
+def describe_remedy(flaw: FlawResult) -> str:
+    remedies = (flaw.workaround, flaw.fixed_in and f"upgrade to {flaw.fixed_in}")
+    return ", or ".join(filter(None, remedies)) or "no workaround is known"
+
+
+def describe_briefly(flaw: FlawResult) -> str:
+    return f"{flaw.name} ({STATES[flaw.state]}): {describe_harm(flaw)}; {describe_remedy(flaw)}"
+
+
+def describe_fully(flaw: FlawResult) -> str:
+    precondition = f" It takes effect if {flaw.precondition}." * bool(flaw.precondition)
+    remedy = describe_remedy(flaw)
+    return f"{flaw.name} ({STATES[flaw.state]}): {flaw.effect}{precondition} {remedy[0].upper()}{remedy[1:]}."

@@ -1,0 +1,265 @@
+"""An audit uses the release, the client and the timeouts of the configuration, and names its known flaws."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.audit.experiments.observation import Observation
+from chaos_harness.harness.audit.experiments.runner import Runner
+from chaos_harness.harness.audit.kafka import flaws
+from chaos_harness.harness.audit.kafka.config.releases import RELEASES
+from chaos_harness.harness.audit.kafka.subject import KafkaSubject
+from chaos_harness.harness.audit.model import ReadOptions
+from chaos_harness.harness.audit.request import AuditRequest
+from chaos_harness.harness.audit.run import Audit
+from chaos_harness.harness.campaign.process_pool import ProcessPool
+from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.reports.audit_html import render_audit_html_page
+from chaos_harness.reports.audit_text import format_audit_summary
+
+SAFE = "default.replication.factor=3\nmin.insync.replicas=2\n"
+PRODUCER = {"producer.properties": "acks=all"}
+TRANSACTIONS = {"producer.properties": "transactional.id=a"}
+GROUP = {"consumer.properties": "group.id=g\nenable.auto.commit=false\nauto.offset.reset=earliest"}
+EXACTLY_ONCE = TRANSACTIONS | GROUP
+STALE, TORN = "stale-coordinator", "uncommitted-transaction-state"
+LATE = ["late-end-txn", "late-marker-without-epoch"]
+
+
+@pytest.fixture(autouse=True)
+def in_tmp_path(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def prepare(files, version="4.4", client="java", overrides=None, assumed=None, **request):
+    files = {"server.properties": SAFE, **files}
+    for name, text in files.items():
+        Path(name).write_text(text)
+    options = ReadOptions(
+        tuple(files), kafka_version=version, client=client, overrides=overrides or {}, assumed=assumed or {}
+    )
+    return Audit(AuditRequest(files=options, **request))
+
+
+def list_specs(audit):
+    failures = [
+        *audit.subject.list_failures({}),
+        *filter(None, (t.failure for t in audit.subject.list_flaws())),
+    ]
+    return [
+        failure.build_run_spec_for_scenario(each, 0) for failure in failures for each in failure.scenarios
+    ]
+
+
+def list_flaw_scenarios(audit):
+    return [test.flaw.name for test in audit.subject.list_flaws() if test.failure]
+
+
+@pytest.mark.parametrize(
+    ("server", "options", "release", "said"),
+    [
+        ("", {"version": "4.1"}, "4.1.2", "names 4.1, and this is its newest"),
+        ("", {"version": "4.1.0"}, "4.1.0", "names 4.1.0"),
+        ("", {"version": None, "overrides": {"kafka.version": "3.9.1"}}, "3.9.1", "names 3.9.1"),
+        ("", {"version": None}, "4.4.0", "no input shows the version"),
+        ("", {"version": "2.8"}, "3.6.0", "has no model"),
+        ("", {"version": "4.9"}, "4.4.0", "has no model"),
+        ("zookeeper.connect=a,b,c", {"version": "3.8"}, "3.8.1", "ZooKeeper has no model"),
+        (
+            "",
+            {"version": "3.9", "overrides": {"eligible.leader.replicas.version": "1"}},
+            "4.0.0",
+            "3.9.2 lacks",
+        ),
+    ],
+)
+def test_runs_use_the_nearest_release_and_say_so(server, options, release, said):
+    audit = prepare({"server.properties": SAFE + server, **EXACTLY_ONCE}, **options)
+    assert {resolve_plan(spec).spec.config["kafka.version"] for spec in list_specs(audit)} == {release}
+    assert any(f"Kafka {release}" in text and said in text for text in audit.subject.list_assumptions())
+
+
+@pytest.mark.parametrize(
+    ("server", "version", "is_trusted"),
+    [("", "3.8", True), ("", "3.5", False), ("zookeeper.connect=z", "3.8", False)],
+)
+def test_a_safeguard_counts_only_for_its_own_release(server, version, is_trusted):
+    settings = prepare({"server.properties": SAFE + server}, version).subject.configuration.model_settings
+    assert ("no-unclean-election" not in settings["kafka.without"]) is is_trusted
+
+
+def test_simulated_runs_have_the_configured_timeouts_and_real_ones_divide_them_all():
+    files = {"server.properties": SAFE + "replica.lag.time.max.ms=12000", **EXACTLY_ONCE}
+    wanted = {
+        "replica.lag.time.max.ms": 12_000,
+        "broker.session.timeout.ms": 9_000,
+        "session.timeout.ms": 45_000,
+    }
+    for spec in list_specs(prepare(files)):
+        assert {name: int(spec.settings[name]) for name in wanted} == wanted
+    real = prepare(files, backend="local")
+    assert {name: 3 * int(list_specs(real)[0].settings[name]) for name in wanted} == wanted
+    assert {each.configured_ms // each.tested_ms for each in real.subject.configuration.scaled_timeouts} == {
+        3
+    }
+
+
+@pytest.mark.parametrize(
+    ("files", "options", "scenarios"),
+    [
+        (PRODUCER, {}, []),
+        (GROUP, {}, [STALE]),
+        (TRANSACTIONS, {}, [TORN]),
+        (EXACTLY_ONCE, {}, [STALE, TORN]),
+        (TRANSACTIONS, {"version": "4.1"}, [TORN, "late-marker", "epoch-exhaustion-stuck"]),
+        (TRANSACTIONS, {"client": "librdkafka"}, [TORN, *LATE]),
+        (TRANSACTIONS, {"overrides": {"client": "aiokafka-plain"}}, [TORN, *LATE]),
+        (TRANSACTIONS, {"overrides": {"transaction.version": "0"}}, [TORN, *LATE]),
+    ],
+)
+def test_scenarios_follow_from_the_features_the_release_and_the_client(files, options, scenarios):
+    assert list_flaw_scenarios(prepare(files, **options)) == scenarios
+
+
+def test_a_new_row_of_the_table_gets_a_scenario(monkeypatch):
+    row = replace(RELEASES.get_difference(TORN), name="new-flaw", precondition="")
+    monkeypatch.setattr(flaws, "RELEASES", replace(RELEASES, differences=(*RELEASES.differences, row)))
+    assert list_flaw_scenarios(prepare(TRANSACTIONS)) == [TORN, "new-flaw"]
+
+
+def test_only_exactly_once_processing_is_tested_with_transactions():
+    def list_styles(files):
+        return {spec.settings.get("group.policy", spec.workload) for spec in list_specs(prepare(files))}
+
+    assert list_styles(EXACTLY_ONCE) == {"produce", "txn", "eos"}
+    assert list_styles(GROUP) == {"produce", "commit-after"}
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Run an audit in which only the scenarios of flaws do harm, unless they are `missed`."""
+
+    def run(files, *, missed=False, **options):
+        def run_model(self, asked):
+            def observe(scenario, spec):
+                is_fixed = "delay-request" in {fault.kind for fault in scenario.faults} and (
+                    spec.settings["client"] == "aiokafka"
+                )
+                harm = "lost" if spec.workload == "txn" else "duplicated"
+                shows = scenario.flaw and not (missed or is_fixed)
+                return Observation(seed=spec.seed, dir="run", harms={harm: "it happened"} if shows else {})
+
+            return [observe(*each) for each in asked]
+
+        monkeypatch.setattr(Runner, "_run_uncached_scenarios", run_model)
+        monkeypatch.setattr(KafkaSubject, "list_limits", lambda self, change: [])
+        result = prepare(files, **options).run(tmp_path, None, lambda progress: None)
+        return result, " ".join(format_audit_summary(result, Path("audit.html")).split())
+
+    return run
+
+
+def test_safe_configuration_stays_valid_and_names_the_flaws_of_its_features(run):
+    result, text = run(EXACTLY_ONCE)
+    assert result.verdict.value == "valid" and "optional scenarios" not in text
+    for name in (STALE, TORN):
+        precondition = RELEASES.get_difference(name).precondition
+        assert name in text and precondition in text and precondition in render_audit_html_page(result)
+    assert RELEASES.get_difference(STALE).workaround in text
+    result, text = run(PRODUCER)
+    assert "flaw" not in text and not {STALE, TORN} & {flaw.name for flaw in result.flaws}
+    assert "flaw" not in run(GROUP)[1]
+
+
+@pytest.mark.parametrize(
+    ("files", "name", "missed", "verdict"),
+    [
+        (EXACTLY_ONCE, STALE, False, "invalid"),
+        (EXACTLY_ONCE, TORN, False, "invalid"),
+        (EXACTLY_ONCE, TORN, True, "unknown"),
+        (EXACTLY_ONCE, "acts-before-registration", False, "unknown"),
+        (GROUP, STALE, False, "valid"),
+    ],
+)
+def test_a_tolerated_flaw_decides(run, files, name, missed, verdict):
+    result, text = run(files, missed=missed, tolerate=(name,))
+    assert result.verdict.value == verdict
+    assert text.startswith(f"{verdict}: {name}, a known flaw") is (verdict != "valid")
+
+
+def test_a_flaw_of_an_unused_feature_cannot_be_named():
+    with pytest.raises(UserError, match="unknown scenario"):
+        prepare(PRODUCER, tolerate=(TORN,))
+
+
+def test_a_newer_client_is_a_verified_fix(run):
+    result, text = run(TRANSACTIONS, client="librdkafka")
+    assert [(fix.prevents, fix.change) for fix in result.fixes] == [
+        ((name,), {"client": "java"}) for name in LATE
+    ]
+    assert "verified fix: client=java" in text
+    assert not run(TRANSACTIONS, client="librdkafka", missed=True)[0].fixes
+
+
+def find_limits(audit, setting):
+    return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
+
+
+def test_offsets_of_the_consumer_protocol_expire_from_their_commit():
+    def list_names(protocol):
+        files = {"consumer.properties": f"{GROUP['consumer.properties']}\ngroup.protocol={protocol}"}
+        return [name for name, *_ in find_limits(prepare(files), "offsets.retention.minutes")]
+
+    assert list_names("consumer") == ["consumer-away", "partition-idle"]
+    assert list_names("classic") == ["consumer-away"]
+
+
+@pytest.mark.parametrize(
+    ("files", "age", "limits"),
+    [
+        (PRODUCER, "3d", [("producer-away", 0, None)]),
+        (PRODUCER, "1439m", [("producer-away", 60_000, None)]),
+        (PRODUCER, "23h", []),
+        (TRANSACTIONS, "3d", []),
+        ({"server.properties": SAFE + "log.message.timestamp.type=LogAppendTime"}, "3d", []),
+    ],
+)
+def test_old_timestamps_expire_the_producer(files, age, limits):
+    assert find_limits(prepare(files, assumed={"record-age": age}), "producer.id.expiration.ms") == limits
+
+
+def test_the_buffer_limits_an_outage():
+    rate = {"write-rate": "2MB/s"}
+    assert find_limits(prepare(PRODUCER, assumed=rate), "buffer.memory") == [("producer-away", 76_777, None)]
+    assert find_limits(prepare(PRODUCER, tolerate=("producer-away=1m",)), "buffer.memory") == []
+    needy = prepare(PRODUCER, tolerate=("producer-away=90s",))
+    assert find_limits(needy, "buffer.memory") == [("producer-away", None, 33_554_432)]
+    queue = find_limits(prepare(PRODUCER, client="librdkafka", assumed=rate), "queue.buffering.max.kbytes")
+    assert queue == [("producer-away", 536_870, None)]
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("client", "names"), [("java", [STALE, TORN]), ("librdkafka", LATE)])
+def test_simulation_shows_the_flaws_with_the_default_timeouts(client, names, tmp_path):
+    with ProcessPool(1) as pool:
+        audit = prepare(EXACTLY_ONCE, client=client, only=(*names, "consumer-crash"))
+        result = audit.run(tmp_path, pool, lambda progress: None)
+    assert result.verdict.value == "valid"
+    assert [flaw.name for flaw in result.flaws if flaw.state == "found"] == names
+    assert [name for fix in result.fixes for name in fix.prevents] == [name for name in names if name in LATE]
+    assert result.rows[0].cells["duplicated"].state == "not-found"
+
+
+@pytest.mark.campaign
+def test_simulation_confirms_the_limits_of_new_groups_and_old_records(tmp_path):
+    files = {"consumer.properties": GROUP["consumer.properties"] + "\ngroup.protocol=consumer"}
+    with ProcessPool(1) as pool:
+        audit = prepare(files, assumed={"record-age": "3d"}, only=("added-partitions",), seeds=1)
+        result = audit.run(tmp_path, pool, lambda progress: None)
+    states = {(limit.name, limit.setting): limit.state for limit in result.limits}
+    assert states["partition-idle", "offsets.retention.minutes"] == "confirmed"
+    assert states["producer-away", "producer.id.expiration.ms"] == "confirmed-above"
+    assert [list(fix.change) for fix in result.fixes] == [["producer.id.expiration.ms"]]
