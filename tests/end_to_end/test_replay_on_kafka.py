@@ -137,6 +137,16 @@ def test_bad_input_is_rejected_before_any_run(finding, tmp_path, monkeypatch, ch
     assert message in result.output
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["history.jsonl", "events.jsonl"])
+def test_an_incomplete_run_is_not_translated(finding, tmp_path, name):
+    copy = shutil.copytree(finding[0], tmp_path / "run")
+    (copy / name).write_text("")
+    result = invoke("replay", copy, "--system", "kafka")
+    assert result.exit_code == 2
+    assert "incomplete" in result.output
+
+
 @pytest.mark.parametrize(
     "value", ["orders", "orders=1:x", "orders=1:1", "orders=1:4", "orders=1:2,3", "__consumer_offsets=1:2:3"]
 )

@@ -84,7 +84,7 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_trace(folder: Path, plan: Plan, finding: Finding) -> Trace:
-    """Read a stored run. Raises `UserError` if it has no complete main phase."""
+    """Read a stored run. Raises `UserError` if it is incomplete."""
     outcome = load_stored_run_outcome(folder)
     phases = outcome.result.phases if outcome else None
     if outcome is None or phases is None or phases.main_ns is None or phases.main_end_ns is None:
@@ -93,6 +93,8 @@ def read_trace(folder: Path, plan: Plan, finding: Finding) -> Trace:
         )
     faults = store.read_fault_schedule(folder).faults
     history, events = store.read_run_history(folder), store.read_node_events(folder)
+    if not events or sum(op.type == "invoke" for op in history.ops) < sum(outcome.result.ops.values()):
+        raise UserError(f"{folder}: the history or the events are incomplete: repeat it with `chaos replay`")
     strikes = _find_strikes(history, faults, phases.main_end_ns)
     anomalies = [each for each in outcome.result.anomalies if each.name == finding.name]
     evidence = plan.system.find_flaw_evidence(plan.spec.config, history, events, anomalies)
