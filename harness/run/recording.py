@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -16,6 +16,8 @@ EXITED = "exited"
 """The kind of event that is emitted when a node's program returns or raises without being killed by a
 fault.
 """
+OUT_OF_TIME = "out-of-time"
+"""The code of the problem that the budget has ended a run."""
 RECOVERY_TIMEOUT = "recovery-timeout"
 """The code of the problem that the cluster did not become healthy after all faults were healed."""
 NODE_EXITED = "node-exited"
@@ -44,6 +46,8 @@ class Interrupt:
 
     def __init__(self) -> None:
         self.requested = False
+        self.is_out_of_time: Callable[[], bool] = lambda: False
+        """Returns True once a real cluster that is still starting should be abandoned."""
 
 
 class Phases(msgspec.Struct):

@@ -108,11 +108,15 @@ class Driver:
         self._began_s = clock_s() - spent_s
         self._lock = threading.RLock()
         self._interrupt = Interrupt()
+        self._interrupt.is_out_of_time = self._is_out_of_time
         self._has_concluded = False
 
     @property
     def now_s(self) -> float:
         return self._clock_s() - self._began_s
+
+    def _is_out_of_time(self) -> bool:
+        return isinstance(self._planner, Checklist) and self.now_s >= self.tally.budget_s
 
     def describe_progress(self) -> str:
         with self._lock:

@@ -6,10 +6,10 @@ import math
 from collections.abc import Callable
 from typing import NamedTuple
 
-OUT_OF_TIME = "out-of-time"
-"""The code of the problem that the budget has ended a run."""
+from ...run.recording import OUT_OF_TIME as OUT_OF_TIME
+
 OUT_OF_TIME_FAILING = "out-of-time-failing"
-"""The same, at a moment at which the tests or a check had not passed again."""
+"""Like `OUT_OF_TIME`, at a moment at which the tests or a check had not passed again."""
 REPORT_S = 3.0
 """The time that a run keeps for recording a finding."""
 

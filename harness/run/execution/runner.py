@@ -28,7 +28,7 @@ from ...faults.injector import Injector
 from ..health.exit_monitor import ExitMonitor, describe_unexpected_exit
 from ..health.health_checks import HealthChecks
 from ..planning.plan import Plan
-from ..recording import EXITED, INTERRUPTED, Interrupt, Recording, RunProgress
+from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, RunProgress
 from . import startup
 from .context import STOP_TIMEOUT_S, TICK_S, RunContext
 from .final_phase import FinalPhase
@@ -225,6 +225,9 @@ async def _run_until_interrupted(run: RunContext, phases: Awaitable[object]) -> 
             is_overdue = waited_s > INTERRUPT_GRACE_S and run.progress.phase != "run"
             if run.interrupt.requested and is_overdue and not task.done():
                 run.report(f"interrupted while waiting for {run.progress.waiting_for}", code=INTERRUPTED)
+                return
+            if run.progress.phase == "start" and run.interrupt.is_out_of_time() and not task.done():
+                run.report("the budget ended during the start", code=OUT_OF_TIME)
                 return
         task.result()
     finally:

@@ -1,5 +1,6 @@
 """The series of runs of `chaos compose`, on a model of a project."""
 
+import asyncio
 import itertools
 import threading
 import time
@@ -26,6 +27,7 @@ from chaos_harness.harness.compose.testing.records import (
     ScenarioFinding,
     ScenarioRecord,
 )
+from chaos_harness.harness.run.execution import runner
 from chaos_harness.reports.compose_html import write_compose_page
 from chaos_harness.reports.compose_junit import render_compose_junit
 from chaos_harness.reports.compose_text import format_summary
@@ -250,6 +252,27 @@ def test_the_budget_includes_the_loading_of_the_command():
     ):
         invoke("compose", "--budget", "30s", "--", "true")
     assert checklist.call_args.kwargs["began_s"] <= loaded_s[0]
+
+
+@pytest.mark.parametrize(
+    ("phase", "start_s", "codes"), [("start", 31, ["out-of-time"]), ("start", 29, []), ("run", 31, [])]
+)
+def test_the_budget_abandons_a_project_that_is_still_starting(phase, start_s, codes):
+    context = mock.Mock(wait_start_ns=0, **{"progress.phase": phase, "cluster.now_ns.return_value": 0})
+
+    class Slow(Model):
+        def __call__(self, spec, order, guide, interrupt, limit):
+            self.now_s, context.interrupt = start_s, interrupt
+            with mock.patch.object(runner, "TICK_S", 0):
+                asyncio.run(runner._run_until_interrupted(context, pass_turns()))
+            raise KeyboardInterrupt
+
+    async def pass_turns():
+        for _ in range(20):
+            await asyncio.sleep(0)
+
+    run_checklist(Slow(fail_after()), budget="30s")
+    assert [call.kwargs["code"] for call in context.report.call_args_list] == codes
 
 
 @pytest.mark.parametrize(("needs_fault", "verdict"), [(True, Verdict.INVALID), (False, Verdict.UNKNOWN)])
