@@ -1,6 +1,6 @@
 """Compares the CPU time of a complete `chaos audit` with that of an earlier commit.
 
-    python benchmarks/audit.py                      # against release 0.7
+    python benchmarks/audit.py                      # against release 0.8
     python benchmarks/audit.py --commit HEAD~1 safe
 
 Each configuration is audited with the default options on one core, by the earlier commit and by this checkout
@@ -25,7 +25,7 @@ import psutil
 
 ROOT = Path(__file__).resolve().parents[1]
 SAMPLES = ROOT / "tests/harness/audit"
-RELEASE = "2421c4b9"
+RELEASE = "c7922a66"
 CONFIGURATIONS = {
     "safe": "incidents/default-retention",
     "compacted": "incidents/short-tombstones",
