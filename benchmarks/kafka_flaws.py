@@ -62,7 +62,8 @@ def main():
 
 def find(flaw: str, seed: int, limit_minutes: float, out: Path):
     def has_flaw(exploration):
-        return flaw in list_flaws(exploration)
+        # A flaw can be named beside another one by chance.
+        return any(finding.flaws == (flaw,) for finding, _ in exploration.found)
 
     exploration, minutes = search(WORKLOADS[flaw], {}, seed, limit_minutes, out, has_flaw)
     outcome = "found" if has_flaw(exploration) else "missed"

@@ -41,8 +41,16 @@ class Aim(NamedTuple):
     def draw_duration_ms(self, timeout_ms: int = 0) -> int:
         """Return a random duration for a fault. If only one timeout matters to it, pass that."""
         timeouts = self.timeouts.only(timeout_ms) if timeout_ms else self.timeouts
+        return timeouts.draw_duration_ms(self.rng, self._room_ms)
+
+    def draw_long_duration_ms(self) -> int:
+        """Return a random duration that outlasts every timeout."""
+        return self.timeouts.draw_long_duration_ms(self.rng, self._room_ms)
+
+    @property
+    def _room_ms(self) -> int:
         allowed = allowed_time_range(self.time_limit_ms)
-        return timeouts.draw_duration_ms(self.rng, allowed.high - allowed.low)
+        return allowed.high - allowed.low
 
     @property
     def role_name_of_data_nodes(self) -> str:

@@ -127,21 +127,27 @@ def _isolate_from_nodes(aim: Aim) -> Fault:
     """Cut the leader off from all other nodes but not from clients, so that it acknowledges writes that no
     follower will fetch.
     """
-    return _draw_network_partition_fault(aim, aim.choose_selector_for_random_leader())
+    return _isolate(aim, aim.choose_selector_for_random_leader(), clients=False)
 
 
 def _isolate_leader(aim: Aim) -> Fault:
-    return _draw_network_partition_fault(aim, aim.choose_selector_for_random_leader(), clients=True)
+    return _isolate(aim, aim.choose_selector_for_random_leader(), clients=True)
 
 
 def _isolate_coordinator(aim: Aim) -> Fault:
-    return _draw_network_partition_fault(
-        aim, aim.choose_selector_for_random_coordinator(), clients=aim.rng.choice((False, True))
-    )
+    return _isolate(aim, aim.choose_selector_for_random_coordinator(), clients=aim.rng.choice((False, True)))
+
+
+def _isolate(aim: Aim, selector: str, *, clients: bool) -> Fault:
+    """Cut a node off from the others. One that keeps its clients often fails only after some of them have
+    moved, so its cut outlasts their timeouts too.
+    """
+    cut = _draw_network_partition_fault(aim, selector, clients=clients, timeout_ms=aim.session_timeout_ms)
+    return cut if clients else msgspec.structs.replace(cut, duration_ms=aim.draw_long_duration_ms())
 
 
 def _isolate_controller(aim: Aim) -> Fault:
-    return _draw_network_partition_fault(aim, "controller")
+    return _draw_network_partition_fault(aim, "controller", timeout_ms=aim.session_timeout_ms)
 
 
 def _isolate_from_replicas(aim: Aim) -> Fault:

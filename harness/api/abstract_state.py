@@ -27,6 +27,14 @@ class Feature(NamedTuple):
     """
 
 
+class UnevenLog(NamedTuple):
+    """A log whose next leader can lack records that another replica, which can also be elected, has."""
+
+    leader: str
+    shortest: int
+    """The end of the shortest of those replicas. It stays the same for as long as that replica is stuck."""
+
+
 class NodeState(NamedTuple):
     """A simulated node as the search sees it."""
 
@@ -45,7 +53,11 @@ class DelayedMessage(NamedTuple):
 
 
 class StateModel(Protocol):
-    """Derives the features of one simulated run. It must not change the nodes or use the event loop."""
+    """Derives the features of one simulated run. It must not change the nodes or use the event loop.
+
+    It may also have `uneven_logs`, which maps names to the `UnevenLog`s of the last `describe`. The search
+    tries killing their leaders.
+    """
 
     checks_invariants: bool
     """True if the model marks suspicious features. Most branches without any are then dropped unchecked."""

@@ -53,8 +53,16 @@ class Timeouts(NamedTuple):
         """
         if room_ms >= 10 * self.failover_ms and rng.random() >= 1 - SHORT_SHARE:
             return LogRange(SHORTEST_FRACTION * self.shortest_ms, self.failover_ms).draw_random_value(rng)
-        high_ms = min(LONGEST_FACTOR * self.longest_ms, max(2 * self.failover_ms, room_ms * 2 / 3))
-        return LogRange(OUTLAST_FACTOR * self.failover_ms, high_ms).draw_random_value(rng)
+        return LogRange(OUTLAST_FACTOR * self.failover_ms, self._get_limit_ms(room_ms)).draw_random_value(rng)
+
+    def draw_long_duration_ms(self, rng: random.Random, room_ms: float = math.inf) -> int:
+        """Return a time that outlasts every timeout, as far as the run has room for it."""
+        limit_ms = self._get_limit_ms(room_ms)
+        least_ms = max(OUTLAST_FACTOR * self.failover_ms, min(OUTLAST_FACTOR * self.longest_ms, limit_ms / 2))
+        return LogRange(least_ms, limit_ms).draw_random_value(rng)
+
+    def _get_limit_ms(self, room_ms: float) -> float:
+        return min(LONGEST_FACTOR * self.longest_ms, max(2 * self.failover_ms, room_ms * 2 / 3))
 
     def only(self, timeout_ms: int) -> Timeouts:
         """Return the timeouts for a fault to which only this one matters."""

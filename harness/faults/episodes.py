@@ -164,7 +164,10 @@ class _Builder:
         while len(self._active) > 1:
             self._heal(self._active[0], waits=self._deposed is not None and self._can_elect())
         for last in self._active:
-            hold = self._timeouts.draw_duration_ms if count == 1 else self._timeouts.gaps.draw_random_value
+            # A node that is cut off keeps its clients, whose timeouts then matter too.
+            is_cut = (fault := self._moves[last.move].fault) is not None and fault.kind == "partition"
+            timeouts = self._timeouts
+            hold = timeouts.draw_duration_ms if count == 1 or is_cut else timeouts.gaps.draw_random_value
             self._moves.append(Move((), hold(rng), heals=last.move))
         return self._moves
 

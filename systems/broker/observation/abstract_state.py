@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ....harness.api.abstract_state import Feature, NodeState
+from ....harness.api.abstract_state import Feature, NodeState, UnevenLog
 from ....harness.api.node import NodeEvent
 from ....harness.api.topology import Topology
 
@@ -82,6 +82,7 @@ class BrokerStateModel:
         self._transactions: dict[str, str] = {}
         self._metadata_committed = self._metadata_term = 0
         self.masking_nodes: Sequence[str] = ()
+        self.uneven_logs: dict[str, UnevenLog] = {}
 
     def observe(self, event: NodeEvent) -> Iterator[Feature]:
         fields = event.fields
@@ -99,6 +100,7 @@ class BrokerStateModel:
 
     def describe(self, nodes: Mapping[str, NodeState]) -> Iterator[Feature]:
         self.masking_nodes = ()
+        self.uneven_logs = {}
         yield from self._describe_control_plane(nodes)
         partitions: dict[str, dict[str, Any]] = {name: {} for name in self._decided}
         for broker in self._brokers.values():
@@ -114,6 +116,15 @@ class BrokerStateModel:
         for name, held in partitions.items():
             if self._committed.get(name):
                 yield from self._describe_partition(name, held, nodes)
+                self._record_if_uneven(name, held, nodes)
+
+    def _record_if_uneven(self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]) -> None:
+        decided = self._decided[name]
+        leader = decided["leader"]
+        electable = (broker for broker in (*decided["isr"], *decided["elr"]) if broker in held)
+        ends = sorted(self._logs[name, broker].end for broker in electable)
+        if len(ends) > 1 and ends[0] < ends[1] and leader in held and nodes[leader].status == "running":
+            self.uneven_logs[name] = UnevenLog(leader, ends[0])
 
     def _describe_partition(
         self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]

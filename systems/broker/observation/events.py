@@ -577,7 +577,7 @@ class FlawActed(Event, tag="flaw-acted"):
     """If set, this is harmless unless another leader of that partition had replaced the one of `epoch`."""
     epoch: int = -1
     offset: int | None = None
-    """If set, this is harmless unless a later leader of `log` lacks that offset."""
+    """If set, this is harmless unless a later leader of `log` lacks or overrides that offset."""
 
 
 # Clients. These events are emitted only if `client.reports` is set.

@@ -18,9 +18,12 @@ def find_flaw_evidence(events: Sequence[NodeEvent]) -> Iterator[FlawEvidence]:
     for event, each in decoded:
         if isinstance(each, LeaderElected):
             elections.setdefault(each.partition, []).append((event.time, each))
+    early = [(e.time, each) for e, each in decoded if isinstance(each, FlawActed) and each.offset is not None]
     for event, each in decoded:
         if isinstance(each, FlawActed):
             harmed = _find_time_of_harm(event.time, each, elections.get(each.log, ()))
+            if harmed is None and each.offset is not None:
+                harmed = next((then for then, later in early if _overrides(later, each)), None)
             if harmed is not None:
                 yield FlawEvidence(
                     flaw=each.flaw,
@@ -44,3 +47,12 @@ def _find_time_of_harm(
     if acted.offset is None:
         return time if any(then <= time for then, _ in successors) else None
     return next((max(time, then) for then, each in successors if each.epoch_start <= acted.offset), None)
+
+
+def _overrides(later: FlawActed, acted: FlawActed) -> bool:
+    """Return True if another leader of the log acts on another unreplicated entry for the same places.
+
+    A leader that was cut off can append a second decision after its first, and later lead again.
+    """
+    is_successor = later.log == acted.log and later.epoch > acted.epoch
+    return is_successor and later.offset != acted.offset and set(later.places) == set(acted.places)

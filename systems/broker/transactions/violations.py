@@ -52,7 +52,7 @@ class ViolationReporter:
         if txn.partitions and shard.partition.high_watermark <= offset:
             did = (
                 f"(coordinator) takes over and acts on the state {txn.state} of {txn.transactional_id}, "
-                "which is not replicated yet, and which a later coordinator lacks"
+                "which is not replicated yet, and which a later coordinator lacks or overrides"
             )
             FlawActed(
                 "uncommitted-transaction-state",

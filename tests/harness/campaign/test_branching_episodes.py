@@ -1,19 +1,24 @@
 """Episodes in the branching search, and findings that known flaws explain."""
 
+import random
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
+from chaos_harness.harness.api.abstract_state import UnevenLog
 from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
-from chaos_harness.harness.campaign.explore.branching import branch, episodes
+from chaos_harness.harness.campaign.explore.branching import branch, deposer, episodes
 from chaos_harness.harness.campaign.explore.branching.findings import Findings
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Job
 from chaos_harness.harness.campaign.explore.branching.simulation import build_run_spec, run_job
 from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.faults.actions import list_actions
 from chaos_harness.harness.faults.episodes import Move
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -42,6 +47,28 @@ def test_an_episode_strikes_the_next_leader_and_replays_from_its_faults(monkeypa
     replay = build_run_spec(Checkpoint(spec, 0, found.faults))
     result = execute_spec(msgspec.structs.replace(replay, time_limit_ms=found.end_ms), root=None).result
     assert {name for name, count in result.situations.items() if count} == set(found.situations)
+
+
+def kill_leaders(monkeypatch, states):
+    """Return the nodes that a branch kills, if `states` gives the uneven logs at each time."""
+    monkeypatch.setattr(deposer, "PROBABILITY", 1)
+    topology = resolve_plan(Spec(workload="produce", nemesis="none")).topology
+    killer = deposer.Deposer(list_actions(topology, ["kill"], 0), random.Random(0))
+    injector = SimpleNamespace(faults=[], injected_ms={}, config={}, site=SimpleNamespace(topology=topology))
+    for injector.now_ms in range(0, 20_000, 20):
+        killer.advance(injector, states(injector.now_ms))
+    return [fault.selector for fault in injector.faults]
+
+
+def test_two_leaders_of_a_log_that_stays_uneven_are_killed(monkeypatch):
+    def states(now_ms):
+        return {"orders/0": UnevenLog(f"b{1 + now_ms // 5_000}", 7)}
+
+    assert kill_leaders(monkeypatch, states) == ["b1", "b2"]
+
+
+def test_a_follower_that_keeps_up_costs_no_leader(monkeypatch):
+    assert kill_leaders(monkeypatch, lambda now_ms: {"orders/0": UnevenLog("b1", now_ms)}) == []
 
 
 def test_runs_on_real_servers_take_the_logs_in_turn():

@@ -149,6 +149,13 @@ def test_a_short_run_has_only_faults_that_fit_and_cause_a_failover():
     )
 
 
+@pytest.mark.parametrize(("room_ms", "bounds"), [(90_000, (12_500, 30_000)), (9_000, (3_750, 6_000))])
+def test_a_long_fault_outlasts_every_timeout_if_the_run_has_room(room_ms, bounds):
+    rng = random.Random(0)
+    durations = [Timeouts(3_000, 2_000, 10_000).draw_long_duration_ms(rng, room_ms) for _ in range(500)]
+    assert (min(durations), max(durations)) == pytest.approx(bounds, rel=0.01)
+
+
 @pytest.mark.parametrize(("workload", "longest_ms"), [("produce", 3_000), ("group", 6_000), ("txn", 10_000)])
 def test_only_the_timeouts_of_the_workload_matter(workload, longest_ms):
     plan = resolve_plan(Spec(workload=workload, nemesis="none"))

@@ -11,9 +11,8 @@ from ....api.abstract_state import Feature
 from ....api.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
 from ....faults.ticks import TickedInjector
+from . import deposer, episodes
 from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
-from .episodes import ACTION as EPISODE_ACTION
-from .episodes import EpisodeDriver
 from .failovers import TAKEOVER_MS, FailoverScheduler
 from .holds import HoldScheduler, list_holds
 from .jobs import TICK_MS, WARM_UP_MS, Branch, Discovery, Job
@@ -111,10 +110,13 @@ class BranchDriver:
         self._is_episode = (
             not has_lead and random.Random(f"{job.seed}:{number}:episode").random() < probability
         )
-        self._episode: EpisodeDriver | None = None
+        self._episode: episodes.EpisodeDriver | None = None
         if self._is_episode:
             self._until_ms = self._limit_ms = self._latest_ms
             self._needs_check = True
+        self._deposer = deposer.Deposer(
+            () if has_lead else actions, random.Random(f"{job.seed}:{number}:deposer")
+        )
         self._is_healing = False
         self.is_abandoned = False
         """True if the branch has ended and is not worth the cost of a check."""
@@ -146,6 +148,10 @@ class BranchDriver:
             self._holds.advance(injector, observer, is_state_new=is_new)
         if self._force_failover(injector, observer, features):
             return
+        if wait_ms := self._deposer.advance(injector, observer.uneven_logs):
+            self._used.append(deposer.ACTION)
+            self._needs_check = True
+            self._wait_quietly(now_ms + wait_ms)
         if now_ms >= min(self._until_ms, self._limit_ms) or (observer.is_busy and injector.injected_ms):
             self._end_branch(injector, observer)
         elif is_start and self._suspect:
@@ -169,8 +175,8 @@ class BranchDriver:
 
     def _advance_episode(self, injector: TickedInjector) -> None:
         if self._episode is None:
-            self._episode = EpisodeDriver(injector, self._all_actions, self._rng)
-            self._used.append(EPISODE_ACTION)
+            self._episode = episodes.EpisodeDriver(injector, self._all_actions, self._rng)
+            self._used.append(episodes.ACTION)
         self._episode.advance()
         if self._episode.is_over:
             self._until_ms = self._limit_ms = injector.now_ms
