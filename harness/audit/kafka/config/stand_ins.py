@@ -94,7 +94,18 @@ def _find_release(files: Files) -> tuple[Version, str, bool]:
     patch = _find_patch(files, name, origin)
     release = max(each for each in same if patch is None or each.patch <= patch)
     reason = f"{origin} names {name}" + (", and this is its newest" if patch is None else f".{patch}")
-    return release, reason + "; ZooKeeper has no model" * bool(zookeeper), not zookeeper
+    is_kraft = not zookeeper and (series >= FIRST_WITH_LEVELS[:2] or _shows_kraft(files))
+    doubt = "; ZooKeeper has no model" if zookeeper else "; no input rules out ZooKeeper, which has no model"
+    return release, reason if is_kraft else reason + doubt, is_kraft
+
+
+def _shows_kraft(files: Files) -> bool:
+    """Return True if a node has a KRaft role. During a migration, a broker with ZooKeeper has voters too."""
+    groups = (group for document in files.documents for group in document.node_groups)
+    return any(group.is_controller for group in groups) or any(
+        entry.name == "process.roles" and entry.value.strip() and not entry.ignored
+        for entry in files.list_setting_assignments()
+    )
 
 
 def _find_patch(files: Files, series: str, origin: Origin) -> int | None:

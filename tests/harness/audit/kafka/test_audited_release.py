@@ -83,7 +83,12 @@ def test_runs_use_the_nearest_release_and_say_so(server, options, release, said)
 
 @pytest.mark.parametrize(
     ("server", "version", "is_trusted"),
-    [("", "3.8", True), ("", "3.5", False), ("zookeeper.connect=z", "3.8", False)],
+    [
+        ("process.roles=broker,controller", "3.8", True),
+        ("process.roles=broker,controller", "3.5", False),
+        ("zookeeper.connect=z", "3.8", False),
+        ("", "3.8", False),
+    ],
 )
 def test_a_safeguard_counts_only_for_its_own_release(server, version, is_trusted):
     settings = prepare({"server.properties": SAFE + server}, version).subject.configuration.model_settings
