@@ -309,6 +309,8 @@ def _limit_buffer(expiry: Expiry) -> LimitTest | None:
     is_java = expiry.client == "java"
     size = int(values[BUFFER_MEMORY]) if is_java else 1_024 * int(values[QUEUE_KBYTES])
     blocks_ms = int(values[MAX_BLOCK]) if is_java else 0
+    if blocks_ms >= int(MAX_INT):
+        return None  # The longest delivery timeout ends first.
     if not rate and (expiry.needs.get(PRODUCER_AWAY, Need()).ms or 0) <= blocks_ms:
         return None
     limit = _describe(

@@ -235,6 +235,13 @@ def test_old_timestamps_expire_the_producer(files, age, limits):
     assert find_limits(prepare(files, assumed={"record-age": age}), "producer.id.expiration.ms") == limits
 
 
+@pytest.mark.parametrize(("setting", "limits"), [("", 0), ("producer.max.block.ms=60000", 1)])
+def test_a_connect_worker_waits_for_room_in_its_buffer(setting, limits):
+    worker = {"worker.properties": f"group.id=c\nkey.converter=a\noffset.storage.topic=o\n{setting}"}
+    audit = prepare(worker, assumed={"write-rate": "2MB/s"})
+    assert len({*find_limits(audit, "buffer.memory")}) == limits
+
+
 def test_the_buffer_limits_an_outage():
     rate = {"write-rate": "2MB/s"}
     assert find_limits(prepare(PRODUCER, assumed=rate), "buffer.memory") == [("producer-away", 76_777, None)]

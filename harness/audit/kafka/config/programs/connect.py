@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 
 from ....model import Origin
-from ..defaults import AUTO_COMMIT, IN_FLIGHT, MAX_INT, OFFSET_RESET, find_any_definition
+from ..defaults import AUTO_COMMIT, IN_FLIGHT, MAX_BLOCK, MAX_INT, MAX_LONG, OFFSET_RESET, find_any_definition
 from ..disclosure import is_name_safe_to_show
 from ..document import CLIENT_SETTINGS, Ambiguity, Component, Entry
 from .model import CreatedTopic, ProgramClient, Programs
@@ -24,6 +24,7 @@ CLIENT_DEFAULTS: Mapping[Component, Mapping[str, str]] = {
         "enable.idempotence": "false",
         IN_FLIGHT: "1",
         "delivery.timeout.ms": MAX_INT,
+        MAX_BLOCK: MAX_LONG,
     },
     "consumer": {AUTO_COMMIT: "false", OFFSET_RESET: "earliest"},
 }
