@@ -44,7 +44,7 @@ from .config.files import read_and_parse_config_files
 from .config.precedence import OTHER_TOPICS
 from .config.racks import Racks, read_racks
 from .config.reading import build_configuration
-from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT
+from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT, TRANSACTION_VERSION
 from .explanations import UNTESTED_OPERATIONS, describe_purposes, explain_harm
 from .flaws import list_flaw_tests
 from .limit_scenarios import use_settings
@@ -475,6 +475,9 @@ def _resolve_test_cluster_spec(
         settings["timeout.divisor"] = choose_divisor(configuration)
     settings = Timing(settings).list_waits() | settings
     if system == APACHE:
+        if settings[TRANSACTION_VERSION] == "2":
+            # The installed release can be older than the modelled one, and defaults to its highest level.
+            del settings[TRANSACTION_VERSION]
         declared = {setting.name for setting in registry.load("systems", APACHE).settings}
         settings = {key: value for key, value in settings.items() if key in declared} | {
             "process.roles": "broker"

@@ -208,6 +208,13 @@ def test_a_newer_client_is_a_verified_fix(run):
     assert not run(TRANSACTIONS, client="librdkafka", missed=True)[0].fixes
 
 
+@pytest.mark.parametrize(("installed", "level"), [("3.9.1", 0), ("4.1.0", 2)])
+def test_real_kafka_gets_no_transaction_version_that_it_lacks(installed, level):
+    overrides = {"kafka.version": installed, "eligible.leader.replicas.version": "0"}
+    audit = prepare(PRODUCER, None, overrides=overrides, system="kafka", backend="local")
+    assert resolve_plan(list_specs(audit)[0]).spec.config["transaction.version"] == level
+
+
 def find_limits(audit, setting):
     return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
 
