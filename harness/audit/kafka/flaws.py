@@ -45,6 +45,8 @@ def list_flaw_tests(configuration: Configuration, cluster: Spec, policy: str) ->
     `cluster` is its resolved simulated cluster, and `policy` is a value of `group.policy`.
     """
     release = parse_version(cluster.config[RELEASES.setting])
+    # The model can be a later release than theirs, whose remedies they cannot use.
+    audited = parse_version(configuration.kafka_version) if configuration.kafka_version else release
     config = {**cluster.config, CLIENT: EXTENDED_CLIENT if configuration.has_kip_890 else PLAIN_CLIENT}
     features = {GROUPS} if configuration.has_consumer else set()
     features |= {TRANSACTIONS} if configuration.transactional or configuration.exactly_once else set()
@@ -56,7 +58,7 @@ def list_flaw_tests(configuration: Configuration, cluster: Spec, policy: str) ->
             yield FlawTest(flaw)
             continue
         failure = _build_failure(difference, configuration, cluster, policy, config[CLIENT])
-        yield FlawTest(flaw, failure, _find_remedy(difference, release, config, failure))
+        yield FlawTest(flaw, failure, _find_remedy(difference, audited, config, failure))
 
 
 def _describe(difference: Difference, release: Version, configuration: Configuration) -> Flaw:

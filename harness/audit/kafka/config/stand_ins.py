@@ -35,6 +35,7 @@ class StandIns(NamedTuple):
 def choose_stand_ins(files: Files, settings: Mapping[str, str], *, is_transactional: bool) -> StandIns:
     """Return the settings that select the release and the client, given the other `settings` of the runs."""
     release, reason, is_exact = _find_release(files)
+    level, level_reason = _find_transaction_version(files, release)
     if (later := fit_release(release, settings)) != release:
         release, reason, is_exact = later, f"the settings need a feature that {release} lacks", False
     # A safeguard that only some releases have says nothing about a release without a model.
@@ -44,7 +45,6 @@ def choose_stand_ins(files: Files, settings: Mapping[str, str], *, is_transactio
         if each.kind == "safeguard"
         and (each.name == UNREAD_SAFEGUARD or not (is_exact or all(map(each.is_in, _MODELLED))))
     ]
-    level, level_reason = _find_transaction_version(files, release)
     chosen = {
         TRANSACTION_VERSION: str(level),
         CLIENT: PLAIN_CLIENT if files.clients["producer"] == "aiokafka" else EXTENDED_CLIENT,

@@ -215,6 +215,15 @@ def test_real_kafka_gets_no_transaction_version_that_it_lacks(installed, level):
     assert resolve_plan(list_specs(audit)[0]).spec.config["transaction.version"] == level
 
 
+def test_a_later_model_lends_no_transaction_version():
+    files = {
+        **TRANSACTIONS,
+        "consumer.properties": GROUP["consumer.properties"] + "\ngroup.protocol=consumer",
+    }
+    tests = {test.flaw.name: test for test in prepare(files, "3.9").subject.list_flaws()}
+    assert tests["late-end-txn"].failure and tests["late-end-txn"].remedy is None
+
+
 def find_limits(audit, setting):
     return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
 
