@@ -34,6 +34,7 @@ MAX_BACKOFF_MS = 1_000
 """The pause between retries that the Java client and librdkafka reach in a long outage (KIP-580)."""
 MIN_BROKERS = 4
 """With fewer, a coordinator also leads a partition that its clients wait for, which hides some flaws."""
+JAVA_WITH_KIP_890 = "java (4.0 or later)"
 _LATENCIES = ("sim.latency.min.ms", "sim.latency.max.ms", "sim.latency.tail.ms")
 _PLAIN_GROUP = {"group.protocol": "classic", "partition.assignment.strategy": "range"}
 """The plain client has no other."""
@@ -157,7 +158,7 @@ def _find_remedy(
         if name.endswith(".version")
     )
     # The extended client stands in for the Java client.
-    shown = {name: "java" if name == CLIENT else str(value) for name, value in change.items()}
+    shown = {name: JAVA_WITH_KIP_890 if name == CLIENT else str(value) for name, value in change.items()}
     return Remedy(
         shown,
         changed,

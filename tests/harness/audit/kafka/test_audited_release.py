@@ -202,9 +202,9 @@ def test_a_flaw_of_an_unused_feature_cannot_be_named():
 def test_a_newer_client_is_a_verified_fix(run):
     result, text = run(TRANSACTIONS, client="librdkafka")
     assert [(fix.prevents, fix.change) for fix in result.fixes] == [
-        ((name,), {"client": "java"}) for name in LATE
+        ((name,), {"client": "java (4.0 or later)"}) for name in LATE
     ]
-    assert "verified fix: client=java" in text
+    assert "verified fix: client=java (4.0 or later)" in text
     assert not run(TRANSACTIONS, client="librdkafka", missed=True)[0].fixes
 
 
