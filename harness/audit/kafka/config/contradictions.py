@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from ....api.errors import UserError
 from .cluster import Cluster
-from .defaults import MIN_ISR, REPLICATION
+from .defaults import MAX_INT, MIN_ISR, REPLICATION
 from .document import Level
 from .precedence import Resolution
 from .releases import get_first_with
@@ -99,9 +99,9 @@ def _check_timeout_settings(resolution: Resolution) -> None:
     require_timeouts_in_order("replica.fetch.wait.max.ms", "replica.lag.time.max.ms")
     require_timeouts_in_order("replica.fetch.wait.max.ms", "replica.socket.timeout.ms")
     if clients["producer"] in ("java", "kafka-python") and values["delivery.timeout.ms"].entry:
-        require_timeouts_in_order(
-            "request.timeout.ms", "delivery.timeout.ms", margin=int(values["linger.ms"])
-        )
+        # The Java client caps the sum at the largest integer.
+        linger_ms = min(int(values["linger.ms"]), max(0, int(MAX_INT) - int(values["request.timeout.ms"])))
+        require_timeouts_in_order("request.timeout.ms", "delivery.timeout.ms", margin=linger_ms)
     if values["transactional.id"].text:
         require_timeouts_in_order("transaction.timeout.ms", "transaction.max.timeout.ms")
         if clients["producer"] == "librdkafka":

@@ -27,6 +27,8 @@ from .stand_ins import StandIns, choose_stand_ins
 
 MAX_DELAY_MS = 300_000
 """The longest timeout that a scenario waits out. Some applications set them to weeks."""
+MAX_HEARTBEAT_MS = MAX_DELAY_MS // 3
+"""A session that is shortened must still outlast its heartbeats."""
 MIN_FETCH_WAIT_MS = 100
 """With less, idle followers would take up most of a run's CPU time."""
 _NEVER_AWAITED = ("delivery.timeout.ms", "transaction.timeout.ms", "max.poll.interval.ms")
@@ -58,7 +60,7 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
                 number = int(MAX_INT)  # 0 means no limit
             limits = [int(MAX_LONG), setting.maximum]
             if name.endswith(".ms") and name not in _NEVER_AWAITED:
-                limits.append(MAX_DELAY_MS)
+                limits.append(MAX_HEARTBEAT_MS if name.endswith("heartbeat.interval.ms") else MAX_DELAY_MS)
             elif name == MIN_ISR:
                 limits.append(int(resolution.values[REPLICATION]))
             tested = int(

@@ -224,6 +224,17 @@ def test_a_later_model_lends_no_transaction_version():
     assert tests["late-end-txn"].failure and tests["late-end-txn"].remedy is None
 
 
+def test_the_longest_timeouts_stay_legal():
+    files = {
+        "server.properties": SAFE + "broker.session.timeout.ms=900000\nbroker.heartbeat.interval.ms=300000",
+        "producer.properties": "request.timeout.ms=2147483647\ndelivery.timeout.ms=2147483647\nlinger.ms=5",
+        "consumer.properties": "group.id=g\nsession.timeout.ms=1800000\nheartbeat.interval.ms=600000",
+    }
+    config = resolve_plan(list_specs(prepare(files))[0]).spec.config
+    for prefix in ("", "broker."):
+        assert 3 * config[f"{prefix}heartbeat.interval.ms"] <= config[f"{prefix}session.timeout.ms"]
+
+
 def find_limits(audit, setting):
     return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
 
