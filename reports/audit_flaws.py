@@ -17,7 +17,7 @@ STATES = {
 def select_for_summary(flaws: Iterable[FlawResult]) -> list[FlawResult]:
     """Return the flaws that a run has shown, and the others that can do harm and have a precondition."""
     shown = (flaw for flaw in flaws if flaw.state == "found" or (flaw.precondition and flaw.harms))
-    return sorted(shown, key=lambda flaw: flaw.state != "found")
+    return sorted(shown, key=lambda flaw: list(STATES).index(flaw.state))
 
 
 def choose_heading(flaw: FlawResult) -> str:

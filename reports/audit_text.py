@@ -126,6 +126,7 @@ def format_audit_summary(
     risks = [risk for risk in list_own_risks(result) if risk.state not in ("accepted", "not-found")]
     groups = sorted(result.topics, key=lambda group: group.verdict is Verdict.VALID)
     required = [fix for fix in result.fixes if fix.required]
+    flaws = _format_flaws(result)
     findings = [
         *(_wrap_text(f"{text[0].upper()}{text[1:]}.") for text in list_limits(result, brief=True)),
         *(
@@ -133,6 +134,8 @@ def format_audit_summary(
             for item in result.unresolved[result.verdict is Verdict.UNKNOWN :]
         ),
         *(_wrap_text(f"Risk {risk.name} ({RISK_STATES[risk.state]}): {risk.origin}") for risk in risks),
+        # If nothing else is wrong, the flaws matter more than the list of safe topics.
+        *(flaws if result.verdict is Verdict.VALID else ()),
         *(_wrap_text(describe_topics(group, MAX_NAMED_TOPICS)) for group in groups),
         *(
             [
@@ -143,13 +146,8 @@ def format_audit_summary(
             for fix in required
         ),
         *(_format_patch(patch) for fix in required for patch in fix.patches),
+        *(() if result.verdict is Verdict.VALID else flaws),
     ]
-    # Unless something else is wrong, the flaws are the only findings that can lose data.
-    flaws = _format_flaws(result)
-    if result.verdict is Verdict.VALID:
-        findings = [*flaws, *findings]
-    else:
-        findings += flaws
     room = lines - 1 - sum(map(len, findings))
     end = [*limits, *conditions, *closing]
     # After a loss, its fix matters more than the conditions.

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ...api.releases import Difference, Version, parse_version
+from ...api.releases import Difference, Version, includes_anomaly, parse_version
 from ...api.spec import Spec
 from ..experiments.failures import Harm, Scenario, ScenarioGroup
 from ..experiments.flaws import Flaw, FlawTest, Remedy
@@ -65,7 +65,7 @@ def list_flaw_tests(configuration: Configuration, cluster: Spec, policy: str) ->
 def _describe(difference: Difference, release: Version, configuration: Configuration) -> Flaw:
     later = (each for each in map(parse_version, RELEASES.modelled) if each > release)
     anomalies = (difference.test and difference.test.expect) or difference.expect
-    harms = dict.fromkeys(HARMS[name] for name in anomalies if name in HARMS)
+    harms = dict.fromkeys(harm for name, harm in HARMS.items() if includes_anomaly(anomalies, name))
     # A consumer without transactions repeats records after any rebalance.
     if GROUPS in difference.needs and not configuration.exactly_once:
         harms.pop("duplicated", None)

@@ -173,6 +173,7 @@ def test_safe_configuration_stays_valid_and_names_the_flaws_of_its_features(run)
         precondition = RELEASES.get_difference(name).precondition
         assert name in text and precondition in text and precondition in render_audit_html_page(result)
     assert RELEASES.get_difference(STALE).workaround in text
+    assert "acts-before-registration (not tested): data can be lost if" in text
     result, text = run(PRODUCER)
     assert "flaw" not in text and not {STALE, TORN} & {flaw.name for flaw in result.flaws}
     assert "flaw" not in run(GROUP)[1]
