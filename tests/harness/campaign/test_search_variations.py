@@ -1,5 +1,6 @@
 """The clusters, timeouts and loads that the searches try, and the time that they leave for the last run."""
 
+import random
 from types import SimpleNamespace
 
 import msgspec
@@ -11,6 +12,7 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.branch import BranchDriver
 from chaos_harness.harness.campaign.explore.branching.code_coverage import JumpTracer
 from chaos_harness.harness.campaign.explore.branching.coverage import FeatureObserver
+from chaos_harness.harness.campaign.explore.branching.failovers import FailoverScheduler
 from chaos_harness.harness.campaign.explore.branching.jobs import Checkpoint, Job, JobResult
 from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
 from chaos_harness.harness.campaign.explore.branching.variants import choose_variant, get_stretch
@@ -114,6 +116,14 @@ def test_branches_are_longer_if_failovers_are():
     spec = msgspec.structs.replace(TXN, nemesis="none", settings={"timeout.profile": "kafka"})
     assert get_stretch(resolve_plan(choose_variant(spec, 1)).spec.config) == 3
     assert get_stretch({"broker.session.timeout.ms": 1_500}) == 1
+    actions = list_actions(resolve_plan(spec).topology, ["kill"], 0)
+    downs_ms = [
+        FailoverScheduler(actions, random.Random(1), stretch).kill_masking_nodes(
+            SimpleNamespace(now_ms=0, faults=[], injected_ms={}), ["b1"]
+        )
+        for stretch in (1, 3)
+    ]
+    assert 0 < 3 * downs_ms[0] == downs_ms[1]
 
 
 @pytest.mark.long

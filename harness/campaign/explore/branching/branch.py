@@ -67,18 +67,22 @@ A job's first one always is.
 class BranchDriver:
     """Decides the faults of one branch, from the job's seed, the branch's number and the observed events.
 
-    The lengths of the branch and the gaps between its faults are multiplied by `stretch`.
+    Its length, the gaps between its faults and their longest durations are multiplied by `stretch`.
     """
 
     def __init__(
         self, job: Job, number: int, actions: Sequence[Action], known: Collection[int], stretch: float = 1.0
     ) -> None:
         rng = self._rng = random.Random(f"{job.seed}:{number}")
-        self._failovers = FailoverScheduler(actions, rng)
+        actions = [
+            each._replace(duration_ms=(each.duration_ms[0], round(stretch * each.duration_ms[1])))
+            for each in actions
+        ]
+        self._failovers = FailoverScheduler(actions, rng, stretch)
         self._holds = HoldScheduler(actions, rng)
         self._known = known
         self._extension_ms = round(stretch * EXTENSION_MS)
-        self._patience_ms = stretch * PATIENCE_MS
+        self._patience_ms = round(stretch * PATIENCE_MS)
         self._start_ms = job.checkpoint.time_ms
         self._suspect = job.checkpoint.suspect
         is_first = self._start_ms <= WARM_UP_MS
@@ -221,7 +225,7 @@ class BranchDriver:
         if self._failover and injector.now_ms >= self._failover[0]:
             down_ms = self._failovers.kill_random_nodes(injector, self._failover[1])
             self._failover = None
-            self._until_ms = max(self._until_ms, injector.now_ms + min(down_ms, TAKEOVER_MS[0]))
+            self._until_ms = max(self._until_ms, injector.now_ms + min(down_ms, self._patience_ms))
         return False
 
     def _wait_quietly(self, until_ms: int) -> None:

@@ -21,7 +21,8 @@ TAKEOVER_MS = (4_000, 9_000)
 class FailoverScheduler:
     """Kills the nodes that mask a suspicious state if the system names them, and guesses them otherwise."""
 
-    def __init__(self, actions: Sequence[Action], rng: random.Random) -> None:
+    def __init__(self, actions: Sequence[Action], rng: random.Random, stretch: float = 1.0) -> None:
+        self._stretch = stretch
         self._rng = rng
         self._down_until_ms = 0
         self._may_kill = any(each.kind == "kill" for each in actions) and rng.random() < UNMASK_PROBABILITY
@@ -51,7 +52,7 @@ class FailoverScheduler:
 
     def _kill(self, injector: TickedInjector, nodes: Sequence[str]) -> int:
         at_ms = injector.now_ms
-        down_ms = draw_log_uniform(self._rng, *TAKEOVER_MS)
+        down_ms = round(self._stretch * draw_log_uniform(self._rng, *TAKEOVER_MS))
         injector.faults.append(Fault(at_ms=at_ms, kind="kill", selector="+".join(nodes), duration_ms=down_ms))
         self._down_until_ms = at_ms + down_ms
         return down_ms
