@@ -461,7 +461,9 @@ class Administration:
     The `admin` nemesis runs all of them. The actions `compact` and `defragment` also have their own nemeses.
     """
     only_on_request: frozenset[str] = frozenset()
-    """The kinds of fault that `--nemesis any` does not draw, such as those that need a special cluster."""
+    """The kinds of fault that `--nemesis any` does not draw, such as those that need a special cluster. A
+    nemesis for which they are optional leaves them out.
+    """
     exits_when_removed: bool = False
     """True if a node's program exits by itself once the node has been removed from the cluster."""
 

@@ -26,6 +26,7 @@ class ComposeSystem(System):
     settings = settings.PROJECT_SETTINGS
     accepts_driver = False
     reports_leaders = False
+    only_on_request = frozenset({"power"})  # It needs volumes on disk images.
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         names = settings.read_words(config, settings.NODES.name)

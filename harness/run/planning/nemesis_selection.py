@@ -164,14 +164,17 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         def generate(topology: Topology) -> Schedule:
             return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, self.config, seed)
 
-        schedule = self.system.aim_nemesis(generate, nemesis.needs, seen, self.config, rng)
+        schedule = self.system.aim_nemesis(
+            generate, nemesis.needs.difference(omitted), seen, self.config, rng
+        )
         return Schedule(tuple(fault for fault in schedule.faults if fault.kind not in omitted))
 
     def _list_omitted_kinds(self, nemesis: Nemesis, names: list[str]) -> tuple[str, ...]:
-        """Return the optional kinds of a nemesis that cannot be injected, that need root or FUSE, or that the
-        configuration need not survive together with the nemeses in `names`.
+        """Return the optional kinds of a nemesis that cannot be injected, that need root, FUSE or a request,
+        or that the configuration need not survive together with the nemeses in `names`.
         """
         omitted = set(nemesis.optional - self.backend.get_capabilities_for(self.system))
+        omitted |= nemesis.optional & self.system.only_on_request
         if not self.config.get(DISK_LAYER.name):
             omitted |= {kind for kind in nemesis.optional if self._needs_disk_layer(frozenset({kind}))}
         if not self.system.has_peer_traffic:
@@ -198,7 +201,8 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         )
         if schedule.kinds & CLOCK_KINDS and not can_skew_clocks(self.system, self.config, self.backend):
             return False  # It would turn libfaketime on.
-        is_excluded = registry.load("nemeses", name).needs & self.system.only_on_request
+        nemesis = registry.load("nemeses", name)
+        is_excluded = (nemesis.needs - nemesis.optional) & self.system.only_on_request
         return bool(schedule.faults) and not is_demanding and not is_excluded
 
     def _guarantees_hold_with(self, others: list[str], name: str) -> bool:

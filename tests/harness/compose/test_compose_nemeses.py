@@ -87,6 +87,12 @@ def test_any_chooses_only_what_the_project_can_get():
     assert all("power" not in plan("any", seed=seed).schedule.kinds for seed in range(3))
 
 
+@pytest.mark.parametrize("options", [{}, {"peers": [PEERS], "leader": "./leader.sh"}])
+def test_succession_needs_no_volumes(options):
+    kinds = plan("succession", **options).schedule.kinds
+    assert "kill" in kinds and "power" not in kinds
+
+
 def test_the_front_end_turns_an_entry_into_a_test():
     entry = {"name": "a", "command": ["test"], "nemesis": "kill", "time-limit": "2m", "seeds": 5}
     with fake_project(Path("/shop")):
