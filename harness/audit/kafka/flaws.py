@@ -19,6 +19,7 @@ from .config import Configuration
 from .config.defaults import RULES
 from .config.releases import RELEASES
 from .config.stand_ins import CLIENT, EXTENDED_CLIENT, FIRST_WITH_LEVELS, PLAIN_CLIENT
+from .config.translation import MAX_BACKOFF_MS
 from .scenarios import GROUP_SETTINGS, choose_safe_settings
 from .timing import Timing, stretch_fault
 
@@ -30,8 +31,6 @@ HARMS: Mapping[str, Harm] = {
 }
 """Readers never get past a transaction that does not end, and an aborted record is followed by its retry."""
 MAX_OPERATIONS = 300
-MAX_BACKOFF_MS = 1_000
-"""The pause between retries that the Java client and librdkafka reach in a long outage (KIP-580)."""
 MIN_BROKERS = 4
 """With fewer, a coordinator also leads a partition that its clients wait for, which hides some flaws."""
 JAVA_WITH_KIP_890 = "java (4.0 or later)"
@@ -107,7 +106,7 @@ def _build_failure(
         **{name: value for name, value in test.settings.items() if name not in RELEASES.timeouts},
         "isolation.level": "read_committed",
         "linger.ms": 0,
-        "retry.backoff.ms": max(cluster.config["retry.backoff.ms"], MAX_BACKOFF_MS),
+        "retry.backoff.ms": MAX_BACKOFF_MS,  # Clients reach it in a long outage.
         "final.reads": "once",
         # A slower network keeps as many operations in flight as the test's higher rate does.
         **{name: cluster.config[name] * factor * quieter for name in _LATENCIES},

@@ -29,6 +29,8 @@ MAX_DELAY_MS = 300_000
 """The longest timeout that a scenario waits out. Some applications set them to weeks."""
 MAX_HEARTBEAT_MS = MAX_DELAY_MS // 3
 """A session that is shortened must still outlast its heartbeats."""
+MAX_BACKOFF_MS = 1_000
+"""The longest pause between retries of the Java client and librdkafka, by default (KIP-580)."""
 MIN_FETCH_WAIT_MS = 100
 """With less, idle followers would take up most of a run's CPU time."""
 _NEVER_AWAITED = ("delivery.timeout.ms", "transaction.timeout.ms", "max.poll.interval.ms")
@@ -59,7 +61,9 @@ def translate_settings(resolution: Resolution, cluster: Cluster) -> Translation:
             ] == "librdkafka":
                 number = int(MAX_INT)  # 0 means no limit
             limits = [int(MAX_LONG), setting.maximum]
-            if name.endswith(".ms") and name not in _NEVER_AWAITED:
+            if name == "retry.backoff.ms":
+                limits.append(MAX_BACKOFF_MS)
+            elif name.endswith(".ms") and name not in _NEVER_AWAITED:
                 limits.append(MAX_HEARTBEAT_MS if name.endswith("heartbeat.interval.ms") else MAX_DELAY_MS)
             elif name == MIN_ISR:
                 limits.append(int(resolution.values[REPLICATION]))

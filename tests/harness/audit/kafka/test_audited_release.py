@@ -236,6 +236,12 @@ def test_the_longest_timeouts_stay_legal():
         assert 3 * config[f"{prefix}heartbeat.interval.ms"] <= config[f"{prefix}session.timeout.ms"]
 
 
+def test_a_long_backoff_is_capped_as_the_clients_do():
+    audit = prepare({"producer.properties": "retry.backoff.ms=60000"})
+    assert {spec.settings["retry.backoff.ms"] for spec in list_specs(audit)} == {1_000}
+    assert any("retry.backoff.ms 60000 to 1000" in text for text in audit.subject.list_assumptions())
+
+
 def find_limits(audit, setting):
     return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
 
