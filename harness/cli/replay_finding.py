@@ -124,6 +124,9 @@ def describe_translation(translation: Translation) -> Iterator[tuple[str, str]]:
             "simulated",
             f"{each.fault} exists only in simulation, so it {each.replacement or 'is left out'}",
         )
+    if count := translation.quick_restarts:
+        restarts = format_count(count, "restart")
+        yield "simulated", f"{restarts} took less than a failover, and a real server may need much longer"
     for trial in translation.trials:
         label = "chosen" if trial is translation.chosen else "tried"
         yield label, f"{trial.description}: the anomaly recurred in {trial.rate} simulations with other seeds"

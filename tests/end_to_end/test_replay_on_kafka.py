@@ -112,6 +112,7 @@ def test_a_needed_fault_that_kafka_cannot_have_is_named(finding, kafka, monkeypa
 
 
 @pytest.mark.long
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("changes", "words", "message"),
     [

@@ -67,6 +67,17 @@ def make_portable(trace: Trace, can_inject: Callable[[Fault], bool]) -> tuple[Tr
     return msgspec.structs.replace(trace, strikes=tuple(strikes)), substitutions
 
 
+def count_quick_restarts(trace: Trace, failover_ms: int) -> int:
+    """Return how many faults brought a node back before its peers could miss it."""
+    return sum(
+        get_fault_kind(each.fault.kind).leaves == "stopped"
+        and each.end_ns is not None
+        and each.end_ns - each.start_ns < failover_ms * 10**6
+        and not {*each.targets} <= {*trace.topology.clients}
+        for each in trace.strikes
+    )
+
+
 def list_singled_out(trace: Trace) -> set[str]:
     """Return the hosts that a fault targets, or treats differently from others of their role."""
     hosts = {host for strike in trace.strikes for host in strike.targets}

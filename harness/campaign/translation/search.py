@@ -28,7 +28,15 @@ from ..shrink.case import Case, does_run_show_anomaly, replace_spec_fields
 from ..shrink.passes import Pass, propose_runs_with_fewer_faults, propose_single_episodes
 from ..shrink.search import Search
 from .amplifiers import heal_later, raise_load, repeat_faults
-from .candidates import Candidate, Substitution, list_candidates, list_singled_out, make_portable, rank_logs
+from .candidates import (
+    Candidate,
+    Substitution,
+    count_quick_restarts,
+    list_candidates,
+    list_singled_out,
+    make_portable,
+    rank_logs,
+)
 from .settings import add_warm_up, build_real_test, build_simulation, compare_settings
 from .trace import Trace, read_trace
 
@@ -61,6 +69,8 @@ class Translation(msgspec.Struct, frozen=True, kw_only=True):
     is_reduced: bool
     """False if some of the remaining faults may be unnecessary."""
     substitutions: tuple[Substitution, ...]
+    quick_restarts: int
+    """The restarts within less than a failover, which a real server may be too slow for."""
     trials: tuple[Trial, ...]
     chosen: Trial
     dropped: dict[str, Any]
@@ -113,6 +123,7 @@ class Translator:
             substitutions=tuple(substitutions),
             trials=tuple(trial for _, trial in self._trials),
             chosen=best,
+            quick_restarts=count_quick_restarts(trace, get_failover_ms(plan.spec.config)),
             dropped=dropped,
             added=added,
         )

@@ -12,7 +12,7 @@ from ...api.schedule import Condition, Fault
 from .trace import LogState, Strike
 
 RESTART_MS = 500
-"""A simulated node is back within this time. What follows sooner does not wait for a real one either."""
+"""A simulated node is back within this time. Only a later step, or a reaction, waits for a real one."""
 SLACK_MS = 10_000
 """A reaction may take twice as long as in the trace, plus this time. Then the schedule goes on without it."""
 
@@ -48,7 +48,7 @@ def schedule_strikes(
             key=lambda reaction: reaction[0],
         )
         reactions = [(time_ns, condition) for time_ns, condition in reactions if time_ns <= edge.time_ns]
-        if is_restarting and gap_ms >= RESTART_MS:
+        if is_restarting and (reactions or gap_ms >= RESTART_MS):
             reactions.insert(0, (previous_ns, Condition("started", otherwise="continue")))
             is_restarting = False
         conditions = [condition for _, condition in reactions]

@@ -15,6 +15,7 @@ from chaos_harness.harness.api.selectors import parse_node_selector, resolve_sel
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.translation.amplifiers import heal_later, raise_load, repeat_faults
 from chaos_harness.harness.campaign.translation.candidates import (
+    count_quick_restarts,
     list_candidates,
     list_singled_out,
     make_portable,
@@ -208,3 +209,13 @@ def test_amplifiers():
     assert [bool(each.conditions) for each in faults[::3]] == [False, True, True]
     assert faults[1].at_ms + faults[1].duration_ms == plain.time_limit_ms < faults[3].at_ms
     assert faults[7].duration_ms is None
+
+
+def test_a_reaction_to_a_quick_restart_waits_for_the_real_one():
+    whole = trace(
+        strike("kill", "b4", 1_000, 1_900),
+        strike("kill", "b1", 2_000, 9_000),
+        events=[change(1_950, "b1", "b1 b3", 0)],
+    )
+    assert [each.condition for each in translate(whole)[1].start_conditions] == ["started", "isr-changed"]
+    assert count_quick_restarts(whole, 3_000) == 1
