@@ -70,7 +70,7 @@ def replay_finding(
     summary = summarize_runs(runs)
     if not runs:
         summary = msgspec.structs.replace(
-            summary, reason="the finding needs a fault that exists only in simulation"
+            summary, reason="the anomaly did not recur without what exists only in simulation"
         )
     elif summary.verdict is Verdict.VALID and not recurs:
         reason = "the schedule did not show the anomaly in simulation either"
@@ -143,7 +143,8 @@ def describe_outcome(anomaly: str, release: str, runs: list[RunLine], translatio
     recurs = translation.chosen.rate.failed > 0
     if not runs and not recurs and translation.substitutions:
         faults = "; ".join(each.fault for each in translation.substitutions)
-        return f"not tested: {anomaly} did not recur without what exists only in simulation: {faults}"
+        text = f"not tested: {anomaly} did not recur without what exists only in simulation: {faults}"
+        return text + ("" if translation.is_reduced else ". A larger --budget may show that it needs fewer")
     hits = sum(does_run_show_anomaly(run, anomaly) for run in runs)
     counted = f"{release} showed {anomaly} in {hits} of {format_count(len(runs), 'run')}"
     if hits:
