@@ -39,8 +39,9 @@ def find_missing_inputs(resolution: Resolution) -> Iterator[Ambiguity]:
         and files.options.client is None
         and files.clients["producer"] != "librdkafka"
     ):
+        program = files.programs.chosen.get("producer")
         yield Ambiguity(
-            Origin(producer.origin.file or files.programs.chosen["producer"].origin.file),
+            Origin(producer.origin.file or (program.origin.file if program else None)),
             "this producer does not set acks, whose default is 1 in older clients, "
             "such as the Java client before 3.0",
             "set acks, pass the application's startup log, "

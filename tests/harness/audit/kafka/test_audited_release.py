@@ -242,6 +242,11 @@ def test_a_long_backoff_is_capped_as_the_clients_do():
     assert any("retry.backoff.ms 60000 to 1000" in text for text in audit.subject.list_assumptions())
 
 
+def test_an_option_alone_can_configure_the_producer():
+    audit = prepare({}, client=None, overrides={"delivery.timeout.ms": "40000"})
+    assert find_limits(audit, "delivery.timeout.ms") == [("producer-away", 40_000, None)]
+
+
 def find_limits(audit, setting):
     return [(each.name, each.after_ms, each.after_bytes) for each in audit.limits if each.setting == setting]
 
