@@ -18,7 +18,7 @@ SUITE = """
 name = "orders survive crashes"
 workload = "produce"
 nemesis = "kill"
-time-limit = 20
+rate = 15
 settings = {settings}
 
 [[tests]]
