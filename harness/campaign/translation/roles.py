@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from ...api.fault_kind import get_fault_kind
-from ...api.selectors import list_node_roles, parse_node_selector, resolve_selector_to_hosts
+from ...api.selectors import Combined, list_node_roles, parse_node_selector, resolve_selector_to_hosts
 from .trace import Strike, Trace
 
 _RANDOM_SHAPES = ("ring", "bridge", "halves")
@@ -95,7 +95,10 @@ class _Namer:
         parts += map(self._name_host, sorted(left))
         if len(parts) == 1:
             return parts[0]
-        return "+".join(f"({part})" if ")-" in part or part == self._standbys else part for part in parts)
+        return "+".join(f"({part})" if self._is_combined(part) else part for part in parts)
+
+    def _is_combined(self, selector: str) -> bool:
+        return isinstance(parse_node_selector(selector, self._topology), Combined)
 
     def _list_selectors(self, log: str | None) -> Iterator[str]:
         roles = [f"{role}s" for role in list_node_roles(self._topology)]

@@ -30,6 +30,8 @@ keeps the cluster down for too long to hit a narrow window in its normal operati
 EPISODE_PROBABILITY = 0.2
 FIRST_EPISODE_PROBABILITY = 0.4
 """The share of branches that are one episode on a log, from a checkpoint and from the start."""
+EPISODE_ROOM_MS = 15_000
+"""An episode needs the time of several failovers. One that is cut short finds less than random faults."""
 FOCUS_SIZES = (1, 1, 2, 2, 3)
 FOCUS_GAPS_MS = (1_500, 3_000)
 FOCUS_LENGTH_MS = 20_000
@@ -111,8 +113,9 @@ class BranchDriver:
         self._needs_check = number == 0 or is_focused or is_first
         probability = FIRST_EPISODE_PROBABILITY if is_first else EPISODE_PROBABILITY
         has_lead = self._suspect or self._suspicious_ms
+        has_room = self._latest_ms - self._start_ms >= stretch * EPISODE_ROOM_MS
         self._is_episode = (
-            not has_lead and random.Random(f"{job.seed}:{number}:episode").random() < probability
+            has_room and not has_lead and random.Random(f"{job.seed}:{number}:episode").random() < probability
         )
         self._episode: episodes.EpisodeDriver | None = None
         if self._is_episode:
