@@ -14,11 +14,10 @@ import argparse
 import json
 import os
 import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
 
-import psutil
+from search_rate import measure_cpu_seconds
 
 from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
@@ -105,20 +104,8 @@ def search(
         minutes = max(minutes, (measure_cpu_seconds() - began_s) / 60)
         return minutes >= limit_minutes or bool(is_done(exploration))
 
-    return run_branching_search(
-        spec, Budget(), root=out, cores=1, reduces=False, observe=should_stop
-    ), minutes
-
-
-def measure_cpu_seconds() -> float:
-    """Return the CPU time of this process and of all its descendants, running or ended."""
-    total = time.process_time() + sum(os.times()[2:4])
-    for process in psutil.Process().children(recursive=True):
-        try:
-            total += sum(process.cpu_times()[:4])
-        except psutil.NoSuchProcess:
-            continue
-    return total
+    exploration = run_branching_search(spec, Budget(), root=out, cores=1, reduces=False, observe=should_stop)
+    return exploration, minutes
 
 
 def list_flaws(exploration: Exploration) -> list[str]:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import msgspec
 
 DATA = "data"
-INTERNAL_WEIGHT = 0.25
+BACKGROUND_WEIGHT = 0.25
 """The relative weight of faults at nodes that no client talks to, whose failures are mostly masked."""
 
 
@@ -21,7 +21,7 @@ class ReplicatedLog(msgspec.Struct, frozen=True):
 
     name: str
     purpose: str = DATA
-    """What the log stores. Every purpose gets the same share of the faults, however many logs it has."""
+    """The kind of its data. Each purpose gets the same share of the faults, however many logs it has."""
     serves_clients: bool = True
     """False for the log of the controllers."""
     lag_ms: int | None = None
@@ -41,7 +41,7 @@ class ReplicatedLog(msgspec.Struct, frozen=True):
 
 def choose_log(logs: Sequence[ReplicatedLog], rng: random.Random) -> ReplicatedLog:
     """Choose a purpose at random, and then one of its logs."""
-    weights = {log.purpose: 1.0 if log.serves_clients else INTERNAL_WEIGHT for log in logs}
+    weights = {log.purpose: 1.0 if log.serves_clients else BACKGROUND_WEIGHT for log in logs}
     if len(weights) > 1:
         (purpose,) = rng.choices(list(weights), list(weights.values()))
         logs = [log for log in logs if log.purpose == purpose]
@@ -53,7 +53,7 @@ def choose_log_in_turn(logs: Sequence[ReplicatedLog], number: int) -> Replicated
     with the weights of `choose_log`, so that a few runs cover them all.
     """
     purposes = {log.purpose: log.serves_clients for log in logs}
-    turns = [name for name, serves in purposes.items() if serves] * round(1 / INTERNAL_WEIGHT)
+    turns = [name for name, serves in purposes.items() if serves] * round(1 / BACKGROUND_WEIGHT)
     turns += [name for name, serves in purposes.items() if not serves]
     if not turns:
         return None

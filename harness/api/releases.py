@@ -64,7 +64,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     report: str = ""
     """The address of a published report, or the anchor of our own in docs/reference/bug-reports.md."""
     precondition: str = ""
-    """What must happen for it to do harm, as a clause. The summary of an audit names a flaw that has one."""
+    """The condition for its harm, as a clause. The summary of an audit names a flaw that has one."""
     workaround: str = ""
     remedy: dict[str, Any] = {}
     """The settings that remove it without making anything else less safe."""
@@ -201,7 +201,7 @@ class FlawEvidence(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ModelledRun(msgspec.Struct, frozen=True, kw_only=True):
-    """What the real product's adapter needs to know to repeat a simulated run."""
+    """The facts about a simulated run that the real product's adapter needs to repeat it."""
 
     config: Mapping[str, Any]
     topology: Topology

@@ -17,11 +17,11 @@ class Flaw(msgspec.Struct, frozen=True, kw_only=True):
     release: str
     effect: str
     precondition: str = ""
-    """What must happen, as a clause."""
+    """The condition for its harm, as a clause."""
     workaround: str = ""
     fixed_in: str = ""
     harms: tuple[Harm, ...] = ()
-    """What it does that the configuration is meant to prevent. Without any, it is harmless here."""
+    """Its effects that the configuration is meant to prevent. Without any, it is harmless here."""
 
 
 class Remedy(NamedTuple):

@@ -156,7 +156,7 @@ def _find_remedy(
         for name, value in change.items()
         if name.endswith(".version")
     )
-    # The extended client stands in for the Java client.
+    # The extended client represents the Java client.
     shown = {name: JAVA_WITH_KIP_890 if name == CLIENT else str(value) for name, value in change.items()}
     return Remedy(
         shown,

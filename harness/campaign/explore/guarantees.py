@@ -1,4 +1,4 @@
-"""What a search must leave as it is: the user's settings, and the anomalies that they permit."""
+"""Lists the user's settings and the anomalies that they permit, which a search must not change."""
 
 from __future__ import annotations
 

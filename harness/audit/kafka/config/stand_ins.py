@@ -1,4 +1,4 @@
-"""Chooses the model of a release and the client that stand in for the user's in the test runs."""
+"""Chooses the model of a release and the client that replace the user's in the test runs."""
 
 from __future__ import annotations
 

@@ -7,13 +7,12 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from typing import Any
 
+from ....api.logs import BACKGROUND_WEIGHT
 from ....api.topology import PROGRAM, Topology
 from ....faults.actions import CLIENT, Action, group_hosts_by_role, list_actions
 from .delays import list_delay_actions
 from .survey import Survey
 
-BACKGROUND_WEIGHT = 0.25
-"""The relative weight of faults among nodes that no client talks to, whose failures are mostly masked."""
 POWER_WEIGHT = 3.0
 LONG_DURATION_MS = (2_500, 15_000)
 LONG_SHARE = 0.8

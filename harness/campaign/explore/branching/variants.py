@@ -15,7 +15,7 @@ from ....run.planning.plan import resolve_plan
 from ..variants import apply_if_safe, draw_settings, get_fixed_settings
 from .jobs import TICK_MS
 
-USUAL_FAILOVER_MS = 3_000
+USUAL_FAILOVER_MS = get_failover_ms({})
 RATE_FACTORS = (0.125, 0.125, 0.25, 0.25, 0.25, 0.5, 1.0)
 """Multiples of the workload's default rate. A lower rate simulates more time per CPU second."""
 DURATION_RANGES_MS = {
