@@ -27,12 +27,17 @@ class Feature(NamedTuple):
     """
 
 
-class UnevenLog(NamedTuple):
-    """A log whose next leader can lack records that another replica, which can also be elected, has."""
+class OutdatedReplica(NamedTuple):
+    """A replica that serves clients, or can be elected to, although it lacks what another one has."""
 
+    log: str
+    node: str
     leader: str
-    shortest: int
-    """The end of the shortest of those replicas. It stays the same for as long as that replica is stuck."""
+    """The running node that serves in its place, `node` if it serves itself, or else an empty string."""
+    sources: tuple[str, ...]
+    """The nodes from which it can learn what it lacks."""
+    position: int
+    """How far it has got, such as its epoch or the end of its log. It is constant while it is stuck."""
 
 
 class NodeState(NamedTuple):
@@ -55,8 +60,8 @@ class DelayedMessage(NamedTuple):
 class StateModel(Protocol):
     """Derives the features of one simulated run. It must not change the nodes or use the event loop.
 
-    It may also have `uneven_logs`, which maps names to the `UnevenLog`s of the last `describe`. The search
-    tries killing their leaders.
+    It may also have `outdated_replicas`, which lists the `OutdatedReplica`s of the last `describe`. The
+    search tries letting them serve clients.
     """
 
     checks_invariants: bool

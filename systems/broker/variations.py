@@ -30,4 +30,5 @@ def list_variations(config: Mapping[str, Any]) -> Iterator[Variation]:
     replicas = int(config["replication.factor"])
     yield Variation(aspect="brokers", name="replicas+1", nodes=replicas + 1, weight=0.75)
     yield Variation(aspect="brokers", name="replicas+2", nodes=replicas + 2, weight=0.25)
+    # A light load saves little, because heartbeats cost the most, and races need operations in flight.
     yield Variation(aspect="load", name="light", rate=0.25, weight=0.25)

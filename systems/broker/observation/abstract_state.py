@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ....harness.api.abstract_state import Feature, NodeState, UnevenLog
+from ....harness.api.abstract_state import Feature, NodeState, OutdatedReplica
 from ....harness.api.node import NodeEvent
 from ....harness.api.topology import Topology
 
@@ -82,7 +82,7 @@ class BrokerStateModel:
         self._transactions: dict[str, str] = {}
         self._metadata_committed = self._metadata_term = 0
         self.masking_nodes: Sequence[str] = ()
-        self.uneven_logs: dict[str, UnevenLog] = {}
+        self.outdated_replicas: list[OutdatedReplica] = []
 
     def observe(self, event: NodeEvent) -> Iterator[Feature]:
         fields = event.fields
@@ -100,7 +100,7 @@ class BrokerStateModel:
 
     def describe(self, nodes: Mapping[str, NodeState]) -> Iterator[Feature]:
         self.masking_nodes = ()
-        self.uneven_logs = {}
+        self.outdated_replicas = []
         yield from self._describe_control_plane(nodes)
         partitions: dict[str, dict[str, Any]] = {name: {} for name in self._decided}
         for broker in self._brokers.values():
@@ -116,15 +116,25 @@ class BrokerStateModel:
         for name, held in partitions.items():
             if self._committed.get(name):
                 yield from self._describe_partition(name, held, nodes)
-                self._record_if_uneven(name, held, nodes)
+                self.outdated_replicas += self._find_outdated(name, held, nodes)
 
-    def _record_if_uneven(self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]) -> None:
+    def _find_outdated(
+        self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]
+    ) -> Iterator[OutdatedReplica]:
+        """Yield the leaders that have been replaced, and the electable replicas that lack records."""
         decided = self._decided[name]
         leader = decided["leader"]
-        electable = (broker for broker in (*decided["isr"], *decided["elr"]) if broker in held)
-        ends = sorted(self._logs[name, broker].end for broker in electable)
-        if len(ends) > 1 and ends[0] < ends[1] and leader in held and nodes[leader].status == "running":
-            self.uneven_logs[name] = UnevenLog(leader, ends[0])
+        serving = leader if leader in held and nodes[leader].status == "running" else ""
+        electable = [each for each in (*decided["isr"], *decided["elr"]) if (name, each) in self._logs]
+        longest = max((self._logs[name, each].end for each in electable), default=0)
+        for broker, partition in held.items():
+            if partition.leader is not None and leader and leader != broker:
+                servers = (*self._brokers.values(), *self._controllers)
+                others = tuple(each for each in servers if each != broker)
+                yield OutdatedReplica(name, broker, broker, others, partition.leader_epoch)
+            elif broker in electable and (end := partition.log.end_offset) < longest:
+                others = tuple(each for each in decided["replicas"] if each != broker)
+                yield OutdatedReplica(name, broker, serving, others, end)
 
     def _describe_partition(
         self, name: str, held: Mapping[str, Any], nodes: Mapping[str, NodeState]

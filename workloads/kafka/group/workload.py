@@ -18,7 +18,7 @@ metadata. After recovery the members drain the topic, and then the effects and t
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ....harness.api.anomalies import Cause
@@ -30,7 +30,6 @@ from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Setting, Value
 from ....harness.api.topology import Topology
-from ....harness.api.variations import Variation
 from ....harness.api.workload import Client, Invocation, Test
 from ..operations.add_partitions import GrowingSends, PartitionAdder
 from ..operations.draining import WriteUntilSuccess
@@ -40,7 +39,6 @@ from ..operations.records import list_partitions
 from ..operations.rereading import ReadsLogBack
 from ..operations.send import Sender
 from ..operations.topics import create_topics
-from ..operations.variations import LIGHT
 from .effects import EffectsTopicReader as EffectsTopic
 from .effects import InMemoryEffects, TransactionalEffects
 from .member import Member
@@ -86,9 +84,6 @@ class Group(ReadsLogBack):
             yield Cost("group.policy", policy, EOS, (Cause.AT_LEAST_ONCE,), Blame.WORKLOAD)
         if config["group.lock"] != FENCED:
             yield Cost("group.lock", config["group.lock"], FENCED, (Cause.UNFENCED,), Blame.WORKLOAD)
-
-    def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
-        return (LIGHT,)
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {

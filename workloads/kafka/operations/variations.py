@@ -7,10 +7,6 @@ from collections.abc import Iterator
 from ....harness.api.settings import Scope, Setting
 from ....harness.api.variations import Variation
 
-LIGHT = Variation(aspect="load", name="light", rate=0.25)
-"""For workloads whose operations cost more CPU time than the idle cluster, half of all simulations. More
-would save little, because heartbeats and retries then cost the most, and races need operations in flight.
-"""
 LONG_HOLD_MS = 3_000
 
 
@@ -27,6 +23,7 @@ def declare_hold(workload: str) -> Setting:
 
 def list_transaction_variations(hold: Setting) -> Iterator[Variation]:
     settings = {hold.name: LONG_HOLD_MS}
-    yield LIGHT
     yield Variation(aspect="transactions", name="long", settings=settings, weight=0.5)
     yield Variation(aspect="transactions", name="overlapping", settings=settings, clients=2, weight=0.5)
+    # Otherwise a fault at a coordinator meets the transactions of only one or two clients.
+    yield Variation(aspect="coordinators", name="one", settings={"transaction.state.log.num.partitions": 1})

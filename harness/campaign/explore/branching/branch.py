@@ -11,7 +11,7 @@ from ....api.abstract_state import Feature
 from ....api.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet, draw_log_uniform
 from ....faults.ticks import TickedInjector
-from . import deposer, episodes
+from . import episodes, outdated
 from .coverage import HELD_MESSAGES, FeatureObserver, compute_feature_id
 from .failovers import TAKEOVER_MS, FailoverScheduler
 from .holds import HoldScheduler, list_holds
@@ -121,8 +121,8 @@ class BranchDriver:
         if self._is_episode:
             self._until_ms = self._limit_ms = self._latest_ms
             self._needs_check = True
-        self._deposer = deposer.Deposer(
-            () if has_lead else actions, random.Random(f"{job.seed}:{number}:deposer")
+        self._promoter = outdated.Promoter(
+            actions if has_room and not has_lead else (), random.Random(f"{job.seed}:{number}:outdated")
         )
         self._is_healing = False
         self.is_abandoned = False
@@ -155,8 +155,9 @@ class BranchDriver:
             self._holds.advance(injector, observer, is_state_new=is_new)
         if self._force_failover(injector, observer, features):
             return
-        if wait_ms := self._deposer.advance(injector, observer.uneven_logs):
-            self._used.append(deposer.ACTION)
+        if wait_ms := self._promoter.advance(injector, observer.outdated_replicas):
+            if outdated.ACTION not in self._used:
+                self._used.append(outdated.ACTION)
             self._needs_check = True
             self._wait_quietly(now_ms + wait_ms)
         if now_ms >= min(self._until_ms, self._limit_ms) or (observer.is_busy and injector.injected_ms):

@@ -6,10 +6,10 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from ....api.abstract_state import Feature, UnevenLog
+from ....api.abstract_state import Feature, OutdatedReplica
 from ....api.events import RuleBroken, get_event_kind
 from ....api.message_hold import HeldMessage, MessageHold
 from ....api.node import NodeEvent
@@ -82,8 +82,8 @@ class FeatureObserver:
         return () if self._model is None else self._model.masking_nodes
 
     @property
-    def uneven_logs(self) -> Mapping[str, UnevenLog]:
-        return getattr(self._model, "uneven_logs", {})
+    def outdated_replicas(self) -> Sequence[OutdatedReplica]:
+        return getattr(self._model, "outdated_replicas", ())
 
     def measure_load(self) -> None:
         """Update `is_busy`. Call this or `collect_features` once per tick."""

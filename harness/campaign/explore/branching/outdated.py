@@ -1,0 +1,103 @@
+"""Makes clients rely on an outdated replica.
+
+A replica may lack an election or uncommitted records. That is legal, and is repaired unnoticed unless the
+replica serves clients first. Bugs of fencing, of truncation and of acting too early need that order, which
+random faults seldom produce: the same faults that make a replica outdated soon disqualify it, or they end.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+
+from ....api.abstract_state import OutdatedReplica
+from ....api.logs import choose_log
+from ....api.schedule import Fault
+from ....faults.actions import Action
+from ....faults.durations import LogRange, get_timeouts
+from ....faults.ticks import TickedInjector
+from .holds import list_holds
+from .jobs import TICK_MS
+
+ACTION = "let an outdated replica serve"
+PROBABILITY = 0.4
+"""The share of branches that do so. The others let the faults that made a replica outdated go on."""
+KINDS = frozenset({"partition", "kill"})
+PATIENCE_FAILOVERS = 2
+
+
+class Promoter:
+    """Waits until a replica stays outdated, and then replaces the faults of the branch.
+
+    It cuts the replica off from the nodes that could update it, kills leaders until the replica serves, and
+    lets it serve for longer than every timeout.
+    """
+
+    def __init__(self, actions: Sequence[Action], rng: random.Random) -> None:
+        self._rng = rng
+        self._is_active = KINDS.issubset(each.kind for each in actions) and rng.random() < PROBABILITY
+        self._watched: Sequence[OutdatedReplica] = ()
+        self._chosen: OutdatedReplica | None = None
+        self._leader = ""
+        """The last leader that was seen in place of the chosen replica."""
+        self._is_killed = False
+        self._due_ms = 0
+
+    def advance(self, injector: TickedInjector, outdated: Sequence[OutdatedReplica]) -> int:
+        """Return how much longer the branch must last without other faults, or 0 if that is unchanged."""
+        if not self._is_active:
+            return 0
+        if self._chosen is None:
+            return self._choose(injector, outdated)
+        chosen = self._chosen
+        current = next((each for each in outdated if each[:2] == chosen[:2]), None)
+        return self._promote(injector, current) if current else 0
+
+    def _choose(self, injector: TickedInjector, outdated: Sequence[OutdatedReplica]) -> int:
+        """Choose a replica that was just as outdated a while ago. Any is for a moment after a change."""
+        if injector.now_ms < self._due_ms or not (outdated or self._watched):
+            return 0
+        stuck = [each for each in outdated if each in self._watched]
+        logs = [log for log in injector.site.topology.logs if any(each.log == log.name for each in stuck)]
+        if not logs:
+            self._watched = outdated
+            self._due_ms = injector.now_ms + self._draw_delay_ms(injector)
+            return 0
+        name = choose_log(logs, self._rng).name
+        chosen = self._chosen = self._rng.choice([each for each in stuck if each.log == name])
+        # They end a tick later, so that no update slips through before the cut.
+        for position in injector.injected_ms.keys() - list_holds(injector):
+            injector.end_fault(position, after_ms=TICK_MS)
+        how = self._rng.choice(("drop", "hold", "reject"))
+        _start(injector, "partition", chosen.node, shape="isolate", to="+".join(chosen.sources), how=how)
+        self._leader = chosen.leader
+        return self._promote(injector, chosen) or self._get_patience_ms(injector)
+
+    def _promote(self, injector: TickedInjector, replica: OutdatedReplica) -> int:
+        if replica.leader == replica.node:
+            self._is_active = False
+            return get_timeouts(injector.site.topology, injector.config).draw_long_duration_ms(self._rng)
+        if replica.leader and replica.leader != self._leader:
+            self._leader, self._is_killed = replica.leader, False
+            self._due_ms = injector.now_ms + self._draw_delay_ms(injector)
+            return self._get_patience_ms(injector)
+        if not replica.leader or self._is_killed or injector.now_ms < self._due_ms:
+            return 0
+        self._is_killed = True
+        _start(injector, "kill", replica.leader)
+        return self._get_patience_ms(injector)
+
+    def _draw_delay_ms(self, injector: TickedInjector) -> int:
+        failover_ms = get_timeouts(injector.site.topology, injector.config).failover_ms
+        return LogRange(failover_ms / 10, failover_ms / 2).draw_random_value(self._rng)
+
+    def _get_patience_ms(self, injector: TickedInjector) -> int:
+        return PATIENCE_FAILOVERS * get_timeouts(injector.site.topology, injector.config).failover_ms
+
+
+def _start(injector: TickedInjector, kind: str, selector: str, **params: str) -> None:
+    """Start a fault that lasts until the branch ends."""
+    now_ms = injector.now_ms
+    injector.faults.append(
+        Fault(at_ms=now_ms, kind=kind, selector=selector, duration_ms=injector.end_ms - now_ms, params=params)
+    )
