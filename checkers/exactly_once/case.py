@@ -89,9 +89,9 @@ def describe_transaction_outcome(case: FindingContext, txn: str) -> str:
     return FATES[transaction.fate] + (f" at {format_completion_time(operation)}" if known else "")
 
 
-def input_steps(case: FindingContext) -> list[RankedEntry]:
-    """Return the timeline steps that show how the input record was produced."""
-    value = case.finding.value
+def input_steps(case: FindingContext, other: str | None = None) -> list[RankedEntry]:
+    """Return the timeline steps that show how the input record, or an `other` one, was produced."""
+    value = case.finding.value if other is None else other
     writing = case.place.find_operation_that_wrote_value(case.finding.partition, value)
     return (
         []

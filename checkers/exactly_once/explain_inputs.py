@@ -114,14 +114,24 @@ def explain_lost_input(case: FindingContext) -> Explanation:
         f"({describe_transaction_outcome(case, t.name)})"
         for t in taken
     ]
-    who = (
-        f"was consumed by {join_names_as_english_list(tries)}" if tries else _describe_unconsumed_input(case)
-    )
+    beats = input_steps(case)
+    if tries:
+        who = f"was consumed by {join_names_as_english_list(tries)}"
+    elif replaced := _find_replaced_input(case):
+        reader, value = replaced
+        who = (
+            f"was never consumed: transaction {reader.name} had read a different record at that offset, "
+            f"{format_value(value)}"
+        )
+        # The loss began when the log dropped that record, which may be long before this one was sent.
+        beats += input_steps(case, value)
+        beats += build_transaction_timeline_steps(case, reader, f", which consumes {format_value(value)}")
+    else:
+        who = "was not reported as consumed by any process"
     summary = (
         f"{format_partition_and_offset(finding)}: {format_value(finding.value)} {who}, "
         "and has no committed output"
     )
-    beats = input_steps(case)
     for transaction in taken[:2] + taken[2:][-1:]:
         beats += build_transaction_timeline_steps(case, transaction)
     passed = _find_skipping_transaction(case, taken)
@@ -149,19 +159,14 @@ def explain_lost_input(case: FindingContext) -> Explanation:
     return build_anomaly_explanation(case, summary, beats, data=_diagram_data(case) | gone)
 
 
-def _describe_unconsumed_input(case: FindingContext) -> str:
-    """Describe an input that no transaction consumed, noting if a transaction read a different record at
-    its offset.
-    """
+def _find_replaced_input(case: FindingContext) -> tuple[Transaction, str] | None:
+    """Return a transaction that read another record at the offset of an unconsumed input, and that record."""
     finding = case.finding
     for transaction in case.transfers.transactions.values():
         for name, offset, value in transaction.inputs:
             if name == finding.partition and offset == finding.offset:
-                return (
-                    f"was never consumed: transaction {transaction.name} had read a different record at that "
-                    f"offset, {format_value(value)}"
-                )
-    return "was not reported as consumed by any process"
+                return transaction, value
+    return None
 
 
 def _find_skipping_transaction(case: FindingContext, taken: Sequence[Transaction]) -> Transaction | None:

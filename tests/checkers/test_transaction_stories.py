@@ -83,6 +83,18 @@ def test_transaction_without_a_recorded_outcome() -> None:
     assert anomaly.data["inputs"]["transactions"] == []
 
 
+def test_a_loss_at_a_reused_offset_begins_with_the_record_that_had_it() -> None:
+    run = Scenario()
+    sent(run, 100, "7:0", 0)
+    made = transfer(run, (200, 220), 3, "3.0", [(0, "7:0")], "committed")
+    sent(run, 5_000, "7:1", 0)
+    settled(run, ["7:1"], made, 1)
+    anomaly = found(run, "eos-loss")
+    assert "transaction 3.0 had read a different record at that offset, `7:0`" in anomaly.summary
+    assert anomaly.story[0].time == 100 * MS
+    assert any("3.0, which consumes `7:0`" in step.text for step in anomaly.story)
+
+
 def test_an_input_that_was_processed_twice_names_both_transactions(golden) -> None:
     run = Scenario()
     sent(run, 100, "7:0", 0)

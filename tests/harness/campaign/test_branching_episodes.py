@@ -6,12 +6,12 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.abstract_state import UnevenLog
+from chaos_harness.harness.api.abstract_state import OutdatedReplica
 from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
-from chaos_harness.harness.campaign.explore.branching import branch, deposer, episodes
+from chaos_harness.harness.campaign.explore.branching import branch, episodes, outdated
 from chaos_harness.harness.campaign.explore.branching.findings import Findings
 from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkpoint, Job
 from chaos_harness.harness.campaign.explore.branching.simulation import build_run_spec, run_job
@@ -49,26 +49,45 @@ def test_an_episode_strikes_the_next_leader_and_replays_from_its_faults(monkeypa
     assert {name for name, count in result.situations.items() if count} == set(found.situations)
 
 
-def kill_leaders(monkeypatch, states):
-    """Return the nodes that a branch kills, if `states` gives the uneven logs at each time."""
-    monkeypatch.setattr(deposer, "PROBABILITY", 1)
-    topology = resolve_plan(Spec(workload="produce", nemesis="none")).topology
-    killer = deposer.Deposer(list_actions(topology, ["kill"], 0), random.Random(0))
-    injector = SimpleNamespace(faults=[], injected_ms={}, config={}, site=SimpleNamespace(topology=topology))
+def promote(monkeypatch, states, kinds=("kill", "partition")):
+    """Return a branch's faults and its last wait, if `states` gives the outdated replicas at each time."""
+    monkeypatch.setattr(outdated, "PROBABILITY", 1)
+    topology = resolve_plan(Spec(workload="txn", nemesis="none")).topology
+    promoter = outdated.Promoter(list_actions(topology, kinds, 0), random.Random(0))
+    injector = SimpleNamespace(
+        faults=[], injected_ms={}, config={}, end_ms=60_000, site=SimpleNamespace(topology=topology)
+    )
+    wait_ms = 0
     for injector.now_ms in range(0, 20_000, 20):
-        killer.advance(injector, states(injector.now_ms))
-    return [fault.selector for fault in injector.faults]
+        wait_ms = promoter.advance(injector, states(injector.now_ms)) or wait_ms
+    return [(fault.kind, fault.selector, fault.params.get("to")) for fault in injector.faults], wait_ms
 
 
-def test_two_leaders_of_a_log_that_stays_uneven_are_killed(monkeypatch):
-    def states(now_ms):
-        return {"orders/0": UnevenLog(f"b{1 + now_ms // 5_000}", 7)}
-
-    assert kill_leaders(monkeypatch, states) == ["b1", "b2"]
+def lag(now_ms):
+    leaders = ["b1", "", "b2", "", "b3"]
+    return [OutdatedReplica("accounts/0", "b3", leaders[now_ms // 4_000], ("b1", "b2"), 7)]
 
 
-def test_a_follower_that_keeps_up_costs_no_leader(monkeypatch):
-    assert kill_leaders(monkeypatch, lambda now_ms: {"orders/0": UnevenLog("b1", now_ms)}) == []
+def test_leaders_are_killed_until_the_outdated_replica_serves(monkeypatch):
+    faults, wait_ms = promote(monkeypatch, lag)
+    assert faults == [("partition", "b3", "b1+b2"), ("kill", "b1", None), ("kill", "b2", None)]
+    assert wait_ms > 10_000
+
+
+def test_a_replaced_leader_is_only_kept_from_learning_that(monkeypatch):
+    replaced = OutdatedReplica("accounts/0", "b1", "b1", ("c1",), 0)
+    faults, wait_ms = promote(monkeypatch, lambda _: [replaced], ["partition"])
+    assert faults == [("partition", "b1", "c1")]
+    assert wait_ms > 10_000
+
+
+def test_a_follower_that_keeps_up_is_left_alone(monkeypatch):
+    assert promote(monkeypatch, lambda now_ms: [lag(0)[0]._replace(position=now_ms)]) == ([], 0)
+
+
+@pytest.mark.parametrize("kind", ["kill", "partition"])
+def test_no_fault_is_used_that_the_user_has_excluded(monkeypatch, kind):
+    assert promote(monkeypatch, lambda _: lag(0), [kind]) == ([], 0)
 
 
 def test_runs_on_real_servers_take_the_logs_in_turn():

@@ -249,7 +249,7 @@ def test_a_branch_adds_actions_only_while_the_state_stays_the_same(monkeypatch, 
     job = Job(seed="0", checkpoint=Checkpoint(PRODUCE, 1_000), surveyed=PRODUCE, fault_kinds=FAULT_KINDS)
     actions, counts = list_actions(resolve_plan(PRODUCE).topology, FAULT_KINDS, 0), []
     observer = SimpleNamespace(suspect="", is_holding=False, is_busy=False, masking_nodes=(), event_nodes=[])
-    observer.uneven_logs = {}
+    observer.outdated_replicas = ()
     observer.collect_features = lambda now_ms: [Feature("roles", is_changing * now_ms // 1_000)]
     for number in range(10):
         driver = branch.BranchDriver(job, number, actions, ())

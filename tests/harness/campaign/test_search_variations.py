@@ -30,6 +30,7 @@ ALL = {
     "brokers": ["default", "replicas+1", "replicas+2"],
     "load": ["default", "light"],
     "transactions": ["default", "long", "overlapping"],
+    "coordinators": ["default", "one"],
 }
 HEAVY = {"timeouts": "kafka", "brokers": "replicas+1", "transactions": "overlapping", "load": "light"}
 

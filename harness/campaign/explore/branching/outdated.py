@@ -22,7 +22,6 @@ from .jobs import TICK_MS
 ACTION = "let an outdated replica serve"
 PROBABILITY = 0.4
 """The share of branches that do so. The others let the faults that made a replica outdated go on."""
-KINDS = frozenset({"partition", "kill"})
 PATIENCE_FAILOVERS = 2
 
 
@@ -35,7 +34,9 @@ class Promoter:
 
     def __init__(self, actions: Sequence[Action], rng: random.Random) -> None:
         self._rng = rng
-        self._is_active = KINDS.issubset(each.kind for each in actions) and rng.random() < PROBABILITY
+        kinds = {each.kind for each in actions}
+        self._is_active = "partition" in kinds and rng.random() < PROBABILITY
+        self._may_kill = "kill" in kinds
         self._watched: Sequence[OutdatedReplica] = ()
         self._chosen: OutdatedReplica | None = None
         self._leader = ""
@@ -57,7 +58,11 @@ class Promoter:
         """Choose a replica that was just as outdated a while ago. Any is for a moment after a change."""
         if injector.now_ms < self._due_ms or not (outdated or self._watched):
             return 0
-        stuck = [each for each in outdated if each in self._watched]
+        stuck = [
+            each
+            for each in outdated
+            if each in self._watched and (self._may_kill or each.leader == each.node)
+        ]
         logs = [log for log in injector.site.topology.logs if any(each.log == log.name for each in stuck)]
         if not logs:
             self._watched = outdated
