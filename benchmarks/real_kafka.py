@@ -170,8 +170,8 @@ def count_effects(folder: Path) -> Counter[str]:
 
 
 def search(options: str, out: Path) -> tuple[int, str]:
-    """Run one search with stock options, and return its exit code and its verdict."""
-    words = f"explore --system kafka --on local {options} --budget {SEARCH_BUDGET}".split()
+    """Run one search with one cluster at a time, and return its exit code and its verdict."""
+    words = f"explore --system kafka --on local {options} --jobs 1 --budget {SEARCH_BUDGET}".split()
     done = subprocess.run([*CHAOS, *words, "--out", str(out)], stdout=subprocess.PIPE, text=True)
     print(done.stdout, file=sys.stderr)
     verdicts = [line for line in done.stdout.splitlines() if line.startswith(("valid", "invalid", "unknown"))]
