@@ -52,7 +52,9 @@ def _find_time_of_harm(
 def _overrides(later: FlawActed, acted: FlawActed) -> bool:
     """Return True if another leader of the log acts on another unreplicated entry for the same places.
 
-    A leader that was cut off can append a second decision after its first, and later lead again.
+    A leader that was cut off can append a second decision after its first, and later lead again. A report
+    that names no places does not say what its entry is about.
     """
     is_successor = later.log == acted.log and later.epoch > acted.epoch
-    return is_successor and later.offset != acted.offset and set(later.places) == set(acted.places)
+    has_same_places = all(acted.places) and set(later.places) == set(acted.places)
+    return is_successor and later.offset != acted.offset and has_same_places
