@@ -46,6 +46,7 @@ workload = Scope("workload")
 TOPIC = "table"
 FRESH = "fresh"
 FOLLOWING = "following"
+DELIVERY_SLACK_MS = 5_000
 IDLE_POLLS = 4
 
 
@@ -231,7 +232,9 @@ class _FinalView(UntilDone):
     def __init__(self, kind: str, config: Mapping[str, Any]) -> None:
         super().__init__(limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.6)
         self._kind = kind
-        self._stable_ms = get_stable_limit_ms(config)
+        # The liveness checker reports `lso-stuck` only after a batch could have timed out too.
+        delivery_ms = float(config.get("delivery.timeout.ms", 0))
+        self._stable_ms = max(get_stable_limit_ms(config), delivery_ms + DELIVERY_SLACK_MS)
 
     def _make_next_attempt(self, context: Context) -> Invocation:
         return Invocation(f="view", key=self._kind, extra={"final": True})
