@@ -94,6 +94,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """
     unrecovered: bool = False
     """True if the verdict is `unknown` because a node exited or the cluster did not recover."""
+    waived: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The names or signatures of the anomalies that `--accept flaw:NAME` has waived."""
 
 
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
@@ -103,6 +105,7 @@ def describe_unrecovered_run(name: object, reason: str | None) -> str:
 
 def summarize_run(outcome: Outcome) -> RunLine:
     result = outcome.result
+    waived = (each for checked in result.results for each in checked.anomalies if each.allowed and each.flaw)
     return RunLine(
         seed=outcome.spec.seed,
         verdict=result.verdict,
@@ -124,6 +127,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         drawn=result.drawn,
         reached=dict(outcome.reached),
         unrecovered=result.verdict is Verdict.UNKNOWN and result.is_unrecovered,
+        waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
     )
 
 

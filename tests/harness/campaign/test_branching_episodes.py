@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.abstract_state import OutdatedReplica
-from chaos_harness.harness.api.results import Blame, Verdict
+from chaos_harness.harness.api.results import Anomaly, Blame, KnownFlaw, Result, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
@@ -17,10 +17,11 @@ from chaos_harness.harness.campaign.explore.branching.jobs import Branch, Checkp
 from chaos_harness.harness.campaign.explore.branching.simulation import build_run_spec, run_job
 from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.campaign.explore.search import Exploration
-from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.campaign.runs import Finding, RunLine, summarize_run
 from chaos_harness.harness.faults.actions import list_actions
 from chaos_harness.harness.faults.episodes import Move
-from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.execution.execute import Outcome, execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 
 KILL = Fault(at_ms=0, kind="kill", selector="leader(orders/0)")
@@ -130,3 +131,43 @@ def test_a_flaw_hides_only_itself(flaws, kind, is_new):
         server_anomalies=() if flaws else ("torn-txn",),
     )
     assert findings.classify(later) == is_new
+
+
+@pytest.mark.parametrize(
+    ("verdict", "shown", "unconfirmed"),
+    [
+        pytest.param(Verdict.VALID, "waived", 0, id="waived"),
+        pytest.param(Verdict.INVALID, "known", 0, id="a control run has cleared the new suspect"),
+        pytest.param(Verdict.UNKNOWN, "waived", 1, id="waived without a valid control run"),
+        pytest.param(Verdict.VALID, "permitted", 1, id="allowed for another reason"),
+        pytest.param(Verdict.VALID, "", 1, id="gone"),
+    ],
+)
+def test_an_anomaly_that_recurs_is_not_taken_for_nondeterminism(verdict, shown, unconfirmed):
+    flaw = KnownFlaw(names=("first",), release="", evidence="", proven=True)
+    torn = Anomaly(name="torn-txn", summary="", ops=(), flaw=flaw)
+    anomalies = {
+        "known": (torn,),
+        "waived": (msgspec.structs.replace(torn, allowed=True),),
+        "permitted": (msgspec.structs.replace(torn, allowed=True, flaw=msgspec.UNSET),),
+        "": (),
+    }
+
+    def run(verdict, anomalies):
+        results = (Result(checker="log", verdict=verdict, anomalies=anomalies),)
+        result = RunResult(verdict=verdict, results=results)
+        return summarize_run(Outcome(spec=spec, result=result, folder=None, history=None))
+
+    spec, exploration = Spec(schedule=Schedule((KILL,))), Exploration()
+    findings = Findings(
+        exploration,
+        Budget(),
+        store_run=lambda _: run(verdict, anomalies[shown]),
+        try_run=None,
+        on_kept=lambda *_: None,
+        observe=lambda _: None,
+    )
+    if shown == "known":
+        findings.keep_reduced(spec, run(Verdict.INVALID, (torn,)))
+    findings.confirm([spec], ["torn-txn"])
+    assert (exploration.unconfirmed, len(exploration.found)) == (unconfirmed, shown == "known")

@@ -10,6 +10,7 @@ import msgspec
 
 from ....api.anomalies import severity_sort_key
 from ....api.errors import UserError
+from ....api.results import Verdict
 from ....api.schedule import Fault, Schedule
 from ....api.spec import Spec
 from ....explain import needed_steps
@@ -73,15 +74,21 @@ class Findings:
             counts[identity] = counts.get(identity, 0) + 1
         return has_new
 
-    def confirm(self, candidates: Iterable[Spec]) -> None:
-        """Keep the first candidate whose ordinary run shows a new anomaly."""
+    def confirm(self, candidates: Iterable[Spec], anomalies: Collection[str] = ()) -> None:
+        """Keep the first candidate whose ordinary run shows a new anomaly.
+
+        A branch has no control runs, so only an ordinary run can show that its `anomalies` are due to a flaw
+        that is listed already, or accepted.
+        """
+        has_recurred = False
         for spec in candidates:
             run = self._store_run(spec)
             if self._list_new(spec, run):
                 self.keep_reduced(spec, run)
                 return
+            has_recurred |= bool(anomalies) and _list_explained(run).issuperset(anomalies)
             delete_run_directory(run)
-        self._exploration.unconfirmed += 1
+        self._exploration.unconfirmed += not has_recurred
 
     def keep_reduced(self, spec: Spec, run: RunLine) -> None:
         """Keep a reduced run for each new anomaly, and the original for those that were not reduced."""
@@ -174,6 +181,12 @@ class Findings:
             return None
         settings = {**spec.settings, needed_steps.SETTING.name: True} if is_minimal else spec.settings
         return msgspec.structs.replace(spec, schedule=Schedule(faults), settings=settings)
+
+
+def _list_explained(run: RunLine) -> set[str]:
+    """Return the anomalies of a run without new ones. A waiver counts only if it hides nothing else."""
+    waived = () if run.verdict is Verdict.UNKNOWN else run.waived or ()
+    return {*waived, *(each.identity for each in run.anomalies)}
 
 
 def _list_kinds(spec: Spec) -> set[str]:

@@ -246,7 +246,7 @@ class BranchingSearch:
             exploration.kept.append(KeptRun(short, tuple(families), exploration.runs))
         if has_new_anomaly:
             # A workload may plan by the time limit, so the original one is tried if the shorter run differs.
-            self._findings.confirm((short, whole))
+            self._findings.confirm((short, whole), branch.anomalies)
         elif self._is_first_inconclusive(branch):
             run = self._store_run(short)
             self._keep_inconclusive(short, run, run.reason or branch.reason, branch.unrecovered)
