@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 
 from ..api import registry
+from ..api.fault_kind import STEP
+from ..api.schedule import Schedule
 from ..api.settings import ANY, format_setting_value
 from ..run.planning import fault_frequency
 from ..run.planning.nemesis_selection import parse_nemesis_names
@@ -21,6 +23,7 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
             yield "--nemesis has no effect with --schedule, which lists all the faults: remove one of them"
         if test.episodes:
             yield "--episodes has no effect with --schedule, which lists all the faults: remove one of them"
+        yield from _warn_steps(test.schedule, test.system)
     if (
         test.consistency_model
         and test.settings.get(ISOLATION, test.consistency_model) != test.consistency_model
@@ -35,6 +38,16 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
         yield from _warn_fault_frequency(test)
     if test.settings:
         yield from _warn_unused_backends(test)
+
+
+def _warn_steps(schedule: Schedule, system: str) -> Iterator[str]:
+    """Warn instead of failing, because nemeses draw steps for any system, so stored schedules have them."""
+    steps = dict.fromkeys(str(step) for fault in schedule.faults if (step := fault.params.get(STEP.name)))
+    if steps and not registry.load("systems", system).steps:
+        yield (
+            f"system '{system}' declares no protocol steps, so a fault waits in vain for "
+            f"{', '.join(steps)}: remove `step`, and time the fault with `at_ms` or `start_when`"
+        )
 
 
 def _warn_fault_frequency(test: Test) -> Iterator[str]:

@@ -18,10 +18,12 @@ from hypothesis import strategies as st
 
 import chaos_harness
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.app.front_end import build_app_test
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.ineffective_options import describe_ineffective_options
 from chaos_harness.harness.campaign.resolution import (
     build_test_from_user_options,
 )
@@ -270,3 +272,11 @@ def test_an_adapter_file_is_found_next_to_the_suite(tmp_path: Path) -> None:
     CliRunner().invoke(chaos, ["new", "system", str(tmp_path / "mine.py")])
     test = build_test_from_user_options({"system": "./mine.py"}, Test(), folder=tmp_path).test
     assert (test.system, test.workload, test.backend) == (str(tmp_path / "mine.py"), "register", "local")
+
+
+@pytest.mark.parametrize(("system", "warnings"), [("kafka", 1), ("broker", 0)])
+def test_a_step_that_the_system_lacks_is_a_warning(system, warnings):
+    step = "coordinator.prepare_commit.written"
+    schedule = Schedule((Fault(at_ms=0, kind="pause", selector="b1", params={"step": step}),))
+    found = describe_ineffective_options(Test(system=system, schedule=schedule), ())
+    assert [f"waits in vain for {step}" in each for each in found] == [True] * warnings
