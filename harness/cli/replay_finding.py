@@ -21,9 +21,10 @@ from ..campaign.engine import Budget
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import Finding, RunLine, group_anomalies_by_name, summarize_run
-from ..campaign.shrink.case import does_run_show_anomaly, replace_spec_fields
+from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.shrink.search import RUNS_PER_PROCESS
 from ..campaign.tally import summarize_runs
+from ..campaign.translation.recurrence import describe_other, does_recur
 from ..campaign.translation.search import Translation, Translator
 from ..run.execution.execute import load_stored_run_outcome
 from ..run.planning.plan import Plan, resolve_plan
@@ -65,8 +66,8 @@ def replay_finding(
         click.echo(f"  {label:<10} {text}", err=series.as_json)
     recurs = translation.chosen.rate.failed > 0
     runs = _run_on_real_system(translation, series, repeat) if recurs or not translation.substitutions else []
-    finished = [run for run in runs if not run.interrupted or does_run_show_anomaly(run, finding.name)]
-    click.echo(describe_outcome(finding.name, release, finished, translation), err=series.as_json)
+    finished = [run for run in runs if not run.interrupted or does_recur(finding, run)]
+    click.echo(describe_outcome(finding, release, finished, translation), err=series.as_json)
     summary = summarize_runs(runs)
     if not runs:
         summary = msgspec.structs.replace(
@@ -76,7 +77,7 @@ def replay_finding(
         reason = "the schedule did not show the anomaly in simulation either"
         summary = msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
     if series.as_json:
-        hits = sum(does_run_show_anomaly(run, finding.name) for run in finished)
+        hits = sum(does_recur(finding, run) for run in finished)
         details = msgspec.structs.asdict(translation)
         details |= {"anomaly": finding.name, "hits": HitRate(hits, len(finished))}
         details["schedule"] = details.pop("spec").schedule
@@ -95,7 +96,7 @@ def _choose_finding(folder: Path, asked: str | None) -> Finding:
     if not findings:
         raise UserError(f"{folder}: the run has no anomaly, so there is nothing to confirm")
     for finding in findings:
-        if asked in (None, finding.name):
+        if asked in (None, finding.name, finding.identity):
             return finding
     raise make_unknown_name_error("--anomaly", str(asked), [finding.name for finding in findings])
 
@@ -138,18 +139,19 @@ def describe_translation(translation: Translation) -> Iterator[tuple[str, str]]:
             yield label, _format_settings(settings)
 
 
-def describe_outcome(anomaly: str, release: str, runs: list[RunLine], translation: Translation) -> str:
+def describe_outcome(finding: Finding, release: str, runs: list[RunLine], translation: Translation) -> str:
     """Return the last line of the output, which never presents a miss as safety."""
+    anomaly = finding.identity
     recurs = translation.chosen.rate.failed > 0
     if not runs and not recurs and translation.substitutions:
         faults = "; ".join(each.fault for each in translation.substitutions)
         text = f"not tested: {anomaly} did not recur without what exists only in simulation: {faults}"
         return text + ("" if translation.is_reduced else ". A larger --budget may show that it needs fewer")
-    hits = sum(does_run_show_anomaly(run, anomaly) for run in runs)
+    hits = sum(does_recur(finding, run) for run in runs)
     counted = f"{release} showed {anomaly} in {hits} of {format_count(len(runs), 'run')}"
     if hits:
         return f"confirmed: {counted}"
-    others = dict.fromkeys(finding.name for run in runs for finding in run.anomalies)
+    others = dict.fromkeys(describe_other(finding, other) for run in runs for other in run.anomalies)
     counted += f", but it showed {', '.join(others)}" if others else ""
     if unknown := sum(run.verdict is Verdict.UNKNOWN for run in runs):
         counted += f" ({unknown} inconclusive)"

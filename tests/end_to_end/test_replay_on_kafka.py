@@ -5,11 +5,16 @@ from __future__ import annotations
 import json
 import shlex
 import shutil
+from types import SimpleNamespace
 
 import pytest
+from msgspec import UNSET
+from msgspec.structs import replace
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.api.hit_rate import HitRate
+from chaos_harness.harness.api.results import Blame, Verdict
+from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.campaign.translation import search
@@ -167,3 +172,48 @@ def test_kafka_confirms_the_duplicates_after_a_partition(tmp_path):
     result = invoke("replay", run, "--system", "kafka", "--repeat", 2, "--jobs", 1, "--out", tmp_path)
     assert result.exit_code == 1
     assert "\nconfirmed: Apache Kafka 4.4.0 showed eos-duplicate" in result.stdout
+
+
+FLAWED = Finding("lost-write", 1, "", blame=(Blame.SERVER,), flaws=("first",))
+UNEXPLAINED = replace(FLAWED, flaws=UNSET)
+CONFIGURED = replace(UNEXPLAINED, blame=(Blame.CONFIGURATION,))
+CRASH = Finding("crash", 1, "", blame=(Blame.SERVER,), signature="crash:KeyError")
+
+
+@pytest.mark.parametrize(
+    ("simulated", "real", "other"),
+    [
+        (FLAWED, FLAWED, ""),
+        (FLAWED, UNEXPLAINED, ""),
+        (FLAWED, replace(FLAWED, flaws=("second", "first")), ""),
+        (FLAWED, replace(FLAWED, blame=(Blame.CONFIGURATION,)), ""),
+        (FLAWED, replace(FLAWED, flaws=("second",)), "lost-write (which fits second)"),
+        (FLAWED, replace(UNEXPLAINED, blame=(Blame.HARNESS,)), "lost-write (blame: harness)"),
+        (UNEXPLAINED, FLAWED, "lost-write (which fits first)"),
+        (UNEXPLAINED, CONFIGURED, "lost-write (blame: configuration)"),
+        (CONFIGURED, replace(CONFIGURED, flaws=("first",)), ""),
+        (CRASH, CRASH, ""),
+        (CRASH, replace(CRASH, signature="crash:OutOfMemoryError"), "crash:OutOfMemoryError"),
+    ],
+)
+def test_an_anomaly_with_another_cause_confirms_nothing(simulated, real, other, monkeypatch, capsys):
+    trial = search.Trial("roles", HitRate(4, 4))
+    facts = {
+        "faults_before": 0,
+        "faults_after": 0,
+        "is_reduced": True,
+        "substitutions": (),
+        "quick_restarts": 0,
+    }
+    spec = Spec(schedule=Schedule(), settings={"kafka.version": "4.4"})
+    translation = search.Translation(spec=spec, trials=(trial,), chosen=trial, dropped={}, added={}, **facts)
+    run = replace(make_run(Verdict.INVALID), anomalies=(real,))
+    monkeypatch.setattr(replay_finding, "_choose_finding", lambda *_: simulated)
+    monkeypatch.setattr(search.Translator, "translate", lambda *_, **__: translation)
+    monkeypatch.setattr(replay_finding, "_run_on_real_system", lambda *_: [run])
+    options = {"system": "kafka", "backend": "local", "anomaly": None, "overrides": {}, "repeat": 1}
+    series = SimpleNamespace(budget_s=None, jobs=1, as_json=True)
+    assert replay_finding.replay_finding(None, resolve_plan(spec), series, **options) == 1
+    output = capsys.readouterr()
+    assert json.loads(output.out)["replay"]["hits"] == {"failed": int(not other), "runs": 1}
+    assert (f"but it showed {other}. " if other else "\nconfirmed: ") in output.err

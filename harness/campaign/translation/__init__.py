@@ -3,5 +3,5 @@
 In a simulation, the seed decides who leads and how long each reaction takes. `trace` reads what happened,
 `roles` and `timing` restate it without those accidents, and `candidates` builds schedules from both. `search`
 reduces the finding and picks the schedule that shows it most often, if need be with `amplifiers`. `settings`
-adapts the rest of the test.
+adapts the rest of the test, and `recurrence` says whether a real run confirms the finding.
 """
