@@ -61,14 +61,17 @@ test: $(VENV)/installed
 check: $(VENV)/installed
 	$(MAKE) --no-print-directory --jobs=2 --keep-going test types lint
 
+# The test files that have a marker. Collecting all the others would take half a minute in each process.
+marked = $$(grep -rl --include='test_*.py' --exclude-dir=released mark.$(1) tests | sort)
+
 # One test at a time. Two clusters of Java or Erlang servers would starve each other into timeouts, and the
 # tests of Docker and of `chaos doctor --clean` would see or remove each other's resources.
 test-heavy: $(VENV)/installed
-	$(PYTEST) --timeout 600 -m "real and heavy and not campaign"
+	$(PYTEST) --timeout 600 -m "real and heavy and not campaign" $(call marked,heavy)
 
 # Tests that share servers or an installation stay in one worker.
 test-real: $(VENV)/installed
-	$(PYTEST) -n 2 --dist loadgroup --timeout 600 -m "real and not heavy and not campaign"
+	$(PYTEST) -n 2 --dist loadgroup --timeout 600 -m "real and not heavy and not campaign" $(call marked,real)
 
 # These tests only compute, so they get the CPU time that the real servers leave. WITHOUT excludes a marker.
 test-long: $(VENV)/installed
@@ -164,7 +167,6 @@ false-alarms: $(VENV)/installed
 # Any report aborts pytest, and --capture=sys lets the report through. The libraries go to a temporary cache.
 # PYTHONMALLOC=malloc exposes reads past the end of Python objects. Leak detection is off because CPython
 # does not free everything at exit.
-# Only the files with the marker are collected, because collection is slow here.
 check-sanitizers: $(VENV)/installed
 	cache=$$(mktemp -d) && trap 'rm -rf "$$cache"' EXIT && \
 	XDG_CACHE_HOME="$$cache" CC=gcc CHAOS_KERNEL= CHAOS_TEST_SANITIZERS=1 \
@@ -173,7 +175,7 @@ check-sanitizers: $(VENV)/installed
 	UBSAN_OPTIONS=print_stacktrace=1:abort_on_error=1 \
 	PYTHONMALLOC=malloc LD_PRELOAD="$$(gcc -print-file-name=libasan.so)" \
 	$(PYTEST) -n 2 --dist worksteal --max-worker-restart 0 --capture=sys --timeout 600 --hypothesis-profile $(PROFILE) \
-		-m "native and not campaign" $$(grep -rl --include='test_*.py' mark.native tests | sort)
+		-m "native and not campaign" $(call marked,native)
 
 # Regenerate the reference pages from the code.
 docs: $(VENV)/installed

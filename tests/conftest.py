@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from chaos_harness.harness.api import registry
-from tests.tiers import apply_samples
+from tests.tiers import apply_samples, check_searched_markers
 
 pytest_plugins = ["tests.whole_tiers"]
 PLUGINS = str(Path(__file__).parent / "plugins")
@@ -55,6 +55,7 @@ def pytest_addoption(parser):
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items):
+    check_searched_markers(items)
     apply_samples(items)
     for item in items:
         # For `--dist loadgroup`: the tests of a file share its servers, and several files share one wheel.

@@ -1,10 +1,23 @@
-"""The `sample` marker, which divides the cases of a parametrized test between two tiers."""
+"""The markers that divide the tests, and the cases of a parametrized test, between the tiers."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 
 import pytest
+
+SEARCHED = frozenset({"real", "heavy", "native"})
+"""The markers whose test files the Makefile finds by their text."""
+
+
+def check_searched_markers(items: list[pytest.Item]) -> None:
+    """Reject a test that the Makefile would never run, because its marker comes from another file."""
+    marked = {
+        (item.path, each.name) for item in items for each in item.iter_markers() if each.name in SEARCHED
+    }
+    for path, name in sorted(marked):
+        if f"mark.{name}" not in path.read_text(encoding="utf-8"):
+            raise pytest.UsageError(f"{path} has a `{name}` test: write `pytest.mark.{name}` in that file")
 
 
 def apply_samples(items: list[pytest.Item]) -> None:

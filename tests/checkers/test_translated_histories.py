@@ -89,7 +89,7 @@ def check_file(path, checker):
 @pytest.mark.parametrize("seed", seeds(2))
 @pytest.mark.parametrize("format", ["edn", "csv"])
 @pytest.mark.parametrize("checker", ["linearizable", "set-full", "counter", "total-queue", "bank"])
-@pytest.mark.sample(10)
+@pytest.mark.sample(6)
 def test_the_translation_does_not_change_a_result(checker, format, seed, tmp_path, monkeypatch):
     rng, path, translated = random.Random(seed), tmp_path / f"history.{format}", set()
     monkeypatch.setattr(translation, "CHUNK_BYTES", 300)
@@ -109,6 +109,7 @@ def test_the_translation_does_not_change_a_result(checker, format, seed, tmp_pat
 @pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(3))
 @pytest.mark.parametrize("format", ["edn", "csv"])
+@pytest.mark.sample(2)
 def test_a_damaged_line_is_translated_exactly_or_not_at_all(format, seed, tmp_path):
     rng, path, compared = random.Random(seed), tmp_path / "history", 0
     events = [each for name in ("bank", "set", "counter") for each in generate_events(rng, name)]
@@ -214,7 +215,7 @@ def encode_with_unused_fields(events, format):
 @pytest.mark.parametrize("seed", seeds(2, at_once=1))
 @pytest.mark.parametrize("format", ["jsonl", "edn", "csv"])
 @pytest.mark.parametrize("checker", ["linearizable", "counter", "bank"])
-@pytest.mark.sample(9)
+@pytest.mark.sample(4)
 def test_unused_fields_keep_a_file_on_the_fast_path(checker, format, seed, tmp_path, monkeypatch):
     rng = random.Random(seed)
     path = tmp_path / f"history.{format}"

@@ -84,6 +84,7 @@ def test_a_cluster_that_is_there_keeps_its_own_topics_and_none_of_ours(tmp_path:
         assert asyncio.run(topics(cluster.servers)) == ["invoices", "precious"]
 
 
+@pytest.mark.campaign
 def test_only_servers_that_are_named_are_broken_and_by_their_owner_s_commands(tmp_path: Path) -> None:
     """One is killed and one stands still, in turn; in the end all are at work, and the commands' own log
     says why.
@@ -197,7 +198,7 @@ TEMPLATE = """{
 }"""
 
 
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "PLAIN"])
 def test_a_cluster_with_passwords_is_entered_and_they_stay_secret(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mechanism: str

@@ -133,6 +133,7 @@ def expect(input):
 """
 
 
+@pytest.mark.campaign
 def test_confluent_serializers_read_avro_and_write_protobuf(tmp_path: Path) -> None:
     for name, source in {"invoice_pb2": INVOICE, "service": SERVICE, "contract": CONTRACT}.items():
         (tmp_path / f"{name}.py").write_text(source)

@@ -94,6 +94,7 @@ def read(cluster: Up, topic: str, count: int) -> list[str]:
     return found
 
 
+@pytest.mark.campaign
 def test_a_topic_is_created_grown_described_and_deleted(tools: Tools) -> None:
     tools.topic("tools", "--config", "retention.ms=100000", partitions=2)
     tools.run("TopicCommand", "--alter", "--topic", "tools", "--partitions", "4")

@@ -325,7 +325,7 @@ LIVED_S = 3.0
 PAUSE_S = 0.002
 
 
-@pytest.mark.sample(1)
+@pytest.mark.campaign
 @pytest.mark.parametrize("victim", ["b1", "b2", "b3"])
 def test_produce_and_consume_survive_kill_9(tmp_path: Path, victim: str) -> None:
     """Whatever that broker was: leader, coordinator of the group, of the transaction, or none of them."""

@@ -375,7 +375,7 @@ def test_a_search_resumes_and_its_finding_replays(tmp_path):
     assert (Path(folder) / "report.html").exists()
 
 
-@pytest.mark.long
+@pytest.mark.campaign
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("toy")
 def test_a_suite_explores_and_records_the_finding_in_its_corpus(tmp_path):

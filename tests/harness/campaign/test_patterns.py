@@ -166,7 +166,8 @@ def test_an_entry_is_tried_only_where_its_schedule_applies(system, workload, nem
 @pytest.mark.long
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize(
-    ("seconds", "outcome", "reason"), [(None, FAILED, "with a known pattern"), (0, UNKNOWN, NOT_RUN)]
+    ("seconds", "outcome", "reason"),
+    [pytest.param(None, FAILED, "with a known pattern", marks=pytest.mark.campaign), (0, UNKNOWN, NOT_RUN)],
 )
 def test_a_suite_tries_the_patterns_within_its_budget(tmp_path, seconds, outcome, reason):
     pattern = next(each for each in SIMULATED if each.entry)

@@ -106,6 +106,7 @@ def test_a_node_that_crashed_at_a_step_is_started_again(hosts: Hosts, tmp_path: 
     assert faults[-1]["value"]["detail"].endswith("listens")
 
 
+@pytest.mark.campaign
 def test_a_harness_that_is_killed_leaves_nothing(hosts: Hosts, tmp_path: Path) -> None:
     words = ["--workload", "eos", "--nemesis", "partition", "--time-limit", "60", "--out", str(tmp_path)]
     command = [CHAOS, "test", "--on", "ssh", "--set", f"ssh.inventory={hosts.inventory}", *words]

@@ -140,6 +140,7 @@ def test_a_lost_response_exposes_a_duplicate_and_the_run_replays(ledger, monkeyp
     assert "LEDGER_PASSWORD" in invoke("replay", group["run"]).stderr
 
 
+@pytest.mark.campaign
 @pytest.mark.usefixtures("patient_health_checks")
 def test_a_connection_that_is_never_replaced_names_its_cure(ledger, monkeypatch):
     monkeypatch.setenv("VARIANT", "no-reconnect")
@@ -191,6 +192,7 @@ def test_dry_run_follows_profiles_overrides_and_replicas(ledger, monkeypatch):
     assert kills == ["kill:api", "kill:cache-1", "kill:cache-2"]
 
 
+@pytest.mark.campaign
 def test_a_crash_signal_is_a_finding(ledger, monkeypatch):
     monkeypatch.setenv("VARIANT", "segfault")
     code, summary = ledger.run("--only", "reset:api:store")
@@ -198,6 +200,7 @@ def test_a_crash_signal_is_a_finding(ledger, monkeypatch):
     assert summary["findings"][0]["finding"]["signature"] == "crash:api.SIGSEGV@reset.api.store"
 
 
+@pytest.mark.campaign
 def test_tolerant_forbids_failures_during_a_fault(ledger):
     # The ledger's own test retries, so it fails only if the store happens to start slowly.
     started = "$(docker inspect -f '{{.State.StartedAt}}' $(docker compose ps -aq store))"
@@ -207,10 +210,8 @@ def test_tolerant_forbids_failures_during_a_fault(ledger):
     assert summary["findings"][0]["finding"]["anomaly"] == "failed-test"
 
 
-@pytest.mark.parametrize(
-    ("variant", "expected"),
-    [pytest.param("safe", [], marks=pytest.mark.campaign), ("no-fsync", ["nonlinearizable"])],
-)
+@pytest.mark.campaign
+@pytest.mark.parametrize(("variant", "expected"), [("safe", []), ("no-fsync", ["nonlinearizable"])])
 def test_power_loss_with_a_model_and_a_test_service(ledger, engine, monkeypatch, variant, expected):
     if obstacle := explain_missing_power(engine):
         pytest.skip(f"volumes cannot lose power, because {obstacle}")
@@ -237,6 +238,7 @@ def test_nothing_remains_after_a_signal(ledger, engine, number):
     assert list_leftovers(engine, process.pid) == []
 
 
+@pytest.mark.campaign
 def test_a_suite_runs_outages_on_two_instances_with_parallel_tests(ledger):
     command = ["sh", "-c", f"{shlex.join(ledger.test[1:-1])} $PORT"]
     Path("chaos.toml").write_text(
@@ -248,6 +250,7 @@ def test_a_suite_runs_outages_on_two_instances_with_parallel_tests(ledger):
     assert "ledger: the project recovered in 2 of 2 scenarios" in done.stdout
 
 
+@pytest.mark.campaign
 def test_a_schedule_runs_for_each_value_of_a_variable(ledger):
     fault = {"at_ms": 0, "kind": "kill", "selector": "store", "duration_ms": 500}
     Path("faults.json").write_text(json.dumps({"faults": [fault]}))
@@ -258,6 +261,7 @@ def test_a_schedule_runs_for_each_value_of_a_variable(ledger):
     )
 
 
+@pytest.mark.campaign
 def test_a_nemesis_injects_its_faults(ledger):
     code, summary = ledger.run("--nemesis", "pause", "--time-limit", "8s", "--junit", "results.xml")
     assert (code, summary["verdict"]) == (0, "valid")

@@ -88,8 +88,8 @@ def run(out: Path, url: str, *options: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.campaign
 @pytest.mark.real
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["upsert", "offsets"])
 def test_exactly_once_modes(tmp_path: Path, url: str, mode: str) -> None:
     options = ("--on", "local", "--nemesis", "kill", "--time-limit", "10", "--set", f"sink.mode={mode}")

@@ -141,6 +141,7 @@ def test_store_that_cannot_be_moved_is_inconclusive_and_not_accused(search):
     assert "the store has moved" in result.inconclusive[0]
 
 
+@pytest.mark.campaign
 def test_explore_finds_the_unsynced_deletion_of_sqlites_journal(tmp_path):
     # The journal undoes the last transaction, and the timing of the recording decides which one that is.
     # If it were a deletion, the anomaly would be `resurrected-delete`.
