@@ -119,7 +119,32 @@ def build_faults(moves: Sequence[Move]) -> list[Fault]:
 
 def estimate_waits_ms(faults: Iterable[Fault]) -> int:
     """Return roughly how long the conditions of an episode stop the clock of a schedule."""
-    waits = [each for fault in faults for each in fault.conditions if each.otherwise == "continue"]
+    return _estimate_ms(each for fault in faults for each in fault.conditions)
+
+
+def replace_waits(faults: Sequence[Fault]) -> list[Fault]:
+    """Return the faults for a cluster that reports nothing. Each wait takes its expected time instead."""
+    waits = [(fault.at_ms, _estimate_ms(fault.start_conditions)) for fault in faults]
+    waits += [(f.at_ms + (f.duration_ms or 0), _estimate_ms(f.end_conditions)) for f in faults]
+
+    def postpone(time_ms: int) -> int:
+        return time_ms + sum(wait_ms for at_ms, wait_ms in waits if at_ms <= time_ms)
+
+    return [
+        msgspec.structs.replace(
+            fault,
+            at_ms=postpone(fault.at_ms),
+            duration_ms=fault.duration_ms
+            and postpone(fault.at_ms + fault.duration_ms) - postpone(fault.at_ms),
+            start_when=msgspec.UNSET,
+            end_when=msgspec.UNSET,
+        )
+        for fault in faults
+    ]
+
+
+def _estimate_ms(conditions: Iterable[Condition]) -> int:
+    waits = [each for each in conditions if each.otherwise == "continue"]
     return sum(each.timeout_ms // PATIENCE_FACTOR + each.delay_ms for each in waits)
 
 

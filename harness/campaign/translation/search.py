@@ -24,7 +24,7 @@ from ...run.planning.plan import Plan, resolve_plan
 from ..engine import Budget
 from ..process_pool import ProcessPool
 from ..runs import Finding
-from ..shrink.case import Case, does_run_show_anomaly, replace_spec_fields
+from ..shrink.case import Case, replace_spec_fields
 from ..shrink.passes import Pass, propose_runs_with_fewer_faults, propose_single_episodes
 from ..shrink.search import Search
 from .amplifiers import heal_later, raise_load, repeat_faults
@@ -37,6 +37,7 @@ from .candidates import (
     make_portable,
     rank_logs,
 )
+from .recurrence import does_recur
 from .settings import add_warm_up, build_real_test, build_simulation, compare_settings
 from .trace import Trace, read_trace
 
@@ -185,7 +186,7 @@ class Translator:
         self._tell(f"simulating {candidate.description}")
         with closing(self._pool.run_in_order(replace_spec_fields(spec, seed=n) for n in seeds)) as runs:
             for _, run in runs:
-                rate = rate.add(has_failed=bool(run and does_run_show_anomaly(run, self._finding.name)))
+                rate = rate.add(has_failed=bool(run and does_recur(self._finding, run)))
                 self._tell(f"simulating {candidate.description}: {rate} seeds show it")
                 is_beaten = rate.failed + SEEDS - rate.runs <= best
                 if is_beaten or rate.failed >= ENOUGH_HITS or self._budget.is_out_of_time:

@@ -18,6 +18,7 @@ from ...api.node import NodeEvent
 from ...api.schedule import Fault, Schedule, merge
 from ...api.selectors import parse_node_selector, resolve_selector_to_hosts
 from ...api.topology import Topology
+from ...faults.episodes import replace_waits
 from .. import settings
 
 ROLE = "service"
@@ -53,7 +54,7 @@ def aim_nemesis(
     for nodes, clients in _list_victims(kinds, topology, config):
         infos = tuple(msgspec.structs.replace(topology.get_node(node), role=ROLE) for node in nodes)
         seen = msgspec.structs.replace(topology, nodes=infos, clients=clients)
-        faults = (_name_targets(fault, seen, rng) for fault in generate(seen).faults)
+        faults = (_name_targets(fault, seen, rng) for fault in replace_waits(generate(seen).faults))
         schedules.append(
             Schedule(tuple(_confine(each, topology, config) for each in faults if each.selector))
         )

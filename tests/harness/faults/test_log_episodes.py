@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api.logs import ReplicatedLog, choose_log, choose_log_in_turn
-from chaos_harness.harness.api.schedule import Schedule
+from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.faults.durations import Timeouts, get_timeouts
-from chaos_harness.harness.faults.episodes import KINDS, build_faults, draw_episode
+from chaos_harness.harness.faults.episodes import KINDS, Move, build_faults, draw_episode, replace_waits
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.seeds import examples
 
@@ -160,3 +160,17 @@ def test_a_long_fault_outlasts_every_timeout_if_the_run_has_room(room_ms, bounds
 def test_only_the_timeouts_of_the_workload_matter(workload, longest_ms):
     plan = resolve_plan(Spec(workload=workload, nemesis="none"))
     assert get_timeouts(plan.topology, plan.spec.config) == (3_000, 2_000, longest_ms)
+
+
+def test_a_wait_that_cannot_be_observed_takes_its_expected_time():
+    kill = Fault(at_ms=0, kind="kill", selector="leader")
+    elected = Condition("leader-changed", timeout_ms=6_000, otherwise="continue")
+    moves = [
+        Move((), 0, kill),
+        Move((elected,), 100, kill),
+        Move((), 40, heals=0),
+        Move((elected,), 0, heals=1),
+    ]
+    timed = replace_waits(build_faults(moves))
+    assert [(each.at_ms, each.duration_ms) for each in timed] == [(0, 3_150), (3_110, 3_050)]
+    assert not any(each.conditions for each in timed)
