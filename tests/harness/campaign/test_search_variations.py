@@ -152,6 +152,16 @@ def test_held_transactions_overlap_at_a_low_rate(workload, f):
     assert any(first[0] < second[0] < first[1] for first in long for second in long)
 
 
+@pytest.mark.long
+def test_held_transactions_get_no_more_inputs_than_they_can_process():
+    spec = Spec(
+        workload="eos", nemesis="none", rate=160.0, time_limit_ms=3_000, settings={"eos.hold.ms": 3_000}
+    )
+    outcome = execute_spec(spec, root=None)
+    assert outcome.result.verdict is Verdict.VALID
+    assert 0 < sum(op.f == "send" for op in outcome.history.operations) < 30
+
+
 @pytest.mark.parametrize("version", ["", "4.4.0"])
 def test_every_branch_is_checked_only_on_the_model_of_a_release(version):
     spec = Spec(workload="produce", settings={"kafka.version": version})

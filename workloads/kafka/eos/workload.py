@@ -162,10 +162,13 @@ class Eos(ReadsLogBack):
     def generator(self, test: Test) -> Generator:
         config = test.config
         who = assign_client_roles(test.concurrency, config)
-        feeding = Rate(Sends([str(p) for p in _get_input_partitions(config)]), test.rate * FEED_SHARE)
-        transfers = Rate(
-            Transfers(self._ownership, _read_abort_crash_stall_settings(config)), test.rate * TRANSFER_SHARE
-        )
+        hazards = _read_abort_crash_stall_settings(config)
+        rate = test.rate
+        if hazards.hold_ms:
+            # Inputs that arrive faster than held transactions end would take minutes to drain at the end.
+            rate = min(rate, who.pipeline_count * 2_000 / hazards.hold_ms / TRANSFER_SHARE)
+        feeding = Rate(Sends([str(p) for p in _get_input_partitions(config)]), rate * FEED_SHARE)
+        transfers = Rate(Transfers(self._ownership, hazards), test.rate * TRANSFER_SHARE)
         polling = Rate(Polls(), test.rate * TAIL_SHARE)
         slots: dict[int, Generator] = {}
         slots.update(dict.fromkeys(who.feeders, feeding))
