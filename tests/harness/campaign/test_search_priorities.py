@@ -102,6 +102,19 @@ def test_anomalies_of_one_name_merge_only_after_the_same_kinds_of_fault(later, i
     assert summarize(findings) == ((["run-0"], {"lost-write": 1}) if is_same else (["run-0", "run-1"], {}))
 
 
+@pytest.mark.parametrize(
+    ("flaws", "is_new"), [(("second",), True), (("first",), False), (("first", "second"), False), ((), False)]
+)
+@pytest.mark.parametrize("name", ["lost-write", "aborted-read"])
+def test_one_flaw_does_not_hide_another_in_its_run(name, flaws, is_new):
+    found = [Finding("lost-write", 1, "", flaws=("first",)), Finding(name, 1, "", flaws=flaws)]
+    run = BatchRecord(search="", batch=0, sequences=[((KILL,), [])])
+    findings = Findings()
+    findings.add_new([Sighting(each, Blame.SERVER, 1, [0]) for each in found], run, "run-0")
+    findings.record(run)
+    assert [each.finding for each in findings.entries] == found[: 1 + is_new]
+
+
 def test_a_signature_is_one_cause():
     findings = Findings()
     for step, signature in product((KILL, PAUSE), ("crash:a", "crash:b")):

@@ -58,8 +58,8 @@ class Findings:
     def add_new(self, sightings: Sequence[Sighting], run: BatchRecord, folder: str) -> list[Sighting]:
         """Put the sightings into the record of their run, and return those that are new findings.
 
-        These are the most severe anomaly with a new cause, and each new signature. The other anomalies are
-        often its consequences, and are reported if they occur in a later run.
+        These are the most severe anomaly with a new cause, each new signature, and each anomaly that only
+        other flaws explain. The rest are often consequences, and are reported if they occur in a later run.
         """
         batch = [steps for steps, _ in run.sequences]
         causes = Counter(each.finding.identity for each in self.entries)
@@ -68,11 +68,12 @@ class Findings:
             finding = sighting.finding
             suspects = sighting.select_suspects(batch)
             kinds = list_fault_kinds(chain.from_iterable(suspects))
+            has_other_flaws = _has_other_flaws(finding, [each.finding for each in (*self.entries, *new)])
             if self._is_known(self.entries, finding, kinds):
                 run.repeats.append(finding.identity)
-            elif causes[finding.identity] >= MAX_CAUSES:
+            elif causes[finding.identity] >= MAX_CAUSES and not has_other_flaws:
                 run.unlisted.append(finding.identity)
-            elif finding.signature or not new:
+            elif finding.signature or has_other_flaws or not new:
                 new.append(sighting)
                 steps = [[step.describe() for step in each] for each in batch[: sighting.begun]]
                 unreduced = Reproduction(finding.name, steps, runs=0, hits=0, is_minimal=False)
@@ -97,7 +98,15 @@ class Findings:
     def _is_known(self, entries: Sequence[Entry], finding: Finding, kinds: Collection[str]) -> bool:
         if finding.identity in self._faultless:
             return True
+        if _has_other_flaws(finding, [each.finding for each in entries]):
+            return False
         return any(is_repeat(each.finding, each.kinds, finding.identity, kinds) for each in entries)
+
+
+def _has_other_flaws(finding: Finding, listed: Sequence[Finding]) -> bool:
+    """Return True if known flaws explain the finding, and none of them explains a listed one."""
+    known = {flaw for each in listed for flaw in each.flaws or ()}
+    return bool(finding.flaws) and known.isdisjoint(finding.flaws or ())
 
 
 def _list_entries(run: BatchRecord) -> Iterator[Entry]:
