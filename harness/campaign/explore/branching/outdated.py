@@ -16,12 +16,15 @@ from ....api.schedule import Fault
 from ....faults.actions import Action
 from ....faults.durations import LogRange, get_timeouts
 from ....faults.ticks import TickedInjector
+from .coverage import SAMPLE_MS
 from .holds import list_holds
 from .jobs import TICK_MS
 
 ACTION = "let an outdated replica serve"
 PROBABILITY = 0.4
 """The share of branches that do so. The others let the faults that made a replica outdated go on."""
+STUCK_MS = SAMPLE_MS + TICK_MS
+"""Any replica is outdated for a moment after a change, so it must be seen in two samples of the state."""
 PATIENCE_FAILOVERS = 2
 
 
@@ -55,7 +58,6 @@ class Promoter:
         return self._promote(injector, current) if current else 0
 
     def _choose(self, injector: TickedInjector, outdated: Sequence[OutdatedReplica]) -> int:
-        """Choose a replica that was just as outdated a while ago. Any is for a moment after a change."""
         if injector.now_ms < self._due_ms or not (outdated or self._watched):
             return 0
         stuck = [
@@ -66,7 +68,7 @@ class Promoter:
         logs = [log for log in injector.site.topology.logs if any(each.log == log.name for each in stuck)]
         if not logs:
             self._watched = outdated
-            self._due_ms = injector.now_ms + self._draw_delay_ms(injector)
+            self._due_ms = injector.now_ms + STUCK_MS
             return 0
         name = choose_log(logs, self._rng).name
         chosen = self._chosen = self._rng.choice([each for each in stuck if each.log == name])
@@ -75,7 +77,6 @@ class Promoter:
             injector.end_fault(position, after_ms=TICK_MS)
         how = self._rng.choice(("drop", "hold", "reject"))
         _start(injector, "partition", chosen.node, shape="isolate", to="+".join(chosen.sources), how=how)
-        self._leader = chosen.leader
         return self._promote(injector, chosen) or self._get_patience_ms(injector)
 
     def _promote(self, injector: TickedInjector, replica: OutdatedReplica) -> int:
@@ -83,18 +84,17 @@ class Promoter:
             self._is_active = False
             return get_timeouts(injector.site.topology, injector.config).draw_long_duration_ms(self._rng)
         if replica.leader and replica.leader != self._leader:
-            self._leader, self._is_killed = replica.leader, False
-            self._due_ms = injector.now_ms + self._draw_delay_ms(injector)
+            # The first leader gets this time too. The cut then suffices, and a reduction can drop the faults
+            # before it, which may exist only in simulation.
+            failover_ms = get_timeouts(injector.site.topology, injector.config).failover_ms
+            delay_ms = LogRange(failover_ms / 10, failover_ms / 2).draw_random_value(self._rng)
+            self._leader, self._is_killed, self._due_ms = replica.leader, False, injector.now_ms + delay_ms
             return self._get_patience_ms(injector)
         if not replica.leader or self._is_killed or injector.now_ms < self._due_ms:
             return 0
         self._is_killed = True
         _start(injector, "kill", replica.leader)
         return self._get_patience_ms(injector)
-
-    def _draw_delay_ms(self, injector: TickedInjector) -> int:
-        failover_ms = get_timeouts(injector.site.topology, injector.config).failover_ms
-        return LogRange(failover_ms / 10, failover_ms / 2).draw_random_value(self._rng)
 
     def _get_patience_ms(self, injector: TickedInjector) -> int:
         return PATIENCE_FAILOVERS * get_timeouts(injector.site.topology, injector.config).failover_ms
