@@ -56,14 +56,16 @@ def make_portable(trace: Trace, can_inject: Callable[[Fault], bool]) -> tuple[Tr
         text = f"{fault.kind} {plain.selector}"
         text += f" at the step {step}" if step else ""
         text += f" for {', '.join(messages)} messages" if messages else ""
-        if not can_inject(plain):
+        portable = msgspec.structs.replace(strike, fault=plain)
+        # The real cluster may have fewer controllers, which only a role can name.
+        if not can_inject(aim_by_role(portable, trace, None).fault):
             substitutions.append(Substitution(text, ""))
             continue
         if step or messages:
             substitutions.append(
                 Substitution(text, "affects all messages" if messages else "is timed instead")
             )
-        strikes += split_random_shape(msgspec.structs.replace(strike, fault=plain))
+        strikes += split_random_shape(portable)
     return msgspec.structs.replace(trace, strikes=tuple(strikes)), substitutions
 
 

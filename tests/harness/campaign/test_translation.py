@@ -191,6 +191,12 @@ def test_what_exists_only_in_simulation_is_named():
     ]
 
 
+def test_a_cut_from_all_controllers_needs_no_particular_one():
+    whole = trace(strike("partition", "b1", 1, to="b2+c1+c2+c3"))
+    portable, substitutions = make_portable(whole, lambda fault: "c3" not in fault.params["to"])
+    assert (portable, substitutions) == (whole, [])
+
+
 @pytest.mark.parametrize(("to", "hosts"), [("c1+c2+c3", {"b1"}), ("c1+c2", {"b1", "c1", "c2"})])
 def test_controllers_are_singled_out_unless_all_are_treated_alike(to, hosts):
     assert list_singled_out(trace(strike("partition", "b1", 1, to=to))) == hosts
