@@ -93,17 +93,25 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
         index = compute_coordinator_partition(group, run.config["offsets.topic.num.partitions"])
         for old, new in pairwise(run.terms.get(f"{OFFSETS}/{index}", ())):
             faults = [fault for fault in run.faults if fault.is_active_at(new.start)]
-            causes = [fault for fault in faults if _is_isolated(old.node, fault)]
+            is_isolated = any(_is_isolated(old.node, fault) for fault in faults)
             is_down = any(_is_stopped(old.node, fault) for fault in faults)
-            if old.node != new.node and causes and not is_down:
+            if old.node != new.node and is_isolated and not is_down:
                 yield FlawEvidence(
                     flaw="stale-coordinator",
                     start=new.start,
-                    end=max(map(run.get_end, causes)) + CATCH_UP_NS,
+                    end=_find_end_of_isolation(run, old.node, new.start) + CATCH_UP_NS,
                     node=old.node,
                     text=f"{old.node} is not told that {new.node} has replaced it as coordinator of {group}",
                     brings=REWOUND,
                 )
+
+
+def _find_end_of_isolation(run: _Run, node: str, time: int) -> int:
+    """Return when the faults that isolate a node at `time`, and those that take over from them, have ended."""
+    for fault in sorted(run.faults, key=lambda each: each.start):
+        if fault.start <= time and _is_isolated(node, fault):
+            time = max(time, run.get_end(fault))
+    return time
 
 
 def _is_isolated(node: str, fault: Outage) -> bool:

@@ -23,8 +23,12 @@ UNDO = {"partition": "heal-partition", "pause": "resume", "kill": "restart", "po
 FROM_PEERS = [["b1", "b2"], ["b2", "b1"], ["b1", "b3"], ["b3", "b1"]]
 
 
-def find(faults=(), events=(), anomalies=(), **config):
-    """Return the flaws with evidence. A fault is (kind, node, start, end, further fields), in seconds."""
+def find(*arguments, **config):
+    return [each.flaw for each in find_evidence(*arguments, **config)]
+
+
+def find_evidence(faults=(), events=(), anomalies=(), **config):
+    """Return the evidence in a run. A fault is (kind, node, start, end, further fields), in seconds."""
     rows = []
     for number, (kind, node, start, end, fields) in enumerate(faults):
         value = {"fault": number, "targets": [node], "verified": True, **fields}
@@ -34,7 +38,7 @@ def find(faults=(), events=(), anomalies=(), **config):
         for index, (time, f, value) in enumerate(sorted(rows, key=lambda row: row[0]))
     ]
     reported = [event.to_node_event(time * S, node) for time, node, event in events]
-    return [each.flaw for each in find_flaw_evidence(CONFIG | config, History(ops), reported, anomalies)]
+    return list(find_flaw_evidence(CONFIG | config, History(ops), reported, anomalies))
 
 
 def terms(log, *leaders, in_sync=("b1", "b2", "b3")):
@@ -57,6 +61,13 @@ def terms(log, *leaders, in_sync=("b1", "b2", "b3")):
 def test_a_stale_coordinator_was_running_when_it_was_replaced(faults, is_found):
     events = [(1, "b1", GroupMembers("g", [])), *terms("__consumer_offsets/0", (1, "b1"), (8, "b2"))]
     assert find(faults, events) == ["stale-coordinator"] * is_found
+
+
+@pytest.mark.parametrize(("node", "start", "end"), [("b1", 9, 45), ("b1", 11, 15), ("b2", 9, 15)])
+def test_a_coordinator_stays_stale_until_it_is_no_longer_isolated(node, start, end):
+    events = [(1, "b1", GroupMembers("g", [])), *terms("__consumer_offsets/0", (1, "b1"), (8, "b2"))]
+    faults = [("partition", "b1", 5, 10, {"links": FROM_PEERS}), ("pause", node, start, 40, {})]
+    assert [each.end for each in find_evidence(faults, events)] == [end * S]
 
 
 @pytest.mark.parametrize(
