@@ -107,7 +107,7 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
 
 
 def _find_end_of_isolation(run: _Run, node: str, time: int) -> int:
-    """Return when the faults that isolate a node at `time`, and those that take over from them, have ended."""
+    """Return the end of the faults that isolate a node at `time`, and of those that overlap them."""
     for fault in sorted(run.faults, key=lambda each: each.start):
         if fault.start <= time and _is_isolated(node, fault):
             time = max(time, run.get_end(fault))
