@@ -15,6 +15,7 @@ import json
 import os
 import sys
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 from search_rate import measure_cpu_seconds
@@ -24,6 +25,8 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
 from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.runs import summarize_run
+from chaos_harness.harness.run.execution.execute import load_stored_run_outcome
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 from chaos_harness.systems.broker.releases import RELEASES
@@ -61,8 +64,9 @@ def main():
 
 def find(flaw: str, seed: int, limit_minutes: float, out: Path):
     def has_flaw(exploration):
-        # A flaw can be named beside another one by chance.
-        return any(finding.flaws == (flaw,) for finding, _ in exploration.found)
+        # In a run in which another flaw does harm, this one can be named by chance.
+        folders = (folder for finding, folder in exploration.found if finding.flaws == (flaw,))
+        return any(read_flaws(folder) == {flaw} for folder in folders)
 
     exploration, minutes = search(WORKLOADS[flaw], {}, seed, limit_minutes, out, has_flaw)
     outcome = "found" if has_flaw(exploration) else "missed"
@@ -106,6 +110,12 @@ def search(
 
     exploration = run_branching_search(spec, Budget(), root=out, cores=1, reduces=False, observe=should_stop)
     return exploration, minutes
+
+
+@cache
+def read_flaws(folder: str) -> set[str]:
+    run = summarize_run(load_stored_run_outcome(Path(folder)))
+    return {flaw for finding in run.anomalies for flaw in finding.flaws or ()}
 
 
 def list_flaws(exploration: Exploration) -> list[str]:

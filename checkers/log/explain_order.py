@@ -169,7 +169,8 @@ def explain_poll_skip(place: ExplanationContext, finding: AnomalyInstance, ops: 
     earlier = place.find_operation_by_history_index(ops[0].index)
     poll = place.find_operation_by_history_index(ops[-1].index)
     if earlier is not None and earlier is not poll:
-        text = f"process {process} has read {finding.partition} and expects offset {detail['expected']} next"
+        did = "is assigned" if detail.get("assigned") else "has read"
+        text = f"process {process} {did} {finding.partition} and expects offset {detail['expected']} next"
         beats.append(completion_step(earlier, text))
     if poll is not None:
         text = (

@@ -9,6 +9,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import NamedTuple
 
+import msgspec
+
 from ...harness.api.history.ops import Process
 from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Poll, Value
@@ -19,12 +21,14 @@ class _ConsumerPosition(NamedTuple):
     """A consumer's position in a partition.
 
     `next` is the next offset expected, `since` is the operation that set it (None after an assignment), and
-    `lowest` is the offset to which the consumer may rewind after an uncommitted transaction.
+    `lowest` is the offset to which the consumer may rewind after an uncommitted transaction. `assigned` is
+    the operation that reported the assignment, until a record arrives.
     """
 
     next: int
     since: int | None
     lowest: int
+    assigned: int | None = None
 
 
 def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]]) -> list[AnomalyInstance]:
@@ -55,7 +59,7 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
         for name, start in poll.assigned or ():
             if poll.several and (process, name) in stood:
                 unsure.add(name)
-            stood[process, name] = _ConsumerPosition(start, None, start)
+            stood[process, name] = _ConsumerPosition(start, None, start, poll.operation)
         findings += _check_continuity(seen, poll, process, orders, known, stood, unsure)
     return findings
 
@@ -103,7 +107,8 @@ def _check_continuity(
     """
     findings: list[AnomalyInstance] = []
     for name, offset, value in poll.records:
-        expected, before, lowest = stood.get((process, name), _ConsumerPosition(offset, None, offset))
+        unknown = _ConsumerPosition(offset, None, offset)
+        expected, before, lowest, assigned = stood.get((process, name), unknown)
         after = offset + 1 if poll.settled else min(lowest, offset)
         stood[process, name] = _ConsumerPosition(offset + 1, poll.operation, after)
         if name in unsure or (before != poll.operation and lowest <= offset < expected):
@@ -126,6 +131,11 @@ def _check_continuity(
                     before,
                 )
                 finding.detail.update(skipped=skipped, skipped_value=orders[name][skipped])
+                if assigned is not None and assigned != poll.operation:
+                    # The position can move without a record, for example past an aborted one that is lost.
+                    finding.detail["assigned"] = True
+                    ops = (seen.history_indices_of_operation(assigned)[0], *finding.ops)
+                    finding = msgspec.structs.replace(finding, ops=ops)
                 findings.append(finding)
     if poll.rewinds:
         for name in {name for name, _, _ in poll.records}:
