@@ -236,3 +236,15 @@ def test_refetched_record_is_reported_only_if_certain(led_by: str, told: bool) -
     again = (310, "b1", "b1, leader of epoch 0, appends `3:0` again, at offset 2 (after 0.200 s)")
     assert (again in story) is told
     assert any("` again, at offset" in text for _, _, text in story) is told
+
+
+def test_a_skip_before_the_first_record_begins_with_the_assignment() -> None:
+    run = Scenario()
+    run.op((10, 20), 1, "poll", None, [], assigned=[[PARTITION, 0]])
+    run.send(100, 110, 0, "a", 0)
+    run.send(120, 130, 0, "b", 1)
+    run.op((200, 210), 1, "poll", None, [[PARTITION, 1, "b"]])
+    run.final_read(900, ["a", "b"])
+    skip = found(run, "poll-skip")
+    assert skip.ops[0] == 0
+    assert skip.story[0].text == f"process 1 is assigned {PARTITION} and expects offset 0 next"
