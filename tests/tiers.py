@@ -12,8 +12,9 @@ SEARCHED = frozenset({"real", "heavy", "native"})
 
 def check_searched_markers(items: list[pytest.Item]) -> None:
     """Reject a test that the Makefile would never run, because its marker comes from another file."""
+    in_ci = (item for item in items if not item.get_closest_marker("campaign"))
     marked = {
-        (item.path, each.name) for item in items for each in item.iter_markers() if each.name in SEARCHED
+        (item.path, each.name) for item in in_ci for each in item.iter_markers() if each.name in SEARCHED
     }
     for path, name in sorted(marked):
         if f"mark.{name}" not in path.read_text(encoding="utf-8"):

@@ -68,7 +68,8 @@ class Findings:
             finding = sighting.finding
             suspects = sighting.select_suspects(batch)
             kinds = list_fault_kinds(chain.from_iterable(suspects))
-            has_other_flaws = _has_other_flaws(finding, [each.finding for each in (*self.entries, *new)])
+            listed = [each.finding for each in self.entries] + [each.finding for each in new]
+            has_other_flaws = _has_other_flaws(finding, listed)
             if self._is_known(self.entries, finding, kinds):
                 run.repeats.append(finding.identity)
             elif causes[finding.identity] >= MAX_CAUSES and not has_other_flaws:
