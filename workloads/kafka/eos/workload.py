@@ -166,7 +166,8 @@ class Eos(ReadsLogBack):
         rate = test.rate
         if hazards.hold_ms:
             # Inputs that arrive faster than held transactions end would take minutes to drain at the end.
-            rate = min(rate, who.pipeline_count * 2_000 / hazards.hold_ms / TRANSFER_SHARE)
+            mean_hold_ms = hazards.hold_ms / 2
+            rate = min(rate, who.pipeline_count * 1_000 / mean_hold_ms / TRANSFER_SHARE)
         feeding = Rate(Sends([str(p) for p in _get_input_partitions(config)]), rate * FEED_SHARE)
         transfers = Rate(Transfers(self._ownership, hazards), test.rate * TRANSFER_SHARE)
         polling = Rate(Polls(), test.rate * TAIL_SHARE)
