@@ -89,6 +89,8 @@ class Row(msgspec.Struct, frozen=True):
     - `causes`: the mechanisms that can produce the anomaly.
     - `at_end`: True if it describes the end of the run, but cites only earlier operations. Its cause can
       then follow all of them.
+    - `local`: True if it concerns only the partition that it names, so that data loss in another one cannot
+      cause it.
     """
 
     meaning: str
@@ -97,6 +99,7 @@ class Row(msgspec.Struct, frozen=True):
     writes: bool = False
     causes: frozenset[Cause] = frozenset()
     at_end: bool = False
+    local: bool = False
 
 
 def _read_table() -> dict[str, Row]:

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from ..api.anomalies import Severity, get_anomaly_definition
+from ..api.anomalies import Cause, Severity, get_anomaly_definition
 from ..api.history.history import History
 from ..api.node import NodeEvent
 from ..api.releases import FlawEvidence, includes_anomaly
@@ -91,14 +91,23 @@ def _find_suspects(
     began = 0 if _is_stuck(anomaly.name) else min(times)
     ended = math.inf if get_anomaly_definition(anomaly.name).at_end else max(times)
     named = {anomaly.where or "", *iter_json_strings([anomaly.data, *([op.key, op.value] for op in ops)])}
-    places = {"", *named, *(place.rpartition("/")[0] for place in named)}
+    # A transaction or a poll also names partitions that have nothing to do with a local anomaly.
+    is_local = get_anomaly_definition(anomaly.name).local and "/" in (anomaly.where or "")
+    all_places = _list_places(named)
+    loss_places = _list_places({anomaly.where or ""}) if is_local else all_places
     suspects: dict[str, FlawEvidence] = {}
     for each in sorted(relevant, key=lambda each: each.start):
+        places = loss_places if Cause.GONE in each.brings else all_places
         # An application's anomaly names its input, and not the partitions through which its data passed.
         is_near = anomaly.blame is Blame.WORKLOAD or not places.isdisjoint(each.places)
         if is_near and each.start <= ended and began <= each.end:
             suspects.setdefault(each.flaw, each)
     return suspects
+
+
+def _list_places(named: set[str]) -> set[str]:
+    """Return the places that match the names: themselves, their topics, and the name of all places."""
+    return {"", *named, *(place.rpartition("/")[0] for place in named)}
 
 
 def _test_suspects(

@@ -29,7 +29,7 @@ RETENTION = msgspec.structs.replace(LEADER, flaw="retention-past-lso")
 replace = msgspec.structs.replace
 
 
-def check(anomalies, evidence, controls=None, accept=(), problems=(), **config):
+def check(anomalies, evidence, controls=None, accept=(), problems=(), history=HISTORY, **config):
     """Attribute and waive. `controls` maps flaws to the anomalies of the run without them, or its verdict."""
 
     class Observed(BrokerSystem):
@@ -48,7 +48,7 @@ def check(anomalies, evidence, controls=None, accept=(), problems=(), **config):
 
     results = [Result(checker="log", verdict=Verdict.INVALID, anomalies=tuple(anomalies))]
     config = {"kafka.version": "4.4.0", **config}
-    named = name_flaws(results, Observed(), config, HISTORY, (), run_control)
+    named = name_flaws(results, Observed(), config, history, (), run_control)
     result = RunResult(verdict=Verdict.INVALID, results=named, problems=problems)
     waive_flaws(result, accept, run_control)
     return result
@@ -80,6 +80,22 @@ def test_a_proven_flaw_takes_the_blame_from_a_setting():
 def test_a_control_run_alone_proves_nothing(anomaly, evidence, config):
     result = check([anomaly], [evidence], {"last-known-leader": ()}, ["flaw:*"], **config)
     assert (result.verdict, result.anomalies) == (Verdict.INVALID, [anomaly])
+
+
+@pytest.mark.parametrize("name", ["lost-write", "aborted-read", "poll-skip", "torn-txn"])
+@pytest.mark.parametrize("place", ["orders/0", "orders/1", ""])
+def test_a_loss_elsewhere_in_a_transaction_can_only_tear_it(name, place):
+    sends = [["send", "orders/0", "a"], ["send", "orders/1", "b"]]
+    history = History([replace(op, f="txn", key=None, value=sends) for op in HISTORY.ops])
+    evidence = [replace(LEADER, places=(place,))]
+    result = check([replace(LOST, name=name)], evidence, {"last-known-leader": ()}, ["flaw:*"], (), history)
+    assert result.verdict == ("valid" if place != "orders/1" or name == "torn-txn" else "invalid")
+
+
+@pytest.mark.parametrize(("time", "control"), [(99, ()), (201, ()), (150, ("aborted-read",))])
+def test_a_loss_does_not_excuse_the_aborted_read_of_another_bug(time, control):
+    read, evidence = replace(LOST, name="aborted-read"), replace(LEADER, start=time, end=time)
+    assert check([read], [evidence], {"last-known-leader": control}, ["flaw:*"]).anomalies == [read]
 
 
 def test_a_flaw_that_blocks_clients_may_have_acted_earlier():
