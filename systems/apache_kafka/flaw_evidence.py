@@ -20,7 +20,7 @@ from ...harness.api.results import Anomaly
 from ...harness.api.wall_time import WallTime
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from ..broker.coordination.coordinator_log import OFFSETS, TRANSACTIONS, compute_coordinator_partition
-from ..broker.observation.events import GroupOffsetsExpired
+from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 from ..broker.releases import RELEASES
 from .events import GroupMembers
 
@@ -62,6 +62,8 @@ class _Run:
         for event, leads in self.decode(Leads):
             term = _Term(event.time, event.node, leads.in_sync)
             epochs.setdefault(leads.subject, {}).setdefault(leads.epoch, term)
+        elections = sorted(self.decode(ControllerElected), key=lambda each: each[1].epoch)
+        self.controllers = [event for event, _ in elections]
         self.terms = {name: [terms[epoch] for epoch in sorted(terms)] for name, terms in epochs.items()}
 
     def decode(self, kind: type[E]) -> list[tuple[NodeEvent, E]]:
@@ -93,7 +95,7 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
         index = compute_coordinator_partition(group, run.config["offsets.topic.num.partitions"])
         for old, new in pairwise(run.terms.get(f"{OFFSETS}/{index}", ())):
             faults = [fault for fault in run.faults if fault.is_active_at(new.start)]
-            is_isolated = any(_is_isolated(old.node, fault) for fault in faults)
+            is_isolated = any(_is_uninformed(run, old.node, fault) for fault in faults)
             is_down = any(_is_stopped(old.node, fault) for fault in faults)
             if old.node != new.node and is_isolated and not is_down:
                 yield FlawEvidence(
@@ -109,9 +111,18 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
 def _find_end_of_isolation(run: _Run, node: str, time: int) -> int:
     """Return the end of the faults that isolate a node at `time`, and of those that overlap them."""
     for fault in sorted(run.faults, key=lambda each: each.start):
-        if fault.start <= time and _is_isolated(node, fault):
+        if fault.start <= time and _is_uninformed(run, node, fault):
             time = max(time, run.get_end(fault))
     return time
+
+
+def _is_uninformed(run: _Run, node: str, fault: Outage) -> bool:
+    """Return True if a fault isolates a node from the controller, and not only from some other node."""
+    # The fault itself may cause an election.
+    active = [event.node for event in run.controllers if event.time < run.get_end(fault)][-1:]
+    if fault.kind == "partition" and active:
+        return bool(fault.find_unreachable_peers(node, active))
+    return _is_isolated(node, fault)
 
 
 def _is_isolated(node: str, fault: Outage) -> bool:

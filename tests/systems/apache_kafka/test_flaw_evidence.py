@@ -8,7 +8,7 @@ from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.systems.apache_kafka.events import GroupMembers
 from chaos_harness.systems.apache_kafka.flaw_evidence import find_flaw_evidence
-from chaos_harness.systems.broker.observation.events import GroupOffsetsExpired
+from chaos_harness.systems.broker.observation.events import ControllerElected, GroupOffsetsExpired
 
 S = 10**9
 CONFIG = {
@@ -68,6 +68,15 @@ def test_a_coordinator_stays_stale_until_it_is_no_longer_isolated(node, start, e
     events = [(1, "b1", GroupMembers("g", [])), *terms("__consumer_offsets/0", (1, "b1"), (8, "b2"))]
     faults = [("partition", "b1", 5, 10, {"links": FROM_PEERS}), ("pause", node, start, 40, {})]
     assert [each.end for each in find_evidence(faults, events)] == [end * S]
+
+
+@pytest.mark.parametrize(("controller", "ends"), [("b2", [15]), ("b3", [45]), ("b1", [])])
+def test_a_coordinator_that_reaches_the_controller_is_not_stale(controller, ends):
+    events = [(1, "b1", GroupMembers("g", [])), *terms("__consumer_offsets/0", (1, "b1"), (8, "b2"))]
+    events += [(1, "b1", ControllerElected(1)), (7, controller, ControllerElected(2))]
+    from_b3 = {"links": [["b3", "b1"], ["b3", "b2"]]}
+    faults = [("partition", "b1", 5, 10, {"links": FROM_PEERS}), ("partition", "b3", 9, 40, from_b3)]
+    assert [each.end // S for each in find_evidence(faults, events)] == ends
 
 
 @pytest.mark.parametrize(
