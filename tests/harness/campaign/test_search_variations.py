@@ -17,6 +17,7 @@ from chaos_harness.harness.campaign.explore.branching.jobs import Checkpoint, Jo
 from chaos_harness.harness.campaign.explore.branching.search import BranchingSearch
 from chaos_harness.harness.campaign.explore.branching.variants import choose_variant, get_stretch
 from chaos_harness.harness.campaign.explore.enumeration.pace import Pace
+from chaos_harness.harness.campaign.explore.enumeration.search import EnumeratingSearch
 from chaos_harness.harness.campaign.explore.journal import BatchRecord, JobRecord
 from chaos_harness.harness.campaign.explore.variants import Variants
 from chaos_harness.harness.campaign.explore.variations import Variations
@@ -182,6 +183,20 @@ def test_the_last_real_run_leaves_twice_the_longest_check():
         times = {"start_s": 20, "main_s": 50, "estimate_s": 50, "overhead_s": 20 + check_s}
         pace.record("short", BatchRecord(search="", sequences=[], unknown=unknown, **times))
     assert (pace.get_seconds_left(), pace.get_seconds_left(slower_s=10)) == (200, 180)
-    assert pace.has_time_for_run
+    assert pace.has_time_for_run()
     budget.remaining_seconds = 103
-    assert not pace.has_time_for_run
+    assert not pace.has_time_for_run()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("left_s", [60, 600])
+def test_a_run_with_longer_timeouts_starts_only_with_their_reserve(tmp_path, monkeypatch, left_s):
+    monkeypatch.setattr(Variations, "choose", lambda *_: {"timeouts": "kafka"})
+    budget = Budget(left_s, clock=lambda: 0)
+    search = EnumeratingSearch(
+        msgspec.structs.replace(TXN, system="kafka", backend="local"), budget, tmp_path
+    )
+    times = {"start_s": 20, "main_s": 50, "estimate_s": 50, "overhead_s": 30}
+    search.apply(BatchRecord(search="", batch=0, sequences=[], **times))
+    settings = search.propose(may_run=True).job.spec.settings
+    assert (settings.get("timeout.profile") == "kafka") == (left_s == 600)

@@ -51,10 +51,9 @@ class Pace:
             self._longest_check_s = max(self._longest_check_s, run.overhead_s - run.start_s)
             self.batch_s = max(MIN_BATCH_S, OVERHEAD_FACTOR * run.overhead_s)
 
-    @property
-    def has_time_for_run(self) -> bool:
+    def has_time_for_run(self, slower_s: float = 0) -> bool:
         """True if a run that starts now can try something and still finish. The first one always starts."""
-        return self.get_seconds_left() > (MIN_MAIN_S if self.overhead_s else 0)
+        return self.get_seconds_left(slower_s) > (MIN_MAIN_S if self.overhead_s else 0)
 
     def get_seconds_left(self, slower_s: float = 0) -> float:
         """Return how long the sequences of a run that starts now may take. Simulated time is free.

@@ -138,8 +138,8 @@ class EnumeratingSearch:
         may_run = may_run and self._failures <= MAX_FAILURES
         if task := self._propose_reduction(may_run=may_run):
             return task
-        if may_run and self._pace.has_time_for_run:
-            # A batch is empty if the cluster's size permits no step.
+        if may_run and self._pace.has_time_for_run():
+            # A variant has no run if its cluster's size permits no step, or if its timeouts are too long.
             for _ in range(len(SIZES) + 1):
                 if run := self._plan_run():
                     return Task(
@@ -179,6 +179,9 @@ class EnumeratingSearch:
         preferred = self._selector.pattern_settings if kind == "settings" else {}
         variant, unproven = self._variants.choose(number, preferred)
         plan = resolve_plan(variant)
+        slower_s = max(0, _get_longest_timeout_s(plan) - _get_longest_timeout_s(self._variants.plan))
+        if not self._pace.has_time_for_run(slower_s):
+            return None
         repertoire = find_repertoire(plan, self._spec.nemesis, 0 if kind == "settings" else number)
         timing = get_timing(plan, self._pace.restart_ms)
         rng = random.Random(f"{self._spec.seed}:batch:{number}")
@@ -194,7 +197,6 @@ class EnumeratingSearch:
             batch_s=self._pace.batch_s,
             neglected=neglected,
         )
-        slower_s = max(0, _get_longest_timeout_s(plan) - _get_longest_timeout_s(self._variants.plan))
         capacity_s = self._pace.get_capacity_s(kind, repertoire.nodes, slower_s)
         batch: Sequences = ()
         for steps in sequences:
