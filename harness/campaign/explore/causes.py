@@ -30,3 +30,14 @@ def is_repeat(known: Finding, needed: Iterable[str], identity: str, injected: It
     needs the `needed` kinds. A signature stands for one bug, whatever faults preceded it.
     """
     return known.identity == identity and (bool(known.signature) or includes_kinds(injected, needed))
+
+
+def shows_again(finding: Finding, other: Finding) -> bool:
+    """Return True if `other` may stand for a finding in its reduction. A bug or a flaw must not be replaced
+    by the same anomaly with another cause.
+    """
+    return (
+        other.identity == finding.identity
+        and (other.blames_server or not finding.blames_server)
+        and (not finding.flaws or not set(finding.flaws).isdisjoint(other.flaws or ()))
+    )

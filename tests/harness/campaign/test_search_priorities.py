@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 from itertools import islice, product
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -10,8 +11,9 @@ import pytest
 from chaos_harness.harness.api.results import Blame
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
+from chaos_harness.harness.campaign.explore.enumeration import reduction_job
 from chaos_harness.harness.campaign.explore.enumeration.findings import Findings
-from chaos_harness.harness.campaign.explore.enumeration.jobs import Sighting
+from chaos_harness.harness.campaign.explore.enumeration.jobs import JobResult, Sighting
 from chaos_harness.harness.campaign.explore.enumeration.schedules import Timing
 from chaos_harness.harness.campaign.explore.enumeration.selection import Selector, choose_run_kind
 from chaos_harness.harness.campaign.explore.grammar import Repertoire
@@ -102,6 +104,15 @@ def test_anomalies_of_one_name_merge_only_after_the_same_kinds_of_fault(later, i
     assert summarize(findings) == ((["run-0"], {"lost-write": 1}) if is_same else (["run-0", "run-1"], {}))
 
 
+@pytest.mark.parametrize(("blame", "count"), [(Blame.SERVER, 2), (Blame.CONFIGURATION, 1)])
+def test_a_flaw_does_not_hide_a_bug_in_a_later_run(blame, count):
+    findings = Findings()
+    add_run(findings, (KILL,), finding=Finding("lost-write", 1, "", blame=(Blame.SERVER,), flaws=("first",)))
+    for _ in range(2):
+        add_run(findings, (KILL,), finding=Finding("lost-write", 1, "", blame=(blame,)))
+    assert summarize(findings) == (["run-0", "run-1"][:count], {"lost-write": 3 - count})
+
+
 @pytest.mark.parametrize(
     ("flaws", "is_new"), [(("second",), True), (("first",), False), (("first", "second"), False), ((), False)]
 )
@@ -113,6 +124,30 @@ def test_one_flaw_does_not_hide_another_in_its_run(name, flaws, is_new):
     findings.add_new([Sighting(each, Blame.SERVER, 1, [0]) for each in found], run, "run-0")
     findings.record(run)
     assert [each.finding for each in findings.entries] == found[: 1 + is_new]
+
+
+@pytest.mark.parametrize(("flaws", "shown"), list(product([(), ("first",), ("second",)], repeat=2)))
+def test_a_reduction_does_not_replace_a_finding_with_another_cause(monkeypatch, flaws, shown):
+    def sight(names):
+        return Sighting(
+            Finding("lost-write", 1, "", blame=(Blame.SERVER,), flaws=names), Blame.SERVER, 1, [0]
+        )
+
+    result = JobResult(BatchRecord(search="", sequences=[]), [sight(shown)])
+    monkeypatch.setattr(reduction_job, "build_job", lambda *_, **__: None)
+    monkeypatch.setattr(reduction_job, "run_job", lambda *_, **__: result)
+    monkeypatch.setattr(reduction_job, "write_reproduction", lambda *_: None)
+    job = reduction_job.ReductionJob(
+        spec=Spec(),
+        root="",
+        repertoire=None,
+        timing=SimpleNamespace(estimate_s=lambda _: 5),
+        batch=((KILL,),),
+        sighting=sight(flaws),
+        overhead_s=0,
+        limit_s=None,
+    )
+    assert bool(reduction_job.run_reduction(job).findings) == (flaws == shown)
 
 
 def test_a_signature_is_one_cause():

@@ -16,7 +16,7 @@ from ....api.spec import Spec
 from ....explain import needed_steps
 from ...engine import Budget, delete_run_directory
 from ...runs import Finding, RunLine
-from ..causes import MAX_CAUSES, is_repeat
+from ..causes import MAX_CAUSES, is_repeat, shows_again
 from ..reduction import get_reduction_seconds, minimize
 from ..search import Exploration
 from .jobs import Branch
@@ -160,13 +160,7 @@ class Findings:
             nonlocal longest_s
             run = try_run(msgspec.structs.replace(spec, schedule=Schedule(faults)))
             longest_s = max(longest_s, run.wall_seconds)
-            # A bug or a flaw must not be replaced by the same anomaly with another cause.
-            return any(
-                each.identity == finding.identity
-                and (each.blames_server or not finding.blames_server)
-                and (not finding.flaws or not set(finding.flaws).isdisjoint(each.flaws or ()))
-                for each in run.anomalies
-            )
+            return any(shows_again(finding, each) for each in run.anomalies)
 
         def may_continue() -> bool:
             has_time = self._budget.elapsed_seconds + longest_s < began_s + limit_s

@@ -101,7 +101,9 @@ class Findings:
             return True
         if _has_other_flaws(finding, [each.finding for each in entries]):
             return False
-        return any(is_repeat(each.finding, each.kinds, finding.identity, kinds) for each in entries)
+        # A known flaw must not hide a bug.
+        alike = (each for each in entries if not (each.finding.flaws and finding.blames_server))
+        return any(is_repeat(each.finding, each.kinds, finding.identity, kinds) for each in alike)
 
 
 def _has_other_flaws(finding: Finding, listed: Sequence[Finding]) -> bool:

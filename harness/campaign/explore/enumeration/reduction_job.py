@@ -13,6 +13,7 @@ from ....api.spec import Spec
 from ....run.stored import store
 from ....run.stored.reproduction import Reproduction, write_reproduction
 from ...runs import Finding
+from ..causes import shows_again
 from ..grammar import Repertoire
 from ..worker_process import is_stopping
 from .jobs import JobResult, Sighting, build_job, run_job
@@ -97,8 +98,8 @@ class _Attempts:
             fresh, job.repertoire, job.timing, sequences * repeats, root=job.root, deadline_s=self._deadline_s
         )
         result = run_job(run, reports_status=False)
-        wanted = (job.sighting.finding.identity, job.sighting.blame)
-        if hit := next((s for s in result.sightings if (s.finding.identity, s.blame) == wanted), None):
+        alike = (each for each in result.sightings if each.blame == job.sighting.blame)
+        if hit := next((each for each in alike if shows_again(job.sighting.finding, each.finding)), None):
             last = max(hit.suspects, default=hit.begun - 1)
             self._needed_repeats = max(self._needed_repeats, last // len(sequences) + 1)
             _delete_run(self.best)
