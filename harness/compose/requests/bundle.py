@@ -16,7 +16,7 @@ from .decoders import LIBRARIES
 _PACKAGE = __name__.rpartition(".")[0]
 LOADER = f"""\
 import os, sys
-archive = os.memfd_create("tap")
+archive = os.open("/dev/shm", os.O_TMPFILE | os.O_RDWR, 0o600)
 missing = int.from_bytes(os.read(0, 4), "big")
 while missing:
     missing -= os.write(archive, os.read(0, missing) or sys.exit())
@@ -24,7 +24,8 @@ sys.path.insert(0, f"/proc/self/fd/{{archive}}")
 from {_PACKAGE}.program import Program
 Program().serve()
 """
-"""The script that reads a bundle from standard input and runs it."""
+"""The script that reads a bundle from standard input and runs it. Portable builds of Python, such as
+conda's, have no `os.memfd_create`."""
 _UNCHECKED_BYTECODE = importlib.util.MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a `.pyc` file that is used without a look at its source (PEP 552)."""
 
