@@ -50,7 +50,11 @@ def _describe_settings(config: Mapping[str, Any], differences: frozenset[str]) -
         durability = f"no acknowledged record is lost while at most {losses} replica(s) at a time lose power"
     if not config["enable.idempotence"]:
         return f"{durability}; retries may duplicate and reorder"
-    duplicates = "no record is duplicated or reordered within a producer session"
+    # A leader accepts any sequence number from a producer that it does not know (KAFKA-15591).
+    duplicates = (
+        "within a producer session, no record is duplicated, and none that is sent after the partition's "
+        "first acknowledgement is reordered"
+    )
     lacks_epochs = "late-end-txn" in differences and RELEASES.get_difference("late-end-txn").is_exposed(
         config
     )
