@@ -148,15 +148,17 @@ class AiokafkaConsumer:
         self._has_sent_offsets = True
 
     async def _refresh_stale_positions(self) -> None:
-        """Seek to the committed offsets if this consumer rejoined its generation during a transaction.
+        """Seek to the committed offsets if this consumer rejoined its group during a transaction.
 
         Unlike the Java client, aiokafka rejoins in the background and resets its positions to the committed
         offsets at once, although the open transaction may yet commit later ones. Normally the new generation
         fences that commit. But a member that rejoins a stable group, for example after a coordinator failed
-        during a rebalance, keeps its generation, and would read the committed records again.
+        during a rebalance, keeps its generation, and would read the committed records again. So would
+        a member of the consumer protocol, whose old epoch stays valid for the partitions that it gets back.
         """
-        has_rejoined = self._assignments != self._assignments_at_poll and self.membership == self._polled
-        if self._has_sent_offsets and has_rejoined:
+        has_rejoined = self._assignments != self._assignments_at_poll
+        may_commit = self.membership == self._polled or isinstance(self._membership, ConsumerMembership)
+        if self._has_sent_offsets and has_rejoined and may_commit:
             await self.seek_to_committed()
         self._has_sent_offsets = False
 

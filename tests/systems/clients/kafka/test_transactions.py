@@ -258,6 +258,31 @@ def test_rejoining_the_same_generation_resumes_after_the_transaction(commits: bo
 
 
 @pytest.mark.long
+def test_a_fenced_member_that_rejoins_with_a_newer_epoch_resumes_after_the_transaction() -> None:
+    async def work(sim: Simulated) -> int:
+        await _feed_inputs(sim, 2)
+        consumer = await _subscribe(sim, "k1")
+        producer = sim.log().producer(transactional_id="t")
+        await producer.start()
+        (record,) = await poll(consumer, 1)
+        partition = TopicPartition("input", record.partition)
+        await producer.begin()
+        # The group's epoch advances, although the member keeps its partitions.
+        visitor = await sim.log("k1").consumer(group="g")
+        await visitor.subscribe(["output"])
+        await asyncio.sleep(3)
+        consumer._membership._reset_group_membership()
+        await asyncio.sleep(3)
+        assert consumer.membership[0] > consumer.member[0]
+        assert await consumer.position(partition) == 0
+        await producer.send_offsets({partition: 1}, consumer)
+        await producer.commit()
+        return min(each.offset for each in await poll(consumer, 3) if each.partition == record.partition)
+
+    assert simulate(lambda sim: sim.on("k1", work(sim)), **{"group.protocol": "consumer"}) == 1
+
+
+@pytest.mark.long
 def test_rewind_sees_an_offset_that_was_committed_while_it_looked_up_the_log_start() -> None:
     async def work(sim: Simulated) -> tuple[TopicPartition, dict[TopicPartition, int]]:
         await _feed_inputs(sim, 1)
