@@ -47,14 +47,16 @@ class Way(NamedTuple):
     others: Literal["", "replicas", "leader", "controllers"] = ""
 
 
+KILL = Way("kill", 3)
+REPLICA_CUT = Way("partition", 2, "replicas")
 WAYS = (
-    Way("kill", 3),
+    KILL,
     Way("pause", 1.5),
     Way("power", 1),
     Way("stop", 0.5),
     Way("partition", 2),
     Way("partition", 1, "controllers"),
-    Way("partition", 2, "replicas"),
+    REPLICA_CUT,
     Way("partition", 1, "leader"),
     Way("slow", 1, "replicas"),
 )
@@ -89,13 +91,19 @@ class _Active(NamedTuple):
 
 
 def draw_episode(
-    topology: Topology, config: Mapping[str, Any], kinds: Collection[str], rng: random.Random
+    topology: Topology,
+    config: Mapping[str, Any],
+    kinds: Collection[str],
+    rng: random.Random,
+    *,
+    promotion_share: float = 0,
 ) -> list[Move]:
     """Return the moves of a random episode with these `kinds` of fault, or none if no kind suits the cluster.
 
     In a cluster without leaders, any healthy node takes the place of the leader and of the followers.
+    `promotion_share` of the episodes on a log with an in-sync set make an outdated follower the leader.
     """
-    return _Builder(topology, config, kinds, rng).draw()
+    return _Builder(topology, config, kinds, rng).draw(promotion_share)
 
 
 def build_faults(moves: Sequence[Move]) -> list[Fault]:
@@ -177,24 +185,44 @@ class _Builder:
         """The fault of a leader whose successor no move has waited for."""
         self._elapsed_ms = 0
 
-    def draw(self) -> list[Move]:
+    def draw(self, promotion_share: float) -> list[Move]:
         rng = self._rng
-        count = rng.choice(FAULT_COUNTS)
-        for remaining in reversed(range(count)):
-            if self._active and rng.random() >= 1 - HEAL_PROBABILITY:
-                self._heal(rng.choice(self._active))
-            self._strike(self._choose_role() if remaining else "leader", is_last=not remaining)
-            while remaining and not self._can_elect():
-                self._heal(next(each for each in self._active if each.disables), waits=False)
+        if promotion_share and self._can_promote() and rng.random() >= 1 - promotion_share:
+            self._promote()
+        else:
+            self._strike_at_random()
+        is_single = len(self._moves) == 1
         while len(self._active) > 1:
             self._heal(self._active[0], waits=self._deposed is not None and self._can_elect())
         for last in self._active:
             # A node that is cut off keeps its clients, whose timeouts then matter too.
             is_cut = (fault := self._moves[last.move].fault) is not None and fault.kind == "partition"
             timeouts = self._timeouts
-            hold = timeouts.draw_duration_ms if count == 1 or is_cut else timeouts.gaps.draw_random_value
+            hold = timeouts.draw_duration_ms if is_single or is_cut else timeouts.gaps.draw_random_value
             self._moves.append(Move((), hold(rng), heals=last.move))
         return self._moves
+
+    def _strike_at_random(self) -> None:
+        rng = self._rng
+        for remaining in reversed(range(rng.choice(FAULT_COUNTS))):
+            if self._active and rng.random() >= 1 - HEAL_PROBABILITY:
+                self._heal(rng.choice(self._active))
+            role = self._choose_role() if remaining else "leader"
+            self._strike(role, self._choose_way(role, DISABLING_SHARES[role] if remaining else 1.0))
+            while remaining and not self._can_elect():
+                self._heal(next(each for each in self._active if each.disables), waits=False)
+
+    def _can_promote(self) -> bool:
+        return bool(self._log and self._log.lag_ms) and {REPLICA_CUT, KILL} <= set(self._ways)
+
+    def _promote(self) -> None:
+        """Cut a follower off from the other replicas, and kill leaders until it must have led.
+
+        Independent faults seldom do so, because the follower soon leaves the in-sync set, or catches up.
+        """
+        self._strike("follower", REPLICA_CUT)
+        for _ in range(self._replicas - 1):
+            self._strike("leader", KILL, waits=False)
 
     def _choose_role(self) -> Role:
         roles = [each.role for each in self._active]
@@ -210,11 +238,13 @@ class _Builder:
         disabled = sum(each.disables and each.role != "controller" for each in self._active)
         return (disabled if self._log and self._log.lag_ms else 2 * disabled) < self._replicas
 
-    def _strike(self, role: Role, *, is_last: bool) -> None:
-        log = self._controllers if role == "controller" else self._log
-        way = self._choose_way(role, log, 1.0 if is_last else DISABLING_SHARES[role])
+    def _get_log(self, role: Role) -> ReplicatedLog | None:
+        return self._controllers if role == "controller" else self._log
+
+    def _strike(self, role: Role, way: Way | None, *, waits: bool | None = None) -> None:
         if way is None:
             return
+        log = self._get_log(role)
         if way.kind == "power":
             self._ways.remove(way)  # A cluster need not survive the loss of data on several nodes.
         fault = Fault(
@@ -224,8 +254,8 @@ class _Builder:
             params=self._draw_params(way, log),
             start_when=Condition("restored") if way.kind == "power" else msgspec.UNSET,
         )
-        waits, delay_ms = self._time_move(waits=True if role == "leader" and self._deposed else None)
-        self._add(Move(waits, delay_ms, fault))
+        conditions, delay_ms = self._time_move(waits=True if role == "leader" and self._deposed else waits)
+        self._add(Move(conditions, delay_ms, fault))
         failover_ms = self._timeouts.failover_ms
         healable_ms = self._elapsed_ms + failover_ms // 3 * _is_on_links(way)
         active = _Active(len(self._moves) - 1, role, _disables(way, log), healable_ms)
@@ -290,7 +320,8 @@ class _Builder:
         self._moves.append(move)
         self._elapsed_ms += move.delay_ms
 
-    def _choose_way(self, role: Role, log: ReplicatedLog | None, disabling_share: float) -> Way | None:
+    def _choose_way(self, role: Role, disabling_share: float) -> Way | None:
+        log = self._get_log(role)
         ways = [
             way
             for way in self._ways

@@ -35,8 +35,9 @@ def plans():
     return {name: resolve_plan(spec) for name, spec in CLUSTERS.items()}
 
 
-def draw(plan, count=400, kinds=KINDS):
-    return [draw_episode(plan.topology, plan.spec.config, kinds, random.Random(n)) for n in range(count)]
+def draw(plan, count=400, kinds=KINDS, **options):
+    topology, config = plan.topology, plan.spec.config
+    return [draw_episode(topology, config, kinds, random.Random(n), **options) for n in range(count)]
 
 
 def list_strikes(moves):
@@ -48,7 +49,7 @@ def list_strikes(moves):
 @given(rng=st.randoms(use_true_random=False), kinds=st.sets(st.sampled_from(sorted(KINDS))))
 def test_an_episode_is_a_legal_schedule_in_the_order_of_its_moves(plans, cluster, rng, kinds):
     plan = plans[cluster]
-    moves = draw_episode(plan.topology, plan.spec.config, kinds, rng)
+    moves = draw_episode(plan.topology, plan.spec.config, kinds, rng, promotion_share=0.5)
     faults = build_faults(moves)
     resolve_plan(msgspec.structs.replace(CLUSTERS[cluster], schedule=Schedule(tuple(faults))))
     assert {fault.kind for fault in faults} <= kinds
@@ -72,6 +73,25 @@ def test_an_episode_stays_on_one_log_and_ends_at_its_leader(plans):
         own = {log.leader, f"one-of({log.followers}-faulty)", "healed", logs[-1].leader}
         assert {fault.selector for fault in others} <= own
     assert set(chosen) == {"data", "transactions", "groups", "metadata"}
+
+
+def test_a_promotion_keeps_a_follower_cut_off_until_each_replica_has_led(plans):
+    logs = {log.leader: log for log in plans["broker"].topology.client_logs}
+    drawn = draw(plans["broker"], count=50, promotion_share=1)
+    promotions = [moves for moves in drawn if list_strikes(moves)[-1].selector in logs]
+    assert promotions
+    for cut, first, second, heal, *_ in promotions:
+        log = logs[first.fault.selector]
+        assert (cut.fault.kind, cut.fault.params["to"]) == ("partition", f"replicas({log.name})")
+        assert first.fault.kind == "kill" and second.fault == first.fault
+        assert not first.waits and first.delay_ms <= log.lag_ms
+        assert [move.waits[0].condition for move in (second, heal)] == ["leader-changed"] * 2
+        assert heal.heals == 0
+
+
+@pytest.mark.parametrize("cluster", ["raft", "leaderless"])
+def test_no_follower_is_promoted_without_an_in_sync_set(plans, cluster):
+    assert draw(plans[cluster], count=20, promotion_share=1) == draw(plans[cluster], count=20)
 
 
 def test_a_second_leader_fails_only_after_its_election(plans):
