@@ -95,7 +95,7 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
         index = compute_coordinator_partition(group, run.config["offsets.topic.num.partitions"])
         for old, new in pairwise(run.terms.get(f"{OFFSETS}/{index}", ())):
             faults = [fault for fault in run.faults if fault.is_active_at(new.start)]
-            is_isolated = any(_is_uninformed(run, old.node, fault) for fault in faults)
+            is_isolated = any(_is_uninformed(run, old.node, fault, new.start) for fault in faults)
             is_down = any(_is_stopped(old.node, fault) for fault in faults)
             if old.node != new.node and is_isolated and not is_down:
                 yield FlawEvidence(
@@ -111,15 +111,14 @@ def _find_stale_coordinators(run: _Run) -> Iterator[FlawEvidence]:
 def _find_end_of_isolation(run: _Run, node: str, time: int) -> int:
     """Return the end of the faults that isolate a node at `time`, and of those that overlap them."""
     for fault in sorted(run.faults, key=lambda each: each.start):
-        if fault.start <= time and _is_uninformed(run, node, fault):
+        if fault.start <= time and _is_uninformed(run, node, fault, time):
             time = max(time, run.get_end(fault))
     return time
 
 
-def _is_uninformed(run: _Run, node: str, fault: Outage) -> bool:
-    """Return True if a fault isolates a node from the controller, and not only from some other node."""
-    # The fault itself may cause an election.
-    active = [event.node for event in run.controllers if event.time < run.get_end(fault)][-1:]
+def _is_uninformed(run: _Run, node: str, fault: Outage, time: int) -> bool:
+    """Return True if a fault isolates a node from the controller at `time`, and not only from other nodes."""
+    active = [event.node for event in run.controllers if event.time <= time][-1:]
     if fault.kind == "partition" and active:
         return bool(fault.find_unreachable_peers(node, active))
     return _is_isolated(node, fault)

@@ -79,6 +79,14 @@ def test_a_coordinator_that_reaches_the_controller_is_not_stale(controller, ends
     assert [each.end // S for each in find_evidence(faults, events)] == ends
 
 
+@pytest.mark.parametrize(("peer", "starts"), [("b2", [8]), ("b3", [])])
+def test_a_later_controller_does_not_decide_whether_a_coordinator_was_stale(peer, starts):
+    events = [(1, "b1", GroupMembers("g", [])), *terms("__consumer_offsets/0", (1, "b1"), (8, "b2"))]
+    events += [(1, "b2", ControllerElected(1)), (39, "b3", ControllerElected(2))]
+    faults = [("partition", "b1", 5, 40, {"links": [["b1", peer], [peer, "b1"]]})]
+    assert [each.start // S for each in find_evidence(faults, events)] == starts
+
+
 @pytest.mark.parametrize(
     ("cut", "in_sync", "is_found"),
     [((4, 14), ("b2", "b3"), True), ((4, 14), ("b2",), False), ((1, 4), ("b2", "b3"), False)],
