@@ -25,7 +25,7 @@ from {_PACKAGE}.program import Program
 Program().serve()
 """
 """The script that reads a bundle from standard input and runs it. Portable builds of Python, such as
-conda's, have no `os.memfd_create`."""
+conda's, cannot create a file in memory with memfd_create(2)."""
 _UNCHECKED_BYTECODE = importlib.util.MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a `.pyc` file that is used without a look at its source (PEP 552)."""
 
