@@ -30,6 +30,7 @@ from ..run.checking.verdict import RunResult
 from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
+from ..run.stored.outcome import read_stored_result
 from .check_result import CheckResult, make_check_result
 from .pytest_options import RunOptions, report_defaults_and_warnings
 
@@ -151,7 +152,14 @@ def check(
     names = (checker,) if checker else find_checkers_for_model(str(model))
     asked = {"model": model, **{option.replace("_", "-"): value for option, value in options.items()}}
     given = {key: value for key, value in asked.items() if value is not None}
-    context = CheckContext(config=dict(config or {}), options=given, foreign=not _is_run_directory(history))
+    is_run = _is_run_directory(history)
+    stored = read_stored_result(Path(str(history))) if is_run else None
+    context = CheckContext(
+        config=dict(config or {}),
+        options=given,
+        foreign=not is_run,
+        is_overloaded=stored is not None and stored.is_overloaded is True,
+    )
     judges: dict[str, Checker] = {name: registry.load("checkers", name) for name in names}
     validate_check_options(context.options, [*judges.values()])
     find_setting_declarations(context.config, [*judges.values()])

@@ -3,11 +3,15 @@
 import asyncio
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
+import chaos_harness
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import convert_event_to_json_object
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.health import fair_clock
+from chaos_harness.harness.run.stored import store
 from tests.checkers.test_stuck_at_the_end import hang
 
 
@@ -21,6 +25,16 @@ def test_a_hung_transaction_is_unknown_only_under_overload():
     assert (result.verdict, result.anomalies) == ("unknown", [])
     assert "overloaded" in result.reason_codes
     assert result.is_overloaded is True
+
+
+@pytest.mark.parametrize(("is_overloaded", "verdict"), [(False, "invalid"), (True, "unknown")])
+def test_the_python_api_reads_the_overload_of_a_stored_run(tmp_path, is_overloaded, verdict):
+    script = hang([(1, "3")])
+    (tmp_path / store.SPEC).write_text("{}")
+    events = [convert_event_to_json_object(op) for op in script.writer.ops]
+    (tmp_path / store.HISTORY).write_bytes(msgspec.json.Encoder().encode_lines(events))
+    store.write_result(tmp_path, check(script, is_overloaded=is_overloaded))
+    assert chaos_harness.check(tmp_path, checker="log").verdict == verdict
 
 
 def test_overload_excuses_no_other_anomaly():
