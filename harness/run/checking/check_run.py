@@ -10,6 +10,7 @@ import msgspec
 from ...api import registry
 from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
+from ...api.events import Listening, get_event_kind
 from ...api.failures import list_accepted_ends
 from ...api.history.history import History
 from ...api.masking import mask_secrets_in_text
@@ -22,7 +23,6 @@ from ...explain.guard import explaining
 from ...explain.needed_steps import add_needed_steps
 from ...explain.timeline import add_server_events
 from ...faults.tolerance import blame_schedule
-from ...nodes.external import STARTED
 from ..execution.run_secrets import (
     mask_secrets_in_spec,
 )
@@ -135,7 +135,8 @@ def check_and_explain(
         )
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
-    versions = (event.fields.get("version") for event in recording.events if event.kind == STARTED)
+    started = get_event_kind(Listening)
+    versions = (event.fields.get("version") for event in recording.events if event.kind == started)
     result.versions = tuple(dict.fromkeys(str(version) for version in versions if version))
     return result
 

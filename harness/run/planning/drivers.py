@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 
-from ...adapters.single_file.toml_system import EmbeddedSystem
 from ...api import registry
 from ...api.errors import UserError
 from ...api.front_end import find_front_end
@@ -46,9 +45,12 @@ def find_driver(spec: Spec, system: System) -> Driver | None:
     Raises `UserError` if it does not work.
     """
     command = anchor_command(spec.driver, Path()) if spec.driver else system.driver
-    if isinstance(system, EmbeddedSystem):
-        system.use_driver(command, spec.settings)  # The driver is the node, so the clients need none.
-        return None
+    if hasattr(system, "use_driver"):  # Other runs do not need the forty modules of this import.
+        from ...adapters.single_file.toml_system import EmbeddedSystem
+
+        if isinstance(system, EmbeddedSystem):
+            system.use_driver(command, spec.settings)  # The driver is the node, so the clients need none.
+            return None
     if spec.driver and not system.accepts_driver:
         raise UserError(f"--driver: system '{spec.system}' works only with its own clients: remove --driver")
     return Driver(command, read_declaration(command, spec.settings)) if command else None

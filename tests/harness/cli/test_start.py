@@ -23,3 +23,4 @@ def test_a_simulated_run_imports_no_reader_of_histories_and_no_real_cluster(tmp_
     imported = {name.removeprefix("chaos_harness.harness.") for name in done.stderr.split()}
     assert "clusters.sim" in imported
     assert imported & {"numpy", "histories.reading", "clusters.real", "clusters.docker.engine"} == set()
+    assert imported & {"nodes.external", "adapters.single_file.system"} == set()
