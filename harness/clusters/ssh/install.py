@@ -12,6 +12,7 @@ import shlex
 import tarfile
 import tempfile
 import threading
+from functools import cached_property
 from pathlib import Path
 
 from ...api.errors import UserError
@@ -33,7 +34,22 @@ class NodeBundle:
     def __init__(self, system: System) -> None:
         self._system = system
         self._made: dict[tuple[str, str], tuple[str, bytes]] = {}
+        self._source_digest: str | None = None
         self._one_at_a_time = threading.Lock()
+
+    def compute_digest(self, python: str, machine: str) -> str:
+        """Return the content hash of the archive without building it, which takes seconds."""
+        with self._one_at_a_time:
+            tops, wanted = self._packages
+            site = packages.install_requirements(wanted, python=python, machine=machine)
+            if self._source_digest is None:
+                with tempfile.TemporaryDirectory(prefix="chaos-ssh-") as scratch:
+                    self._source_digest = packages.copy_package_sources_and_hash(tops, Path(scratch))
+            return _combine_digests(site, self._source_digest)
+
+    @cached_property
+    def _packages(self) -> tuple[list[str], tuple[str, ...]]:
+        return packages.node_python_packages(self._system)
 
     def get_or_build_code_archive(self, python: str, machine: str) -> tuple[str, bytes]:
         """Return the content hash and the gzipped tar archive of a node's code. The archive holds
@@ -45,7 +61,7 @@ class NodeBundle:
             return self._made[python, machine]
 
     def _build_archive(self, python: str, machine: str) -> tuple[str, bytes]:
-        tops, wanted = packages.node_python_packages(self._system)
+        tops, wanted = self._packages
         site = packages.install_requirements(wanted, python=python, machine=machine)
         with tempfile.TemporaryDirectory(prefix="chaos-ssh-") as scratch:
             source = Path(scratch)
@@ -54,8 +70,11 @@ class NodeBundle:
             with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=1) as archive:
                 archive.add(site, "site", filter=_make_readable)
                 archive.add(source, "source", filter=_make_readable)
-        named = hashlib.blake2b(f"{site.name} {digest}".encode(), digest_size=8).hexdigest()
-        return named, packed.getvalue()
+        return _combine_digests(site, digest), packed.getvalue()
+
+
+def _combine_digests(site: Path, source_digest: str) -> str:
+    return hashlib.blake2b(f"{site.name} {source_digest}".encode(), digest_size=8).hexdigest()
 
 
 def _make_readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -76,9 +95,10 @@ def install_node_code(connection: Connection, program: NodeBundle, home: str) ->
             f"host {host.address}: {host.python} is {version}; nodes need 3.11 or later: name another with "
             "python = … in the inventory"
         )
-    digest, archive = program.get_or_build_code_archive(version, machine)
-    place = f"{home}/programs/{digest}"
+    place = f"{home}/programs/{program.compute_digest(version, machine)}"
     if connection.run(f"test -d {shlex.quote(place)} && echo there || true").strip() != "there":
+        digest, archive = program.get_or_build_code_archive(version, machine)
+        place = f"{home}/programs/{digest}"  # The source may have changed since it was hashed.
         _upload_and_unpack_code_archive(connection, archive, home, place)
     return f"{place}/source:{place}/site"
 
