@@ -6,25 +6,22 @@ from collections.abc import Callable
 from contextvars import Context
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 if TYPE_CHECKING:
     from .host import Process
     from .loop import SimLoop
 
 
-class Handle:
+class Handle(msgspec.Struct, eq=False):
     """A callback scheduled on the simulated event loop for one process. `context` is None only for the
     simulator's internal callbacks.
     """
 
-    __slots__ = ("args", "callback", "context", "process")
-
-    def __init__(
-        self, callback: Callable[..., Any], args: tuple[Any, ...], context: Context | None, process: Process
-    ) -> None:
-        self.callback: Callable[..., Any] | None = callback
-        self.args = args
-        self.context = context
-        self.process = process
+    callback: Callable[..., Any] | None
+    args: tuple[Any, ...]
+    context: Context | None
+    process: Process
 
     def cancel(self) -> None:
         self.callback = None
@@ -37,29 +34,14 @@ class Handle:
 class TimerHandle(Handle):
     """A callback with a due time."""
 
-    __slots__ = ("_loop", "when_ns")
-
-    def __init__(
-        self,
-        callback: Callable[..., Any],
-        args: tuple[Any, ...],
-        context: Context | None,
-        process: Process,
-        when_ns: int,
-        loop: SimLoop,
-    ) -> None:
-        self.callback = callback
-        self.args = args
-        self.context = context
-        self.process = process
-        self.when_ns = when_ns
-        self._loop = loop
+    when_ns: int
+    loop: SimLoop
 
     def cancel(self) -> None:
         if self.callback is not None:
             self.callback = None
             self.args = ()
-            self._loop.record_timer_cancellation()
+            self.loop.record_timer_cancellation()
 
     def when(self) -> float:
         return self.when_ns / 1e9

@@ -17,6 +17,7 @@ import asyncio
 import logging
 import struct
 from collections.abc import Coroutine, Sequence
+from functools import lru_cache
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from kio.records.readers import read_batch
@@ -42,6 +43,7 @@ _OUTCOME_UNKNOWN = frozenset({ErrorCode.not_enough_replicas_after_append, ErrorC
 _NOT_LEADING = frozenset({ErrorCode.not_leader_or_follower, ErrorCode.unknown_topic_or_partition})
 
 
+@lru_cache(maxsize=1_024)
 def compute_coordinator_partition(key: str, partitions: int) -> int:
     """Return the partition for `key`, as Kafka's `Utils.abs(key.hashCode()) % partitions` does (over
     UTF-16 code units).

@@ -124,11 +124,12 @@ def parse_batch_header(data: bytes, position: int = 0, *, check_crc: bool = True
     header = BatchHeader._make(_HEADER.unpack_from(data, position))
     if header.magic != MAGIC:
         raise CorruptBatch(position, f"magic {header.magic}, expected {MAGIC}")
-    if header.size < HEADER_BYTES or header.size > available:
-        raise CorruptBatch(position, f"{available} bytes of a batch of {header.size}")
+    size = header.size
+    if not HEADER_BYTES <= size <= available:
+        raise CorruptBatch(position, f"{available} bytes of a batch of {size}")
     if header.last_offset_delta < 0:
         raise CorruptBatch(position, f"last offset delta {header.last_offset_delta}")
-    if check_crc and header.crc != _compute_checksum(data, position, position + header.size):
+    if check_crc and header.crc != _compute_checksum(data, position, position + size):
         raise WrongChecksum(position, "the CRC does not match")
     return header
 

@@ -5,6 +5,7 @@ compaction.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 from .batch import HEADER_BYTES, BatchHeader, copy_with_max_timestamp
@@ -102,6 +103,7 @@ def encode_record(offset_delta: int, key: bytes | None, value: bytes | None) -> 
     return encode_varint(len(body)) + body
 
 
+@lru_cache(maxsize=1_024)
 def encode_varint(value: int) -> bytes:
     """Encode a signed integer as a zig-zag varint."""
     if 0 <= value < 0x40:

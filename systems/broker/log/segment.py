@@ -186,12 +186,12 @@ class Segment:
         return bisect_right(self._ends, offset)
 
     def _add_batch_to_index(self, header: BatchHeader, position: int) -> None:
+        self.end_offset = header.last_offset + 1
         self._offsets.append(header.base_offset)
-        self._ends.append(header.last_offset + 1)
+        self._ends.append(self.end_offset)
         self._positions.append(position)
         # An empty batch gets no timestamp, so that a timestamp search never returns it.
         self._timestamps.append(header.max_timestamp if header.records else -1)
-        self.end_offset = header.last_offset + 1
 
     def _get_file_position_of_batch(self, place: int) -> int:
         return self._positions[place] if place < len(self._positions) else self.size

@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, NamedTuple, cast
 
+import msgspec
+
 from ....harness.api.node import Address, NodeEnvironment
 from ...delayed_messages import DelayedMessages
 from .message_kinds import REQUESTS, RESPONSES
@@ -33,7 +35,7 @@ class _RequestChain(NamedTuple):
     timeout_s: float
 
 
-class _PendingRequest(NamedTuple):
+class _PendingRequest(msgspec.Struct):
     correlation_id: int
     api_key: int
     version: int

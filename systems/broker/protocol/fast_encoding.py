@@ -15,13 +15,15 @@ import struct
 import typing
 import uuid
 from collections.abc import Callable
-from functools import cache
+from functools import cache, lru_cache
 from operator import attrgetter
 from typing import Any, Final
 
 from kio.serial import entity_writer as kio_entity_writer
 
 Writer = Callable[[bytearray, Any], None]
+_Step = tuple[Writer, str | None]
+"""A writer, and the name of the field that it takes. Without a name, it takes the whole struct."""
 
 _FIXED: Final = {
     "int8": "b",
@@ -40,13 +42,11 @@ _INT16: Final = struct.Struct(">h")
 _INT32: Final = struct.Struct(">i")
 _INT64: Final = struct.Struct(">q")
 _NO_UUID: Final = bytes(16)
-_SMALL_VARINTS: Final = tuple(bytes((value,)) for value in range(0x80))
 
 
+@lru_cache(maxsize=1_024)
 def encode_unsigned_varint(value: int) -> bytes:
     """Encode an unsigned varint, as used for lengths in flexible message versions."""
-    if value < 0x80:
-        return _SMALL_VARINTS[value]
     written = bytearray()
     while value >= 0x80:
         written.append(value & 0x7F | 0x80)
@@ -79,7 +79,7 @@ class _UnsupportedFieldError(Exception):
 def _build_struct_writer(schema: Any) -> Writer:
     flexible = schema.__flexible__
     hints = typing.get_type_hints(schema)
-    steps: list[Writer] = []
+    steps: list[_Step] = []
     tagged: list[tuple[int, str, Any, Writer]] = []
     run: list[tuple[str, str]] = []
     for field in dataclasses.fields(schema):
@@ -98,23 +98,21 @@ def _build_struct_writer(schema: Any) -> Writer:
             continue
         steps += _build_numeric_fields_writers(run)
         run = []
-        steps.append(_build_attribute_writer(field.name, _build_value_writer(field, hints, flexible)))
+        steps.append((_build_value_writer(field, hints, flexible), field.name))
     steps += _build_numeric_fields_writers(run)
-    if flexible:
-        steps.append(
-            _build_tagged_fields_writer(sorted(tagged, key=lambda t: t[0]))
-            if tagged
-            else _write_empty_tagged_fields
-        )
-    if len(steps) == 1:
-        return steps[0]
-    return _combine_field_writers(tuple(steps))
+    if tagged:
+        steps.append((_build_tagged_fields_writer(sorted(tagged, key=lambda t: t[0])), None))
+    return _combine_field_writers(tuple(steps), b"\0" if flexible and not tagged else b"")
 
 
-def _combine_field_writers(steps: tuple[Writer, ...]) -> Writer:
+def _combine_field_writers(steps: tuple[_Step, ...], empty_tags: bytes) -> Writer:
+    if len(steps) == 1 and steps[0][1] is None and not empty_tags:
+        return steps[0][0]
+
     def write_all_fields(out: bytearray, entity: Any) -> None:
-        for step in steps:
-            step(out, entity)
+        for write, name in steps:
+            write(out, entity if name is None else getattr(entity, name))
+        out += empty_tags
 
     return write_all_fields
 
@@ -126,23 +124,14 @@ def _get_struct_format_code(field: dataclasses.Field[Any], hints: dict[str, Any]
     return _FIXED.get(field.metadata.get("kafka_type", ""))
 
 
-def _build_numeric_fields_writers(run: list[tuple[str, str]]) -> list[Writer]:
+def _build_numeric_fields_writers(run: list[tuple[str, str]]) -> list[_Step]:
     if not run:
         return []
     pack = struct.Struct(">" + "".join(code for _, code in run)).pack
     get = attrgetter(*(name if name != "error_code" else "error_code.value" for name, _ in run))
     if len(run) == 1:
-        return [lambda out, entity: out.extend(pack(get(entity)))]
-    return [lambda out, entity: out.extend(pack(*get(entity)))]
-
-
-def _build_attribute_writer(name: str, write: Writer) -> Writer:
-    get = attrgetter(name)
-    return lambda out, entity: write(out, get(entity))
-
-
-def _write_empty_tagged_fields(out: bytearray, entity: Any) -> None:
-    out.append(0)
+        return [(lambda out, entity: out.extend(pack(get(entity))), None)]
+    return [(lambda out, entity: out.extend(pack(*get(entity))), None)]
 
 
 def _build_tagged_fields_writer(tagged: list[tuple[int, str, Any, Writer]]) -> Writer:

@@ -15,7 +15,7 @@ import struct
 import typing
 import uuid
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from kio.index import load_request_schema, load_response_schema
@@ -101,7 +101,8 @@ def _build_field_converter(hint: Any) -> Callable[[Any], Any] | None:
     if typing.get_origin(hint) is tuple:
         inner = arguments[0]
         if dataclasses.is_dataclass(inner):
-            return lambda values: tuple(_build_message(inner, value) for value in values)
+            build = partial(_build_message, inner)
+            return lambda values: tuple(map(build, values))
         return tuple
     if arguments:  # `X | None`
         inner = _build_field_converter(next(a for a in arguments if a is not type(None)))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, NamedTuple, cast
 
 from kio.index import KioIndexError, load_request_schema, load_response_schema
@@ -24,6 +24,11 @@ from .unknown_tags import build_unknown_tag_filter
 MAX_FRAME_BYTES = 104_857_600
 """Maximum frame length (Kafka's `socket.request.max.bytes`). A larger or negative length is a protocol
 error.
+"""
+
+_MAX_CACHED_BYTES = 256
+"""The size up to which decoded payloads are cached. They are immutable, and most small ones recur, such as
+heartbeats and the steps of a transaction.
 """
 
 _LENGTH = struct.Struct(">i")
@@ -172,6 +177,14 @@ def decode_request(frame: bytes) -> Request:
 
 def decode_request_body(frame: bytes, header: tuple[int, int, int, str | None, int]) -> Request:
     api_key, version, correlation_id, client_id, position = header
+    if len(frame) <= _MAX_CACHED_BYTES:
+        payload = _decode_small_request(api_key, version, frame[position:], 0)
+    else:
+        payload = _decode_request_payload(api_key, version, frame, position)
+    return Request(api_key, version, correlation_id, client_id, payload)
+
+
+def _decode_request_payload(api_key: int, version: int, frame: bytes, position: int) -> Any:
     try:
         codec = _get_request_codec(api_key, version)
     except KioIndexError:
@@ -187,7 +200,10 @@ def decode_request_body(frame: bytes, header: tuple[int, int, int, str | None, i
         raise WireError(f"undecodable API {api_key} version {version}: {error!r}") from None
     if codec.absent is not None and (name := codec.absent(payload)) is not None:
         raise WireError(f"API {api_key} version {version}: the array {name} must not be null")
-    return Request(api_key, version, correlation_id, client_id, payload)
+    return payload
+
+
+_decode_small_request = lru_cache(maxsize=512)(_decode_request_payload)
 
 
 def _read_payload(codec: _RequestCodec, api_key: int, version: int, frame: bytes, position: int) -> Any:
@@ -236,12 +252,19 @@ def decode_response(
         (correlation_id,) = _LENGTH.unpack_from(frame)
         if read_answer is not None:
             return correlation_id, read_answer(frame, 4)
-        read, flexible_header = _get_response_reader(api_key, version)
-        position = _skip_tagged_fields(frame, 4) if flexible_header else 4
-        payload, _ = read(frame, position)
+        if len(frame) <= _MAX_CACHED_BYTES:
+            return correlation_id, _decode_small_response(api_key, version, frame[4:], 0)
+        return correlation_id, _decode_response_payload(api_key, version, frame, 4)
     except Exception as error:
         raise WireError(f"undecodable response to API {api_key} version {version}: {error!r}") from None
-    return correlation_id, payload
+
+
+def _decode_response_payload(api_key: int, version: int, frame: bytes, position: int) -> Any:
+    read, flexible_header = _get_response_reader(api_key, version)
+    return read(frame, _skip_tagged_fields(frame, position) if flexible_header else position)[0]
+
+
+_decode_small_response = lru_cache(maxsize=512)(_decode_response_payload)
 
 
 def _skip_tagged_fields(frame: bytes, position: int) -> int:

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+import msgspec
 from kio.schema.errors import ErrorCode
 
 from ..interfaces import Broker
@@ -36,7 +37,7 @@ class FetchLimits(NamedTuple):
     timeout_ms: int
 
 
-class _SessionEntry(NamedTuple):
+class _SessionEntry(msgspec.Struct):
     """The fetch position that was last sent to the leader for one partition."""
 
     follower: Follower

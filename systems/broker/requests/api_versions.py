@@ -18,6 +18,7 @@ from .produce import PRODUCE
 API_VERSIONS = 18
 VERSIONS = range(0, 5)
 _CLIENT_NAME_SINCE = 3
+_FEATURES_SINCE = 3
 _CLIENT_NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 SUPPORTED_FEATURES = {TRANSACTION_FEATURE: (0, 2), ELR_FEATURE: (0, 1)}
 
@@ -30,6 +31,8 @@ class ApiVersions(Service):
     def __init__(self, broker: Broker, table: Callable[[], Mapping[int, tuple[range, Handler]]]) -> None:
         self._broker = broker
         self._table = table
+        self._responses: dict[int, Any] = {}
+        """The responses in the versions without features, which are the same for every connection."""
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {API_VERSIONS: (VERSIONS, self.on_api_versions)}
@@ -49,6 +52,13 @@ class ApiVersions(Service):
             and _CLIENT_NAME.fullmatch(request.client_software_version)
         ):
             return messages.build_response(context, error_code=ErrorCode.invalid_request, api_keys=())
+        if context.version >= _FEATURES_SINCE:
+            return self._build_response(context)
+        if context.version not in self._responses:
+            self._responses[context.version] = self._build_response(context)
+        return self._responses[context.version]
+
+    def _build_response(self, context: RequestContext) -> Any:
         image = self._broker.image
         served = {key: versions for key, (versions, _) in self._table().items()}
         if serves_old_versions(self._broker.env.config):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Final
 
 from ..log.file_records import Records, StoredRecords
@@ -148,6 +149,7 @@ def encode_follower_request(
     return Encoded(FETCH, FOLLOWER_VERSION, True, bytes(out), fetch_decoding.decode_fetch_response)
 
 
+@lru_cache(maxsize=1_024)
 def _encode_length(size: int, flexible: bool) -> bytes:
     """Encode the length of an array or byte string."""
     return encode_unsigned_varint(size + 1) if flexible else _INT32.pack(size)

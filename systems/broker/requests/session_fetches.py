@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from kio.schema.errors import ErrorCode
 
@@ -21,13 +21,8 @@ from .fetch_sessions import INITIAL_EPOCH, NO_SESSION, FetchSession, FetchSessio
 _NO_ERROR = ErrorCode.none.value
 
 
-class _PartitionRead(NamedTuple):
-    """The result of reading one partition of a session."""
-
-    partition: SessionPartition
-    fetched: FetchResult | None
-    error: int
-    leader: Leader | None
+_PartitionRead = tuple[SessionPartition, FetchResult | None, int, Leader | None]
+"""(partition, result, error code, leader). The result and the leader are None after an error."""
 
 
 class PendingResponse(Protocol):
@@ -159,7 +154,7 @@ class SessionFetches:
                     wanted.log_start_offset,
                 )
             except KafkaError as error:
-                found.append(_PartitionRead(partition, None, error.code.value, None))
+                found.append((partition, None, error.code.value, None))
                 urgent = True
                 continue
             length = len(fetched.records)
@@ -169,7 +164,7 @@ class SessionFetches:
             size += length
             urgent = urgent or fetched.diverging is not None
             partition.subscribe_to_partition_changes(leader.partition)
-            found.append(_PartitionRead(partition, fetched, _NO_ERROR, leader))
+            found.append((partition, fetched, _NO_ERROR, leader))
         return found, size, urgent
 
 
