@@ -5,9 +5,9 @@ import pytest
 
 from tests.warm_start import forked_chaos
 
-IN_CI = ("acks-1", "weak-quorums", "commits-first", "search")
-"""A gate for each command and bundled system. `tests/installation/` already runs a suite and an audit of
-earlier releases that find the same bugs as the gates `suite` and `audit`.
+IN_CI = ("acks-1", "weak-quorums", "commits-first")
+"""A gate for each command and bundled system. `tests/installation/` already runs a search, a suite and an
+audit of earlier releases that find the same bugs as the gates `search`, `suite` and `audit`.
 """
 
 
