@@ -41,16 +41,23 @@ seeds turn on the settings with which the system syncs every write.
 BY_DESIGN = "by-design"
 """The result of a run whose anomalies are blamed on its workload, such as the races of `set-rmw`."""
 CATALOGUE_SEEDS = range(12)
-KAFKA = {"kafka.version": "4.4.0"}
+KAFKA = {"kafka.version": "4.4.0", "broker.session.timeout.ms": 9_000}
+"""Kafka's own session timeout triples the length of each fault. With shorter ones, the three JVMs are almost
+always starting, which overloads two slow cores.
+"""
 SERVERS: dict[str, tuple[str, str, dict[str, Any], int]] = {
-    "kafka-txn": ("kafka", "txn", KAFKA, 10),
-    "kafka-eos": ("kafka", "eos", KAFKA, 10),
+    "kafka-txn": ("kafka", "txn", KAFKA | {"txn.hold.ms": 3_000}, 8),
+    "kafka-eos": ("kafka", "eos", KAFKA | {"eos.hold.ms": 3_000}, 8),
     "etcd": ("etcd", "register", {}, 9),
     "zookeeper": ("zookeeper", "register", {}, 9),
     "nats": ("nats", "log", {}, 9),
     "rabbitmq": ("rabbitmq", "messages", {}, 3),
 }
 """The system, workload and settings of each case, and the seeds that fill about 30 or 15 minutes."""
+SERVER_OPTIONS = {
+    "kafka-txn": {"time_limit": 180, "rate": 20, "concurrency": 16},
+    "kafka-eos": {"time_limit": 180, "rate": 20},
+}
 SERVER_SETTINGS = {
     "disk.image": True,
     "disk.image.mount": "defaults",
@@ -131,9 +138,10 @@ def run_servers(journal: Journal, asked: argparse.Namespace) -> Iterator[Row]:
     for case in asked.names or SERVERS:
         system, workload, settings, count = SERVERS[case]
         settings = {**registry.load("systems", system).sync_settings, **SERVER_SETTINGS, **settings}
+        options = {"time_limit": 90} | SERVER_OPTIONS.get(case, {})
+        options["time_limit"] = asked.time_limit or options["time_limit"]
         for seed in asked.seed or range(count):
-            spec = build_spec(system, workload, seed, settings, on="local", time_limit=asked.time_limit or 90)
-            yield journal.run(case, spec)
+            yield journal.run(case, build_spec(system, workload, seed, settings, on="local", **options))
 
 
 def count_exposed(journal: Journal, names: Sequence[str], seeds: Sequence[int]) -> Counter[str]:
