@@ -271,7 +271,9 @@ class KafkaSubject(Subject):
             for item in after.unresolved
             if item.weaker or item.is_unread
         )
-        return ADVICE.combine([*order_steps(changed.actions, after.brokers), *remaining, *unresolved])
+        is_unclean = after.chaos_settings.get(UNCLEAN) == "true"
+        steps = order_steps(changed.actions, after.brokers, is_unclean=is_unclean)
+        return ADVICE.combine([*steps, *remaining, *unresolved])
 
     def _apply(self, change: Change) -> ChangedFiles:
         return apply_to_copies(self._files, self._complete(change), self.topics)

@@ -63,8 +63,10 @@ class Action(NamedTuple):
     """The assignments as the file spells them, such as `producer.override.acks=all`."""
 
 
-def order_steps(actions: Iterable[Action], brokers: int) -> Iterator[Advice]:
-    """Yield the advice for each place that `actions` change, with the warnings of its settings."""
+def order_steps(actions: Iterable[Action], brokers: int, *, is_unclean: bool = False) -> Iterator[Advice]:
+    """Yield the advice for each place that `actions` change, with the warnings of its settings.
+    `is_unclean` means that unclean elections stay enabled.
+    """
     every = list(dict.fromkeys(actions))
     groups: dict[tuple[object, ...], list[Action]] = {}
     for action in every:
@@ -73,7 +75,7 @@ def order_steps(actions: Iterable[Action], brokers: int) -> Iterator[Advice]:
     for group in sorted(groups.values(), key=lambda group: min(map(_rank, group))):
         first = min(group, key=_rank)
         advice = _describe(first, group)
-        if first.means == "add-replicas" and any(each.setting == UNCLEAN for each in every):
+        if first.means == "add-replicas" and (is_unclean or any(each.setting == UNCLEAN for each in every)):
             # The step that forbids these elections cannot come first, because it may also raise the minimum.
             yield add_warnings(advice, [ADVICE.build("unclean-copy")])
         elif first.means in ("add-replicas", "pass-options"):

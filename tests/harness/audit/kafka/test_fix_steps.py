@@ -212,15 +212,16 @@ def test_a_fix_that_adds_a_second_replica_forbids_unclean_elections(load, accept
 
 
 @pytest.mark.parametrize("unclean", ["true", "false"])
-def test_no_replica_is_added_while_it_can_be_elected_without_the_data(load, unclean):
+@pytest.mark.parametrize("accepted", [(), ("unclean-election",)])
+def test_no_replica_is_added_while_it_can_be_elected_without_the_data(load, unclean, accepted):
     files = {"server.properties": f"default.replication.factor=1\nunclean.leader.election.enable={unclean}"}
-    subject = load(files, brokers=3)
+    subject = load(files, brokers=3, accepted=accepted)
     first = subject.advise(subject.list_prerequisites(()) | {"replication.factor": "3"}).steps[0]
     assert first.text.startswith("reassign")
     assert any("unclean" in each.text for each in first.only_if) == (unclean == "true")
 
 
-@pytest.mark.parametrize("risk", ["offsets-replication", "transaction-log-replication"])
+@pytest.mark.parametrize("risk", ["offsets-replication", "transaction-log-replication", "one-broker"])
 def test_the_advice_of_a_risk_also_warns_of_unclean_elections(risk):
-    (step,) = ADVICE.build(risk, replicas=3).steps
+    (step,) = ADVICE.build(risk, replicas=3, brokers=3).steps
     assert any("unclean" in each.text for each in step.only_if)
