@@ -140,6 +140,8 @@ def _add_stored_details(folder: Path, case: Case, anomaly: str) -> Case | None:
         summarize_run(msgspec.structs.replace(before, history=store.read_run_history(folder))),
         anomaly,
     )
+    if not registry.is_simulated(case.spec.backend):
+        return found  # A slow run is not repeated first, so only its stored cause can guide the reduction.
     # Ignore the blame, because it depends on whether control runs were made.
     return found and msgspec.structs.replace(found, blame=frozenset())
 

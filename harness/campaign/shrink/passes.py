@@ -79,9 +79,15 @@ def propose_single_episodes(case: Case) -> Iterator[Spec]:
     groups = [named, faults[min(positions) : max(positions) + 1]] if named else []
     episodes = [each.faults for each in split_into_episodes(0, faults)]
     groups += sorted(episodes, key=lambda each: not any(fault in named for fault in each))
-    for group in (each for each in groups if len(each) < len(faults)):
-        # The times of a schedule exclude its waits.
-        waits = {OVERTIME.name: case.spec.time_limit_ms} if any(f.conditions for f in group) else {}
+    return _propose_groups(case, groups)
+
+
+def _propose_groups(case: Case, groups: Sequence[Sequence[Fault]]) -> Iterator[Spec]:
+    """Yield a short run for each group that has some, but not all, of the faults."""
+    # The times of a schedule exclude its waits.
+    overtime_ms = max(case.spec.time_limit_ms, int(case.spec.settings.get(OVERTIME.name, 0)))
+    for group in (each for each in groups if 0 < len(each) < len(_get_scheduled_faults(case))):
+        waits = {OVERTIME.name: overtime_ms} if any(f.conditions for f in group) else {}
         for spec in _propose_only_faults(case, group):
             yield replace_spec_fields(spec, settings=spec.settings | waits)
 
@@ -94,7 +100,11 @@ def propose_fewer_bursts(case: Case) -> Iterator[Spec]:
     groups = [each.faults for each in split_into_episodes(0, faults)]
     if len(groups) < 2 or not any(each.condition == "healthy" for f in faults for each in f.start_conditions):
         return
-    yield from propose_single_episodes(case)
+    # Only the first fault of a burst waits for the recovery, so no burst is split.
+    named = [faults[position] for position in case.named or ()]
+    involved = [group for group in groups if any(fault in named for fault in group)]
+    together = [fault for group in involved for fault in group] if len(involved) > 1 else []
+    yield from _propose_groups(case, [together, *sorted(groups, key=lambda group: group not in involved)])
     for group in reversed(groups):
         yield _build_spec_with_faults(case, tuple(fault for fault in faults if fault not in group))
 

@@ -99,6 +99,20 @@ def test_shrinking_tries_whole_bursts_first(nemesis, has_bursts):
     assert proposed == ([*sizes, *(sum(sizes) - size for size in reversed(sizes))] if has_bursts else [])
 
 
+def test_shrinking_keeps_the_waits_of_the_bursts_that_an_anomaly_names():
+    settings = {"overtime.ms": 300_000}
+    plan = resolve_plan(Spec(workload="produce", nemesis="bursts", time_limit_ms=120_000, settings=settings))
+    involved = [each.faults for each in plan.episodes if len(each.faults) > 1][:2]
+    named = tuple(plan.schedule.faults.index(burst[-1]) for burst in involved)
+    case = Case(msgspec.structs.replace(plan.spec, schedule=plan.schedule), 1_000, named=named)
+    proposed = list(PASSES[0].shorten(case))
+    assert len(proposed[0].schedule.faults) == sum(map(len, involved))
+    for spec in proposed:
+        assert spec.settings["overtime.ms"] == 300_000
+        for burst in split_into_episodes(0, spec.schedule.faults):
+            assert burst.faults[0].start_conditions[0].condition == "healthy"
+
+
 @pytest.mark.long
 @pytest.mark.usefixtures("toy")
 def test_a_search_reduces_a_burst_to_the_fault_that_loses_data(tmp_path):
