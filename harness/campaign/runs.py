@@ -100,6 +100,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The names or signatures of the anomalies that `--accept flaw:NAME` has waived."""
     advice: tuple[AdviceEntry, ...] | msgspec.UnsetType = msgspec.UNSET
     """The distinct advice for the violations, and then the remarks."""
+    unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The names of the anomalies that are not reported, because an overloaded machine can explain them."""
 
 
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
@@ -133,6 +135,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         unrecovered=result.verdict is Verdict.UNKNOWN and result.is_unrecovered,
         waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
+        unproven=result.unproven,
     )
 
 

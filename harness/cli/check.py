@@ -49,7 +49,7 @@ from ..run.checking.verdict import RunResult
 from ..run.recording import Problem, Recording
 from ..run.reruns.setting_ablation import copy_rerun_findings
 from ..run.stored import repro, store
-from ..run.stored.outcome import Outcome, read_stored_result
+from ..run.stored.outcome import Outcome
 from ..run.stored.stored_code import format_code_notices, load_system_safely
 from . import mapping_options, options
 from .help_sections import SectionedCommand
@@ -385,7 +385,7 @@ def _recheck_stored_run(
         click.echo(notice, err=True)
     system = load_system_safely(spec.system)
     recording = Recording(events=store.read_node_events(folder), failures=store.read_failures(folder))
-    before = read_stored_result(folder)
+    before = _read_stored_result(folder)
     if before is not None:
         # Drop earlier checker errors, because the checkers run again.
         of_checkers = {f"{result.checker}: {result.reason}" for result in before.results}
@@ -457,6 +457,19 @@ def _recheck_stored_run(
         asked_for = front_end.recheck_settings(spec.settings, parsed)
         result.repro = repro.format_repro_command(msgspec.structs.replace(spec, settings=asked_for))
     return Outcome(spec, result, folder, foreign)
+
+
+def _read_stored_result(folder: Path) -> RunResult | None:
+    """Return the stored result of a run, or None if the run was killed before it wrote one."""
+    try:
+        return store.read_result(folder, RunResult)
+    except FileNotFoundError:
+        return None
+    except msgspec.MsgspecError as error:
+        raise UserError(
+            f"{folder / store.RESULT}: this version of chaos cannot read the result: {error}: "
+            "delete the file to have it recreated"
+        ) from None
 
 
 def _add_field_mapping_to_summary(summary: str, read_as: MappingReport | None) -> str:

@@ -30,7 +30,6 @@ from ..run.checking.verdict import RunResult
 from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
-from ..run.stored.outcome import read_stored_result
 from .check_result import CheckResult, make_check_result
 from .pytest_options import RunOptions, report_defaults_and_warnings
 
@@ -152,13 +151,11 @@ def check(
     names = (checker,) if checker else find_checkers_for_model(str(model))
     asked = {"model": model, **{option.replace("_", "-"): value for option, value in options.items()}}
     given = {key: value for key, value in asked.items() if value is not None}
-    is_run = _is_run_directory(history)
-    stored = read_stored_result(Path(str(history))) if is_run else None
     context = CheckContext(
         config=dict(config or {}),
         options=given,
-        foreign=not is_run,
-        is_overloaded=stored is not None and stored.is_overloaded is True,
+        foreign=not _is_run_directory(history),
+        is_overloaded=_was_overloaded(history),
     )
     judges: dict[str, Checker] = {name: registry.load("checkers", name) for name in names}
     validate_check_options(context.options, [*judges.values()])
@@ -186,6 +183,17 @@ def check(
 
 def _is_run_directory(history: object) -> bool:
     return isinstance(history, str | Path) and (Path(history) / store.SPEC).exists()
+
+
+def _was_overloaded(history: object) -> bool:
+    """Return True if the history belongs to a stored run whose result records an overload."""
+    if not isinstance(history, str | Path):
+        return False
+    try:
+        folder = Path(history) if Path(history).is_dir() else Path(history).parent
+        return _is_run_directory(folder) and store.read_result(folder, dict).get("is_overloaded") is True
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        return False  # Without its result, the history is checked strictly.
 
 
 def _normalize_history_argument(given: object) -> Path | History | list[Any]:

@@ -18,6 +18,7 @@ from ...api.formatting import format_count, shorten_path
 from ...api.results import Anomaly, Verdict
 from ...api.spec import Spec
 from ...run.checking.advice import AdviceEntry
+from ...run.checking.overload import describe_unproven
 from ...run.checking.verdict import RunResult
 from ...run.stored import store
 from ...run.stored.build_id import describe_other_build
@@ -26,7 +27,7 @@ from ...run.stored.repro import format_repro_command
 from ..coverage import describe_unreached_system_states, required_situations
 from ..engine import Engine
 from ..expect import parse_expected_anomalies
-from ..expected_results import is_failure
+from ..expected_results import is_failure, list_unproven
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
 from ..runs import RunLine, describe_unrecovered_run, list_advice_of_series
@@ -390,6 +391,8 @@ def _decide_test_outcome(
     if len(unknown) > test.allow_unknown:
         allowed = f" ({test.allow_unknown} allowed)" if test.allow_unknown else ""
         return UNKNOWN, f"{len(unknown)} of {len(runs)} runs were inconclusive{allowed}: {unknown[0].reason}"
+    if unproven := list_unproven((run for run in runs if run.verdict is Verdict.INVALID), test.expect):
+        return UNKNOWN, describe_unproven(unproven)
     if unrecovered := next((run for run in unknown if run.unrecovered), None):
         return UNKNOWN, describe_unrecovered_run(f"with seed {unrecovered.seed}", unrecovered.reason)
     system = registry.load("systems", test.system)

@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
 from ...api.results import Result, Verdict
 
 OVERLOADED = "overloaded"
 TIMED_ANOMALIES = frozenset({"producer-stuck", "consumer-stuck", "rebalance-stuck", "lso-stuck"})
+
+
+def list_timed_anomalies(results: Iterable[Result]) -> tuple[str, ...]:
+    """Return the names of the violations that `doubt_timed_anomalies` removes."""
+    names = {each.name for result in results for each in result.anomalies if not each.allowed}
+    return tuple(sorted(names & TIMED_ANOMALIES))
+
+
+def describe_unproven(names: Iterable[str]) -> str:
+    return f"the machine was too overloaded to prove {', '.join(names)}: repeat the run with less load"
 
 
 def doubt_timed_anomalies(result: Result) -> Result:

@@ -46,7 +46,7 @@ from .failure_results import add_failures
 from .fault_windows import FaultWindow as FaultWindow
 from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
-from .overload import doubt_timed_anomalies
+from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
 from .tested import Tested
 
 FORMAT_VERSION = 1
@@ -131,6 +131,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """The runs without known flaws, which let `chaos check` reach the same verdict later."""
     is_overloaded: bool | msgspec.UnsetType = msgspec.UNSET
     """True if the machine gave the nodes or the clients too little time in the final phase."""
+    unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The names of the anomalies that are not reported, because the overload can explain them."""
 
     @property
     def is_unrecovered(self) -> bool:
@@ -187,7 +189,7 @@ def compute_verdict(
         )
         for name, checker in zip(checkers, judges, strict=True)
     ]
-    if context.is_overloaded:
+    if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
         results = [doubt_timed_anomalies(result) for result in results]
     if any(result.verdict is Verdict.INVALID for result in results):
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
@@ -231,6 +233,8 @@ def compute_verdict(
         if scheduled is not None:
             doubts += _explain_ineffective_faults(faults, _idle_network_faults(windows, history))
     verdict, reason = combine_verdicts(results, [doubt.reason for doubt in doubts])
+    if unproven and verdict is Verdict.INVALID:
+        warnings.append(describe_unproven(unproven))
     causes = [*(d.code for d in doubts), *(r.reason_code for r in results if r.verdict is Verdict.UNKNOWN)]
     codes = dict.fromkeys(code or "other" for code in causes if verdict is Verdict.UNKNOWN)
     if verdict is Verdict.VALID and not strict:
@@ -246,6 +250,7 @@ def compute_verdict(
         problems=tuple(found),
         warnings=tuple(warnings),
         is_overloaded=context.is_overloaded or msgspec.UNSET,
+        unproven=unproven or msgspec.UNSET,
         remarks=tuple(
             {(e.node, e.signature): f"{e.describe()}; {e.excuse}" for e in failures if e.excuse}.values()
         ),

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.errors import UserError
 from ...api.history.history import History
 from ...api.spec import Spec
 from ..checking.verdict import RunResult
@@ -37,16 +36,3 @@ def load_stored_run_outcome(folder: Path) -> Outcome | None:
     except (OSError, msgspec.MsgspecError):
         return None
     return Outcome(store.read_run_spec(folder), result, folder)
-
-
-def read_stored_result(folder: Path) -> RunResult | None:
-    """Return the stored result of a run, or None if the run was killed before it wrote one."""
-    try:
-        return store.read_result(folder, RunResult)
-    except FileNotFoundError:
-        return None
-    except msgspec.MsgspecError as error:
-        raise UserError(
-            f"{folder / store.RESULT}: this version of chaos cannot read the result: {error}: "
-            "delete the file to have it recreated"
-        ) from None

@@ -9,9 +9,16 @@ import pytest
 import chaos_harness
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import convert_event_to_json_object
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.ci import suite
+from chaos_harness.harness.campaign.ci.run import _decide_test_outcome
+from chaos_harness.harness.campaign.expected_results import compute_exit_code
+from chaos_harness.harness.campaign.runs import summarize_run
+from chaos_harness.harness.campaign.tally import Summary, Tally
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.health import fair_clock
 from chaos_harness.harness.run.stored import store
+from chaos_harness.harness.run.stored.outcome import Outcome
 from tests.checkers.test_stuck_at_the_end import hang
 
 
@@ -35,6 +42,9 @@ def test_the_python_api_reads_the_overload_of_a_stored_run(tmp_path, is_overload
     (tmp_path / store.HISTORY).write_bytes(msgspec.json.Encoder().encode_lines(events))
     store.write_result(tmp_path, check(script, is_overloaded=is_overloaded))
     assert chaos_harness.check(tmp_path, checker="log").verdict == verdict
+    assert chaos_harness.check(tmp_path / store.HISTORY, checker="log").verdict == verdict
+    (tmp_path / store.RESULT).write_text("{")
+    assert chaos_harness.check(tmp_path, checker="log").verdict == "invalid"
 
 
 def test_overload_excuses_no_other_anomaly():
@@ -42,6 +52,16 @@ def test_overload_excuses_no_other_anomaly():
     result = check(hang([]), is_overloaded=True)
     assert result.verdict == "invalid"
     assert {each.name for each in result.anomalies} == names - {"lso-stuck"}
+    assert any("lso-stuck" in each for each in result.warnings)
+
+
+@pytest.mark.parametrize(("also", "code", "outcome"), [((), 3, "unknown"), (("may lso-stuck",), 0, "passed")])
+def test_an_expected_anomaly_does_not_hide_an_unproven_one(also, code, outcome):
+    run = summarize_run(Outcome(Spec(), check(hang([]), is_overloaded=True), None))
+    expected = (*(each.name for each in run.anomalies), *also)
+    assert compute_exit_code(Summary(verdict=run.verdict, reason=None, runs=(run,)), expected) == code
+    test = suite.Test(name="gate", expect=expected, seeds=1, nemesis="none")
+    assert _decide_test_outcome(test, [run], Tally.from_runs([run]), [])[0] == outcome
 
 
 @pytest.mark.parametrize(
