@@ -159,7 +159,7 @@ kafka-flaws: $(VENV)/installed
 	$(BIN)/python benchmarks/kafka_flaws.py hunt
 
 # Run bursts on every workload of the bundled systems with five seeds, and count the catalogue entries that
-# `--nemesis any` exposes (about three CPU hours). It resumes from chaos-runs/bursts.
+# `--nemesis any` exposes (about two CPU hours). It resumes from chaos-runs/bursts.
 bursts: $(VENV)/installed
 	$(BIN)/python benchmarks/bursts.py correct
 	$(BIN)/python benchmarks/bursts.py catalogue

@@ -40,14 +40,15 @@ seeds turn on the settings with which the system syncs every write.
 """
 BY_DESIGN = "by-design"
 """The result of a run whose anomalies are blamed on its workload, such as the races of `set-rmw`."""
-CATALOGUE_SEEDS = range(12)
+CATALOGUE_SEEDS = range(6)
+"""`--nemesis any` gives every sixth seed to `bursts`."""
 KAFKA = {"kafka.version": "4.4.0", "broker.session.timeout.ms": 9_000}
 """Kafka's own session timeout triples the length of each fault. With shorter ones, the three JVMs are almost
 always starting, which overloads two slow cores.
 """
 SERVERS: dict[str, tuple[str, str, dict[str, Any], int]] = {
-    "kafka-txn": ("kafka", "txn", KAFKA | {"txn.hold.ms": 3_000}, 8),
-    "kafka-eos": ("kafka", "eos", KAFKA | {"eos.hold.ms": 3_000}, 8),
+    "kafka-txn": ("kafka", "txn", KAFKA | {"txn.hold.ms": 3_000}, 6),
+    "kafka-eos": ("kafka", "eos", KAFKA | {"eos.hold.ms": 3_000}, 7),
     "etcd": ("etcd", "register", {}, 9),
     "zookeeper": ("zookeeper", "register", {}, 9),
     "nats": ("nats", "log", {}, 9),

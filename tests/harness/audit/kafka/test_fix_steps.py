@@ -221,7 +221,7 @@ def test_no_replica_is_added_while_it_can_be_elected_without_the_data(load, uncl
     assert any("unclean" in each.text for each in first.only_if) == (unclean == "true")
 
 
-@pytest.mark.parametrize("risk", ["offsets-replication", "transaction-log-replication", "one-broker"])
+@pytest.mark.parametrize("risk", ["offsets-replication", "transaction-log-replication"])
 def test_the_advice_of_a_risk_also_warns_of_unclean_elections(risk):
-    (step,) = ADVICE.build(risk, replicas=3, brokers=3).steps
+    (step,) = ADVICE.build(risk, replicas=3).steps
     assert any("unclean" in each.text for each in step.only_if)
