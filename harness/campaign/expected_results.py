@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from ..api import registry
 from ..api.results import Verdict
@@ -25,15 +25,20 @@ def compute_exit_code(
     found = Tally.from_runs(summary.runs).found
     if expected and (found or verdict is not Verdict.UNKNOWN):
         verdict = parse_expected_anomalies(expected).decide(found, has_ended_early=has_ended_early)
-        if verdict is Verdict.VALID and list_unproven(summary.runs, expected):
+        if list_unproven(summary.runs, expected):
             verdict = Verdict.UNKNOWN
     return {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}[verdict]
 
 
-def list_unproven(runs: Iterable[RunLine], expected: Sequence[str]) -> list[str]:
-    """Return the anomalies that would have been unexpected if the machine had not been overloaded."""
-    names = (name for run in runs for name in run.unproven or ())
-    return parse_expected_anomalies(expected).find_unexpected_anomalies(names)
+def list_unproven(runs: Sequence[RunLine], expected: Sequence[str]) -> list[str]:
+    """Return the anomalies that an overload left unproven, if they decide whether the expectation is met."""
+    unproven = {name for run in runs for name in run.unproven or ()}
+    asked, found = parse_expected_anomalies(expected), set(Tally.from_runs(runs).found)
+    if asked.find_unexpected_anomalies(found) or asked.find_missing_anomalies(found | unproven):
+        return []
+    if asked.find_missing_anomalies(found):
+        return sorted(unproven - found)
+    return asked.find_unexpected_anomalies(unproven)
 
 
 def is_failure(run: RunLine, expected: Expectation) -> bool:
@@ -55,11 +60,11 @@ def describe_expectation(summary: Summary, expected: Sequence[str]) -> str | Non
     """
     if not expected:
         return None
+    if unproven := list_unproven(summary.runs, expected):
+        return describe_unproven(unproven)
     found, asked = Tally.from_runs(summary.runs).found, parse_expected_anomalies(expected)
     missing, surplus = asked.find_missing_anomalies(found), asked.find_unexpected_anomalies(found)
     if not missing and not surplus:
-        if unproven := list_unproven(summary.runs, expected):
-            return describe_unproven(unproven)
         return f"expected and found: {', '.join(sorted(found)) or 'nothing'}"
     parts = [f"expected but not found: {', '.join(sorted(missing))}"] if missing else []
     parts += [f"found but not expected: {', '.join(surplus)}"] if surplus else []

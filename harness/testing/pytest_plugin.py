@@ -253,6 +253,7 @@ class Chaos:
         from ..campaign.expected_results import (
             compute_exit_code,
             describe_expectation,
+            list_unproven,
             validate_expected_anomalies,
         )
         from ..campaign.runs import list_advice_of_series
@@ -277,7 +278,8 @@ class Chaos:
         except UserError as error:
             raise pytest.UsageError(str(error)) from None
         code = compute_exit_code(summary, expected)
-        if code != VALID and not (thin and code == UNKNOWN):
+        is_tolerated = thin and code == UNKNOWN and not list_unproven(summary.runs, expected)
+        if code != VALID and not is_tolerated:
             pytest.fail(
                 heading + format_failure_message(summary, describe_expectation(summary, expected)),
                 pytrace=False,

@@ -384,6 +384,8 @@ def _decide_test_outcome(
     if surprising:
         names = dict.fromkeys(finding.name for run in surprising for finding in run.anomalies)
         return FAILED, f"{', '.join(names)} in {len(surprising)} of {len(runs)} runs"
+    if test.expect and (unproven := list_unproven(runs, test.expect)):
+        return UNKNOWN, describe_unproven(unproven)
     count = format_count(len(runs), "run")
     if unmet := decide_missing(test, tally.found, count, has_ended_early=len(runs) < test.seeds):
         return unmet
@@ -391,8 +393,6 @@ def _decide_test_outcome(
     if len(unknown) > test.allow_unknown:
         allowed = f" ({test.allow_unknown} allowed)" if test.allow_unknown else ""
         return UNKNOWN, f"{len(unknown)} of {len(runs)} runs were inconclusive{allowed}: {unknown[0].reason}"
-    if unproven := list_unproven((run for run in runs if run.verdict is Verdict.INVALID), test.expect):
-        return UNKNOWN, describe_unproven(unproven)
     if unrecovered := next((run for run in unknown if run.unrecovered), None):
         return UNKNOWN, describe_unrecovered_run(f"with seed {unrecovered.seed}", unrecovered.reason)
     system = registry.load("systems", test.system)

@@ -55,7 +55,15 @@ def test_overload_excuses_no_other_anomaly():
     assert any("lso-stuck" in each for each in result.warnings)
 
 
-@pytest.mark.parametrize(("also", "code", "outcome"), [((), 3, "unknown"), (("may lso-stuck",), 0, "passed")])
+@pytest.mark.parametrize(
+    ("also", "code", "outcome"),
+    [
+        ((), 3, "unknown"),
+        (("may lso-stuck",), 0, "passed"),
+        (("lso-stuck",), 3, "unknown"),
+        (("lso-stuck", "torn-txn"), 1, "failed"),
+    ],
+)
 def test_an_expected_anomaly_does_not_hide_an_unproven_one(also, code, outcome):
     run = summarize_run(Outcome(Spec(), check(hang([]), is_overloaded=True), None))
     expected = (*(each.name for each in run.anomalies), *also)
