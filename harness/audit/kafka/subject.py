@@ -53,7 +53,7 @@ from .config.racks import Racks, read_racks
 from .config.reading import build_configuration
 from .config.releases import RELEASES
 from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT
-from .config.steps import order_steps
+from .config.steps import list_steps
 from .explanations import UNTESTED_OPERATIONS, describe_purposes, explain_harm
 from .flaws import list_flaw_tests
 from .limit_scenarios import use_settings
@@ -271,9 +271,7 @@ class KafkaSubject(Subject):
             for item in after.unresolved
             if item.weaker or item.is_unread
         )
-        is_unclean = after.chaos_settings.get(UNCLEAN) == "true"
-        steps = order_steps(changed.actions, after.brokers, is_unclean=is_unclean)
-        return ADVICE.combine([*steps, *remaining, *unresolved])
+        return ADVICE.combine([*list_steps(changed.actions, after), *remaining, *unresolved])
 
     def _apply(self, change: Change) -> ChangedFiles:
         return apply_to_copies(self._files, self._complete(change), self.topics)

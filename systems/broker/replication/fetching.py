@@ -126,9 +126,7 @@ class Fetching(InSync):
         self._maybe_expand_isr(follower, progress)
         if moved:
             self._advance_high_watermark()
-        records: Records = b""
-        if fetch_offset < end:
-            records, _ = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
+        records, _ = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
         high_watermark = self._partition.high_watermark
         return FetchResult(records, high_watermark, high_watermark, self._log.start_offset)
 

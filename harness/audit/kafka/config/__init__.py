@@ -20,7 +20,7 @@ from .diffs import format_changed_files_as_diffs
 from .files import read_and_parse_config_files
 from .model import Configuration, ScaledTimeout
 from .reading import build_configuration
-from .steps import order_steps
+from .steps import list_steps
 
 __all__ = [
     "Change",
@@ -59,7 +59,7 @@ def build_config_file_diffs(options: ReadOptions, change: Change) -> tuple[Patch
     file, and the commands that it needs.
     """
     changed = apply_to_copies(read_and_parse_config_files(options, {}), change)
-    advice = ADVICE.combine(order_steps(changed.actions, build_configuration(changed.after).brokers))
+    advice = ADVICE.combine(list_steps(changed.actions, build_configuration(changed.after)))
     return list_patches(format_changed_files_as_diffs(changed), advice)
 
 

@@ -16,6 +16,7 @@ from ...quantities import format_duration
 from .advice import ADVICE
 from .defaults import DELETE_RETENTION, MIN_ISR, RETENTION_BYTES, RETENTION_MS, TRANSACTIONS_MIN_ISR, UNCLEAN
 from .document import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from .model import Configuration
 
 Means = Literal[
     "add-replicas",
@@ -61,6 +62,11 @@ class Action(NamedTuple):
     """The reassignment as JSON, if the current replicas are known."""
     written: tuple[str, ...] = ()
     """The assignments as the file spells them, such as `producer.override.acks=all`."""
+
+
+def list_steps(actions: Iterable[Action], after: Configuration) -> Iterator[Advice]:
+    """Yield the ordered advice for the actions that lead to the configuration `after`."""
+    return order_steps(actions, after.brokers, is_unclean=after.chaos_settings.get(UNCLEAN) == "true")
 
 
 def order_steps(actions: Iterable[Action], brokers: int, *, is_unclean: bool = False) -> Iterator[Advice]:
