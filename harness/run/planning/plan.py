@@ -42,6 +42,7 @@ from .clocks import enable_faketime_if_needed
 from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
 from .episodes import Episode, build_schedule_from_fault_groups
+from .former_defaults import get_former_defaults
 from .high_load import choose_event_loop, validate_load_options
 from .late_requests import choose_late_request_defaults
 from .logs import add_logs
@@ -122,7 +123,9 @@ def resolve_plan(spec: Spec) -> Plan:
     declared = list_declared_settings(system, workload)
     # Dependent defaults read the settings before they are parsed.
     spelled = {s.name: s.normalize(spec.settings[s.name]) for s in declared if s.name in spec.settings}
-    settings = {**spec.settings, **spelled}
+    former = get_former_defaults(spec.chaos_version)
+    # They become explicit settings, because the resolved specification has the current version.
+    settings = {**{s.name: former[s.name] for s in declared if s.name in former}, **spec.settings, **spelled}
     spec = msgspec.structs.replace(spec, settings=dict(settings))
     if driver is None and system.accepts_driver:
         declared = _without_driver_settings(declared, settings)
