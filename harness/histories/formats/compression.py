@@ -6,47 +6,83 @@ import bz2
 import gzip
 import io
 import lzma
-import mmap
+import re
+import sys
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
-from types import ModuleType
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from ...api.errors import UserError
 from ...api.history.limits import MEGABYTE, TooLarge
+
+CHUNK_BYTES: Final = 1 << 20
+_PADDING: Final = re.compile(rb"\0*")
 
 
 class Codec(NamedTuple):
     name: str
     suffix: str
     magic: bytes
-    read: Callable[[bytes, int], bytes]
-    """Decompresses at most the given number of bytes."""
+    read: Callable[[bytes], Iterator[bytes]]
+    """Yields the content in chunks, and raises an error unless the file is intact to its end."""
 
 
-def _read_stream(module: ModuleType, raw: bytes, size: int) -> bytes:
-    with module.open(io.BytesIO(raw)) as file:
-        return bytes(file.read(size))
+class _Decompressor(Protocol):
+    @property
+    def eof(self) -> bool: ...
+    @property
+    def needs_input(self) -> bool: ...
+    @property
+    def unused_data(self) -> bytes: ...
+    def decompress(self, data: bytes, max_length: int) -> bytes: ...
 
 
-def _read_zstd(raw: bytes, size: int) -> bytes:
-    import cramjam
+def _read_streams(create: Callable[[], _Decompressor], raw: bytes, padding: int = 0) -> Iterator[bytes]:
+    """Read concatenated streams, each of which may be followed by a multiple of `padding` zero bytes.
 
-    # cramjam cannot stop at a limit, but fails once its output is full. Unused pages cost no memory.
-    with mmap.mmap(-1, size) as output:
-        try:
-            return output[: cramjam.zstd.decompress_into(raw, output)]
-        except cramjam.DecompressionError as error:
-            if output[-1]:
-                return output[:]
-            raise OSError(str(error)) from None
+    `lzma.open` and `bz2.open` cannot be used, because they stop silently at a later stream that is damaged.
+    """
+    position = 0
+    while position < len(raw):
+        stream = create()
+        while not stream.eof:
+            data = raw[position : position + io.DEFAULT_BUFFER_SIZE] if stream.needs_input else b""
+            if stream.needs_input and not data:
+                raise EOFError("the file ends within a stream")
+            position += len(data)
+            yield stream.decompress(data, CHUNK_BYTES)
+        position -= len(stream.unused_data)
+        if padding and (zeros := _PADDING.match(raw, position)):
+            position += (zeros.end() - position) // padding * padding
+
+
+def _read_gzip(raw: bytes) -> Iterator[bytes]:
+    with gzip.open(io.BytesIO(raw)) as file:
+        yield from iter(partial(file.read, CHUNK_BYTES), b"")
+
+
+def _read_xz(raw: bytes) -> Iterator[bytes]:
+    # The header states the size of the dictionary, which the strongest preset sets to 64 MB.
+    return _read_streams(partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, 256 * MEGABYTE), raw, padding=4)
+
+
+def _read_zstd(raw: bytes) -> Iterator[bytes]:
+    if sys.version_info >= (3, 14):
+        from compression import zstd
+    else:
+        from backports import zstd
+
+    try:
+        yield from _read_streams(zstd.ZstdDecompressor, raw)
+    except zstd.ZstdError as error:
+        raise OSError(str(error)) from None
 
 
 CODECS: Final = (
-    Codec("gzip", ".gz", b"\x1f\x8b", partial(_read_stream, gzip)),
-    Codec("bzip2", ".bz2", b"BZh", partial(_read_stream, bz2)),
-    Codec("xz", ".xz", b"\xfd7zXZ", partial(_read_stream, lzma)),
+    Codec("gzip", ".gz", b"\x1f\x8b", _read_gzip),
+    Codec("bzip2", ".bz2", b"BZh", partial(_read_streams, bz2.BZ2Decompressor)),
+    Codec("xz", ".xz", b"\xfd7zXZ", _read_xz),
     Codec("zstd", ".zst", b"(\xb5/\xfd", _read_zstd),
 )
 SUFFIXES: Final = tuple(codec.suffix for codec in CODECS)
@@ -59,16 +95,18 @@ def decompress(raw: bytes, limit: int) -> bytes:
     codec = next((each for each in CODECS if raw.startswith(each.magic)), None)
     if codec is None:
         return raw
+    content = io.BytesIO()
     try:
-        content = codec.read(raw, limit + 1)
+        for chunk in codec.read(raw):
+            if content.tell() + len(chunk) > limit:
+                raise TooLarge(
+                    f"it holds more than {limit // MEGABYTE} MB, the limit for a compressed history: "
+                    f"decompress it first with `{codec.name} -d`"
+                )
+            content.write(chunk)
     except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
         raise UserError(
             f"cannot decompress it with {codec.name} ({error}): copy the file again, or decompress its "
             f"intact start with `{codec.name} -dc`"
         ) from None
-    if len(content) > limit:
-        raise TooLarge(
-            f"it holds more than {limit // MEGABYTE} MB, the limit for a compressed history: "
-            f"decompress it first with `{codec.name} -d`"
-        )
-    return content
+    return content.getvalue()

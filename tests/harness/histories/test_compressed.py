@@ -1,10 +1,12 @@
 """A compressed history is read as the file that it holds."""
 
 import bz2
+import contextlib
 import gzip
 import io
 import lzma
 import tarfile
+import tracemalloc
 
 import cramjam
 import pytest
@@ -52,6 +54,41 @@ def test_the_limit_applies_to_the_content(compress, size):
 def test_a_truncated_file_is_rejected(compress):
     with pytest.raises(UserError, match="cannot decompress"):
         decompress(compress(STALE_READ)[:-5], 1000)
+
+
+@pytest.mark.parametrize("suffix", [".gz", ".bz2", ".xz"])
+def test_damage_to_a_later_stream_never_shortens_the_content(suffix):
+    first, second = CODECS[suffix](b"first"), CODECS[suffix](STALE_READ)
+    for position in range(len(second)):
+        damaged = bytearray(second)
+        damaged[position] ^= 1
+        # Some bits, such as those of gzip's timestamp, do not affect the content.
+        with contextlib.suppress(UserError):
+            assert decompress(first + damaged, 1000) == b"first" + STALE_READ
+
+
+@pytest.mark.parametrize("compress", CODECS.values(), ids=CODECS)
+def test_any_remainder_is_rejected(compress):
+    first, second = compress(b"first"), compress(b"second")
+    for remainder in [STALE_READ, *(second[:size] for size in range(1, len(second)))]:
+        with pytest.raises(UserError, match="cannot decompress"):
+            decompress(first + remainder, 1000)
+
+
+def test_the_padding_of_xz_is_skipped():
+    assert decompress(lzma.compress(b"a") + bytes(8) + lzma.compress(b"b") + bytes(4), 10) == b"ab"
+
+
+@pytest.mark.parametrize("suffix", [".gz", ".zst"])
+@pytest.mark.parametrize(("megabytes", "limit"), [(1, 500 << 20), (500, 1 << 20)])
+def test_memory_follows_the_smaller_of_content_and_limit(suffix, megabytes, limit):
+    raw = CODECS[suffix](bytes(1 << 20)) * megabytes
+    tracemalloc.start()
+    with contextlib.suppress(TooLarge):
+        decompress(raw, limit)
+    peak = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert peak < 20 << 20
 
 
 def test_an_archive_is_rejected(tmp_path):
