@@ -43,7 +43,11 @@ COLUMNS = (
 
 
 def write_matrix_files(
-    folder: Path, answer: Sequence[str] = (), tested: Sequence[str] = (), models: Sequence[str] = ()
+    folder: Path,
+    answer: Sequence[str] = (),
+    tested: Sequence[str] = (),
+    models: Sequence[str] = (),
+    warning: str | None = None,
 ) -> Path:
     """Write `matrix.csv` and `matrix.html` in the sweep directory, and return the path of the HTML file.
 
@@ -56,7 +60,7 @@ def write_matrix_files(
     path = folder / PAGE
     write_atomically(folder / TABLE, render_sweep_results_as_csv(cells).encode())
     write_atomically(
-        path, render_sweep_results_as_html(matrix, cells, folder, answer, tested, models).encode()
+        path, render_sweep_results_as_html(matrix, cells, folder, answer, tested, models, warning).encode()
     )
     return path
 
@@ -68,6 +72,7 @@ def render_sweep_results_as_html(
     answer: Sequence[str] = (),
     tested: Sequence[str] = (),
     models: Sequence[str] = (),
+    warning: str | None = None,
 ) -> str:
     found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
     style = "".join(
@@ -81,6 +86,7 @@ def render_sweep_results_as_html(
             matrix=matrix,
             tested=tested,
             models=models,
+            warning=warning,
             rows=[(row, [found.get((row["name"], n)) for n in matrix["nemeses"]]) for row in matrix["rows"]],
             runs=sum(cell["runs"] for cell in cells),
             asked=matrix["seeds"] * len(cells),

@@ -23,6 +23,26 @@ from ..api.results import Verdict
 NOTHING = "-"
 
 
+class Decision(msgspec.Struct, frozen=True):
+    """Whether a series of runs met its expectation, and why not."""
+
+    verdict: Verdict
+    unexpected: list[str]
+    missing: list[str]
+    unproven: list[str]
+    """The anomalies that an overload left unproven, if the verdict depends on them."""
+
+    def describe_failure(self, runs: int) -> list[str]:
+        """Return one sentence for each difference that fails the series."""
+        if self.verdict is not Verdict.INVALID:
+            return []
+        count = format_count(runs, "run")
+        return [
+            *(f"{group} was expected but was not found in {count}" for group in self.missing),
+            *(f"{name} was found but was not expected" for name in self.unexpected),
+        ]
+
+
 class Expectation(msgspec.Struct, frozen=True):
     """The anomalies that a test expects. At least one anomaly from each group in `must` has to be found,
     and the anomalies in `may` are allowed but not required.
@@ -45,13 +65,33 @@ class Expectation(msgspec.Struct, frozen=True):
     def find_unexpected_anomalies(self, found: Iterable[str]) -> list[str]:
         return sorted(set(found) - self.allowed_anomaly_names)
 
-    def decide(self, found: Collection[str], *, has_ended_early: bool) -> Verdict:
-        """Return the result of `decide_series` for the anomalies that a series found."""
-        return decide_series(
-            has_unexpected=bool(self.find_unexpected_anomalies(found)),
-            lacks_expected=bool(self.find_missing_anomalies(found)),
-            has_ended_early=has_ended_early,
+    def decide(
+        self,
+        found: Collection[str],
+        *,
+        unproven: Collection[str] = (),
+        corollaries: Mapping[str, Sequence[str]] | None = None,
+        has_ended_early: bool = False,
+    ) -> Decision:
+        """Compare the anomalies that a test, a gate or a cell of a sweep found with this expectation.
+
+        The `unproven` anomalies may or may not have occurred, so the verdict is `unknown` if it depends on
+        them. `corollaries` maps an anomaly to others that are allowed if it was expected and found. For
+        example, the offset of a lost record is normally reused by another record.
+        """
+        causes = self.allowed_anomaly_names.intersection(found)
+        implied = {name for cause in causes for name in (corollaries or {}).get(cause, ())}
+        unexpected = self.find_unexpected_anomalies(set(found) - implied)
+        missing = self.find_missing_anomalies(found)
+        doubtful = set(unproven).difference(found)
+        if not unexpected and not self.find_missing_anomalies(doubtful.union(found)):
+            deciding = sorted(doubtful) if missing else self.find_unexpected_anomalies(doubtful - implied)
+            if deciding:
+                return Decision(Verdict.UNKNOWN, unexpected, missing, deciding)
+        verdict = decide_series(
+            has_unexpected=bool(unexpected), lacks_expected=bool(missing), has_ended_early=has_ended_early
         )
+        return Decision(verdict, unexpected, missing, [])
 
 
 def decide_series(*, has_unexpected: bool, lacks_expected: bool, has_ended_early: bool) -> Verdict:
@@ -101,25 +141,6 @@ def describe_mismatch(
     *,
     has_ended_early: bool = False,
 ) -> list[str]:
-    """Return one sentence per difference between the expected and found anomalies that fails the series.
-
-    `corollaries` maps an anomaly to others that are allowed if it was expected and found. For example, the
-    offset of a lost record is normally reused by another record.
-    """
-    names = frozenset(found)
-    follow = {
-        name
-        for cause, names_of in (corollaries or {}).items()
-        if cause in names & expectation.allowed_anomaly_names
-        for name in names_of
-    }
-    unexpected = expectation.find_unexpected_anomalies(names - follow)
-    missing = expectation.find_missing_anomalies(names)
-    verdict = decide_series(
-        has_unexpected=bool(unexpected), lacks_expected=bool(missing), has_ended_early=has_ended_early
-    )
-    if verdict is not Verdict.INVALID:
-        return []
-    return [f"{group} was expected but was not found in {format_count(runs, 'run')}" for group in missing] + [
-        f"{name} was found but was not expected" for name in unexpected
-    ]
+    """Return one sentence per difference between the expected and found anomalies that fails the series."""
+    decision = expectation.decide(set(found), corollaries=corollaries, has_ended_early=has_ended_early)
+    return decision.describe_failure(runs)

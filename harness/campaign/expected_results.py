@@ -8,7 +8,7 @@ from ..api import registry
 from ..api.results import Verdict
 from ..run.checking.overload import describe_unproven
 from .exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from .expect import Expectation, parse_expected_anomalies
+from .expect import Decision, Expectation, parse_expected_anomalies
 from .runs import RunLine
 from .tally import Summary, Tally
 
@@ -24,21 +24,19 @@ def compute_exit_code(
     verdict = summary.verdict
     found = Tally.from_runs(summary.runs).found
     if expected and (found or verdict is not Verdict.UNKNOWN):
-        verdict = parse_expected_anomalies(expected).decide(found, has_ended_early=has_ended_early)
-        if list_unproven(summary.runs, expected):
-            verdict = Verdict.UNKNOWN
+        verdict = decide_runs(summary.runs, expected, has_ended_early=has_ended_early).verdict
     return {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}[verdict]
 
 
-def list_unproven(runs: Sequence[RunLine], expected: Sequence[str]) -> list[str]:
-    """Return the anomalies that an overload left unproven, if they decide whether the expectation is met."""
-    unproven = {name for run in runs for name in run.unproven or ()}
-    asked, found = parse_expected_anomalies(expected), set(Tally.from_runs(runs).found)
-    if asked.find_unexpected_anomalies(found) or asked.find_missing_anomalies(found | unproven):
-        return []
-    if asked.find_missing_anomalies(found):
-        return sorted(unproven - found)
-    return asked.find_unexpected_anomalies(unproven)
+def decide_runs(
+    runs: Sequence[RunLine], expected: Sequence[str], *, has_ended_early: bool = False
+) -> Decision:
+    """Compare the anomalies of the runs with the values of `--expect`."""
+    return parse_expected_anomalies(expected).decide(
+        Tally.from_runs(runs).found,
+        unproven={name for run in runs for name in run.unproven or ()},
+        has_ended_early=has_ended_early,
+    )
 
 
 def is_failure(run: RunLine, expected: Expectation) -> bool:
@@ -60,10 +58,10 @@ def describe_expectation(summary: Summary, expected: Sequence[str]) -> str | Non
     """
     if not expected:
         return None
-    if unproven := list_unproven(summary.runs, expected):
-        return describe_unproven(unproven)
-    found, asked = Tally.from_runs(summary.runs).found, parse_expected_anomalies(expected)
-    missing, surplus = asked.find_missing_anomalies(found), asked.find_unexpected_anomalies(found)
+    decision = decide_runs(summary.runs, expected)
+    if decision.unproven:
+        return describe_unproven(decision.unproven)
+    found, missing, surplus = Tally.from_runs(summary.runs).found, decision.missing, decision.unexpected
     if not missing and not surplus:
         return f"expected and found: {', '.join(sorted(found)) or 'nothing'}"
     parts = [f"expected but not found: {', '.join(sorted(missing))}"] if missing else []

@@ -23,7 +23,7 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
-from ..run.planning.plan import Plan, resolve_plan
+from ..run.planning.plan import Plan, pin_former_defaults, resolve_plan
 from ..run.reruns.determinism import find_history_difference
 from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
@@ -114,7 +114,7 @@ def command(
         added = plan.spec.config.keys() - spec.config.keys()
         if (front_end := find_front_end(spec.workload)) is not None:
             changed |= {key: value for key, value in front_end.former_defaults.items() if key in added}
-        spec = msgspec.structs.replace(spec, settings={**spec.settings, **changed})
+        spec = pin_former_defaults(msgspec.structs.replace(spec, settings={**spec.settings, **changed}))
         plan = resolve_plan(spec)
     else:
         gone = sorted(changed.keys() - plan.spec.config.keys())

@@ -29,7 +29,7 @@ from ..campaign.shrink.pytest_export import get_test_file_name, render_test_file
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search, ShrinkResult
 from ..histories.fault_intervals import describe_fault_end, describe_fault_start, find_fault_intervals
 from ..run.execution.run_secrets import expand_environment_references
-from ..run.planning.plan import get_chaos_version
+from ..run.planning.plan import get_chaos_version, pin_former_defaults
 from ..run.stored import store
 from ..run.stored.outcome import Outcome, load_stored_run_outcome
 from ..run.stored.stored_code import format_code_notices
@@ -73,6 +73,7 @@ def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) ->
     expand_environment_references(spec.settings, to_run=True)
     found, operations = _read_recorded_findings(folder)
     kept = _choose_anomaly_to_preserve(anomaly, found, run)
+    spec = pin_former_defaults(spec)
     # The client library is a separate field of the spec.
     settings = {k: v for k, v in spec.settings.items() if k != "client"}
     schedule = store.read_fault_schedule(folder)

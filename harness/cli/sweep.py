@@ -25,12 +25,13 @@ from ..campaign.sweep import matrix
 from ..campaign.sweep.cells import Cell
 from ..campaign.sweep.experiment import describe_experiment
 from ..campaign.sweep.study import summarize_study
+from ..campaign.sweep.table import Table
 from . import options
 from .help_sections import SectionedCommand
 from .output import describe_models, print_models
 from .progress import Progress
 from .series_options import SeriesOptions, with_series_options
-from .unused_options import warn_about_ineffective_flags
+from .unused_options import print_warning, warn_about_ineffective_flags
 
 LIST = "list"
 ALL = "all"
@@ -251,9 +252,12 @@ def run_sweep_with_progress(
                 f"{name}  {so_far.done}/{so_far.total} runs  seed {run.seed} {run.verdict}{estimate}"
             )
 
-        return sweeps.run_sweep(
+        cells = sweeps.run_sweep(
             folder, create_executor(where, cores), show_progress, budget=budget, fail_fast=fail_fast
         )
+    if warning := Table(folder).describe_releases():
+        print_warning(warning)
+    return cells
 
 
 def run_and_print_sweep(folder: Path, where: str, series: SeriesOptions) -> int:
@@ -373,7 +377,13 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
     try:
         asked = sweeps.read_stored_sweep_definition(folder)
         models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
-        path: Path = write_matrix_files(folder, summarize_study(cells), describe_experiment(asked), models)
+        path: Path = write_matrix_files(
+            folder,
+            summarize_study(cells),
+            describe_experiment(asked),
+            models,
+            Table(folder).describe_releases(),
+        )
         return path
     except OSError as error:
         raise UserError(

@@ -210,11 +210,11 @@ class Chaos:
         `harness.testing.strategies`. On a non-deterministic backend, use `times` to repeat the run until it
         fails. An `unknown` verdict does not fail the test, because a minimized run has too few operations to
         be `valid`. If a simulated failure was recorded by another build of chaos and does not recur, nearby
-        seeds and timings are tried before the test passes.
+        seeds and timings are tried. The test then passes with a warning.
         """
         __tracebackhide__ = True
         from .pytest_options import OptionWarning
-        from .recorded_failure import load_recorded_failure
+        from .recorded_failure import load_recorded_failure, warn_not_reproduced
 
         if self._words:
             message = "--chaos has no effect on chaos.replay, which runs the stored specification"
@@ -229,6 +229,8 @@ class Chaos:
             summary = self._run_seeds_and_assert_verdict(
                 read, range(read.seed, read.seed + count), expected, None, thin=True, origin=fallback
             )
+        if origin is not None and not any(run.anomalies for run in summary.runs):
+            warn_not_reproduced(origin, self._show_remarks)
         return summary
 
     def _run_seeds_and_assert_verdict(
@@ -252,18 +254,19 @@ class Chaos:
         from ..campaign.exit_codes import UNKNOWN, VALID
         from ..campaign.expected_results import (
             compute_exit_code,
+            decide_runs,
             describe_expectation,
-            list_unproven,
             validate_expected_anomalies,
         )
         from ..campaign.runs import list_advice_of_series
         from ..campaign.tally import summarize_runs
-        from ..run.planning.plan import resolve_plan
+        from ..run.planning.plan import pin_former_defaults, resolve_plan
         from .recorded_failure import search_nearby_runs
 
         __tracebackhide__ = True
         try:
             validate_expected_anomalies(expected)
+            spec = pin_former_defaults(spec)
             system = resolve_plan(spec).system
             wanted = required_situations(system, "", 0, situations)
             summary = summarize_runs(
@@ -278,7 +281,7 @@ class Chaos:
         except UserError as error:
             raise pytest.UsageError(str(error)) from None
         code = compute_exit_code(summary, expected)
-        is_tolerated = thin and code == UNKNOWN and not list_unproven(summary.runs, expected)
+        is_tolerated = thin and code == UNKNOWN and not decide_runs(summary.runs, expected).unproven
         if code != VALID and not is_tolerated:
             pytest.fail(
                 heading + format_failure_message(summary, describe_expectation(summary, expected)),

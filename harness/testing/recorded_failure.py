@@ -4,6 +4,8 @@ and fault times if it no longer recurs.
 
 from __future__ import annotations
 
+import warnings
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -17,8 +19,12 @@ from ..campaign.nearby_runs import NearbySearch
 from ..campaign.runs import RunLine
 from ..campaign.shrink.adapter_path import find_exported_adapter
 from ..run.stored import store
-from ..run.stored.build_id import describe_other_build
+from ..run.stored.build_id import NOT_REPRODUCED, describe_other_build
 from ..run.stored.outcome import load_stored_run_outcome
+
+
+class NotReproducedWarning(UserWarning):
+    """A warning that a failure of another build of chaos did not recur."""
 
 
 class _ExportedSpec(msgspec.Struct):
@@ -56,6 +62,20 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
         raise pytest.UsageError(f"chaos.replay: not a specification: {error}") from None
     spec = msgspec.structs.replace(spec, system=find_exported_adapter(spec.system, test_file))
     return spec, describe_other_build(spec.chaos_version, build) if spec.chaos_version else None
+
+
+def warn_not_reproduced(origin: str, show: Callable[[str], None]) -> None:
+    """Warn that a recorded failure did not recur. If warnings are errors, pass the text to `show` instead, so
+    that an upgrade does not fail the tests of fixed bugs.
+    """
+    message = (
+        f"the failure was {NOT_REPRODUCED}, which does not show that its bug is fixed. It was {origin}. "
+        "Check that the test fails without your fix, and record it again with `chaos shrink`"
+    )
+    try:
+        warnings.warn(message, NotReproducedWarning, stacklevel=3)
+    except NotReproducedWarning:
+        show(message)
 
 
 def search_nearby_runs(spec: Spec, root: Path) -> RunLine | None:

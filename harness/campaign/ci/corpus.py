@@ -16,7 +16,7 @@ import msgspec
 from ...api.errors import UserError
 from ...api.spec import Spec
 from ...files.text import read_json
-from ...run.planning.plan import resolve_plan
+from ...run.planning.plan import pin_former_defaults, resolve_plan
 from ...run.stored import store
 
 FORMAT_VERSION = 1
@@ -70,7 +70,7 @@ def replay_spec(entry: Entry, today: Spec | None) -> Spec:
 
     `today` is the test's current specification, or None if the test was removed.
     """
-    spec = entry.spec
+    spec = pin_former_defaults(entry.spec)
     then = entry.asked
     if today is None or then is None or (today.system, today.workload) != (then.system, then.workload):
         return spec

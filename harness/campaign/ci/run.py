@@ -7,7 +7,7 @@ rerun to report how often it recurs.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import zip_longest
 from pathlib import Path
 
@@ -21,13 +21,13 @@ from ...run.checking.advice import AdviceEntry
 from ...run.checking.overload import describe_unproven
 from ...run.checking.verdict import RunResult
 from ...run.stored import store
-from ...run.stored.build_id import describe_other_build
+from ...run.stored.build_id import NOT_REPRODUCED, describe_other_build
 from ...run.stored.node_data import remove_node_data
 from ...run.stored.repro import format_repro_command
 from ..coverage import describe_unreached_system_states, required_situations
 from ..engine import Engine
-from ..expect import parse_expected_anomalies
-from ..expected_results import is_failure, list_unproven
+from ..expect import Decision, parse_expected_anomalies
+from ..expected_results import decide_runs, is_failure
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
 from ..runs import RunLine, describe_unrecovered_run, list_advice_of_series
@@ -129,10 +129,7 @@ class _Replay:
             self.search = NearbySearch(self.spec, self._shows_failure)
 
     def does_run_count_as_failure(self, run: RunLine) -> bool:
-        found = {finding.name for finding in run.anomalies}
-        return bool(self._expected.find_unexpected_anomalies(found)) or (
-            run.verdict is Verdict.INVALID and not found
-        )
+        return is_failure(run, self._expected)
 
     def _shows_failure(self, run: RunLine) -> bool:
         return self.does_run_count_as_failure(run) or any(
@@ -213,12 +210,20 @@ class SuiteRunner:
         where = "" if run is replay.run else " with a nearby seed and timing"
         if replay.does_run_count_as_failure(run):
             outcome = FAILED
-            reason = f"the failure recurred{where}: {_format_anomaly_names(run)}"
+            is_same = any(finding.name == entry.anomaly for finding in run.anomalies)
+            what = "the failure recurred" if is_same else f"a failure other than {entry.anomaly} occurred"
+            reason = f"{what}{where}: {_format_anomaly_names(run)}"
         elif search is not None and not search.is_finished:
             outcome = UNKNOWN
             reason = (
                 f"{entry.anomaly} did not recur with the recorded timing, but only {len(search.runs)} of "
                 f"{search.size} nearby seeds and timings were tried: {self._describe_early_stop()}"
+            )
+        elif search is not None and search.hit is None and not self._fails_as_recorded(replay):
+            outcome = PASSED
+            reason = (
+                f"{entry.anomaly} was {NOT_REPRODUCED}, nor with {search.size} nearby seeds and timings: "
+                "this does not show that its bug is fixed"
             )
         elif run.anomalies:
             outcome = PASSED
@@ -240,6 +245,16 @@ class SuiteRunner:
             notes=(replay.origin,) if replay.origin else (),
             advice=select_advice([run], replay.expect),
         )
+
+    def _fails_as_recorded(self, replay: _Replay) -> bool:
+        """Return True if the entry still fails without the later changes to its test, which shows that these
+        changes have fixed it.
+        """
+        recorded = replay_spec(replay.entry, None)
+        runs: list[RunLine] = []
+        if recorded != replay.spec:
+            self._engine.run([(0, recorded)], lambda _, run: runs.append(run), after=self._after_search)
+        return any(finding.name == replay.entry.anomaly for run in runs for finding in run.anomalies)
 
     def run(self) -> list[SuiteTestResult]:
         """Run the tests and return one result per test, in suite order."""
@@ -363,17 +378,14 @@ def _interleave_runs_of_tests(tests: tuple[Test, ...]) -> Iterator[tuple[Test, S
         yield from (asked for asked in row if asked is not None)
 
 
-def decide_missing(
-    test: Test, found: Collection[str], scope: str, *, has_ended_early: bool
-) -> tuple[str, str] | None:
-    """Return the outcome and its reason if the test lacks an anomaly that it expects."""
-    expected = parse_expected_anomalies(test.expect)
-    if not (missing := expected.find_missing_anomalies(found)):
+def describe_unmet(decision: Decision, scope: str) -> tuple[str, str] | None:
+    """Return the outcome and its reason if a test without unexpected anomalies misses its expectation."""
+    if decision.unproven:
+        return UNKNOWN, describe_unproven(decision.unproven)
+    if not decision.missing:
         return None
-    outcome = (
-        FAILED if expected.decide(found, has_ended_early=has_ended_early) is Verdict.INVALID else UNKNOWN
-    )
-    return outcome, f"these expected anomalies were not found in {scope}: {', '.join(missing)}"
+    outcome = FAILED if decision.verdict is Verdict.INVALID else UNKNOWN
+    return outcome, f"these expected anomalies were not found in {scope}: {', '.join(decision.missing)}"
 
 
 def _decide_test_outcome(
@@ -384,10 +396,8 @@ def _decide_test_outcome(
     if surprising:
         names = dict.fromkeys(finding.name for run in surprising for finding in run.anomalies)
         return FAILED, f"{', '.join(names)} in {len(surprising)} of {len(runs)} runs"
-    if test.expect and (unproven := list_unproven(runs, test.expect)):
-        return UNKNOWN, describe_unproven(unproven)
-    count = format_count(len(runs), "run")
-    if unmet := decide_missing(test, tally.found, count, has_ended_early=len(runs) < test.seeds):
+    decision = decide_runs(runs, test.expect, has_ended_early=len(runs) < test.seeds)
+    if test.expect and (unmet := describe_unmet(decision, format_count(len(runs), "run"))):
         return unmet
     unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN]
     if len(unknown) > test.allow_unknown:

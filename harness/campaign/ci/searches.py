@@ -26,7 +26,7 @@ from .run import (
     FailedRun,
     SuiteTestResult,
     add_details,
-    decide_missing,
+    describe_unmet,
     select_advice,
 )
 from .suite import Test
@@ -98,7 +98,8 @@ def _decide_outcome(
         return FAILED, f"{', '.join(names)} {where}"
     if not (exploration.runs or names):
         return UNKNOWN, NOT_RUN
-    if unmet := decide_missing(test, names, branches, has_ended_early=has_ended_early):
+    decision = parse_expected_anomalies(test.expect).decide(names, has_ended_early=has_ended_early)
+    if unmet := describe_unmet(decision, branches):
         return unmet
     if names:
         return PASSED, f"found as expected: {', '.join(names)}"

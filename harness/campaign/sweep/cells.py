@@ -13,8 +13,9 @@ import msgspec
 from ...api import anomalies, registry
 from ...api.formatting import format_count
 from ...api.results import Verdict
+from ...run.checking.overload import describe_unproven
 from ..coverage import describe_unreached_system_states, required_situations
-from ..expect import describe_mismatch, parse_expected_anomalies
+from ..expect import parse_expected_anomalies
 from ..runs import describe_unrecovered_run
 from ..tally import Tally
 from .matrix import Matrix, Row, cell_expectation
@@ -62,7 +63,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """The reasons given by inconclusive runs."""
     missed: str | None = None
     """For a cell without anomalies, a description of the required situations that it missed and how to
-    reach them. For an unfinished cell, a description of the expected anomalies that it still lacks.
+    reach them. For a cell with a prediction, the reason why its runs do not decide it.
     """
     prediction: str | None
     disagreements: tuple[str, ...]
@@ -102,14 +103,18 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     found = tally.found
     wrong: list[str] = []
     missed = None if found or not runs else _describe_unreached(matrix, nemesis, tally)
-    awaited: list[str] = []
     if prediction and runs:
-        expected = parse_expected_anomalies(prediction)
-        is_partial = len(runs) < matrix.seeds
-        wrong = describe_mismatch(expected, found, len(runs), matrix.corollaries, has_ended_early=is_partial)
-        awaited = [] if wrong else expected.find_missing_anomalies(found)
-    if awaited:
-        missed = f"the sweep ended before {', '.join(awaited)} was found"
+        decision = parse_expected_anomalies(prediction).decide(
+            found,
+            unproven={name for run in runs for name in run.get("unproven") or ()},
+            corollaries=matrix.corollaries,
+            has_ended_early=len(runs) < matrix.seeds,
+        )
+        wrong = decision.describe_failure(len(runs))
+        if decision.unproven:
+            missed = describe_unproven(decision.unproven)
+        elif decision.verdict is Verdict.UNKNOWN:
+            missed = f"the sweep ended before {', '.join(decision.missing)} was found"
     return Cell(
         row=row.name,
         nemesis=nemesis,

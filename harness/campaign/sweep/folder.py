@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from ...api import registry
 from ...api.errors import UserError
 from ...api.results import Verdict
 from ...files.atomic_write import write_atomically
@@ -20,12 +20,13 @@ from ..engine import Budget, Engine
 from ..executors import Executor
 from ..expect import parse_expected_anomalies
 from ..runs import RunLine
-from .cells import Cell, summarize_cells
+from .cells import NO_FAULTS, Cell, summarize_cells
 from .matrix import (
     Matrix,
     RunCoordinates,
     build_sweep_matrix_from_dict,
     cell_expectation,
+    cell_spec,
     iter_run_specs_of_sweep,
     validate_matrix,
 )
@@ -103,7 +104,7 @@ def run_sweep(
     """Execute the sweep's remaining runs, calling `observe` after each. Return one summary per combination
     of configuration and nemesis.
 
-    Only the directories of inconclusive runs and of each cell's smallest example of an anomaly are kept.
+    `RunDirectoryPruner` decides which run directories are kept.
     Ctrl-C returns the cells so far (see `describe_unfinished_sweep`), as do the end of the budget and, with
     `fail_fast`, an unexpected anomaly. Finished runs are also kept if `UserError` is raised.
     """
@@ -112,13 +113,13 @@ def run_sweep(
     done = table.get_identifiers_of_finished_runs()
     left = [(place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done]
     progress = Progress(len(done), len(done) + len(left), len(done))
-    keeper = RunDirectoryPruner(table)
+    backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}
+    keeper = RunDirectoryPruner(table, {row for row, on in backends.items() if not registry.is_simulated(on)})
     engine = Engine(executor, root=folder / RUNS, budget=budget, fail_fast=fail_fast)
     began_s = engine.budget.elapsed_seconds
 
     def store_run_and_report_progress(place: RunCoordinates, finished: RunLine) -> None:
-        table.add(place, finished)
-        keeper.keep_or_delete_run_directory(place, finished)
+        table.add(place, keeper.keep_or_delete_run_directory(place, finished))
         progress.done += 1
         progress.seconds = engine.budget.elapsed_seconds - began_s
         if fail_fast and _is_unexpected(matrix, place, finished):
@@ -181,36 +182,44 @@ def summarize_sweep(folder: Path) -> list[Cell]:
 
 
 class RunDirectoryPruner:
-    """A helper that saves disk space by deleting the run directories of a sweep. It keeps inconclusive
-    runs, and the smallest run that shows each anomaly for each configuration and nemesis.
+    """Deletes the run directories of a sweep to save disk space.
+
+    It keeps inconclusive runs, and each cell's smallest example of an anomaly. It also keeps every failing
+    run of the configurations in `real_rows`, because a seed does not repeat a real run.
     """
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: Table, real_rows: Container[str] = ()) -> None:
+        self._table = table
+        self._real_rows = real_rows
         self._best: dict[tuple[str, str, str], tuple[int, str]] = {}
         self._needed: dict[str, int] = {}
         for line in table.read_rows():
-            if line["dir"] is not None and line["verdict"] == Verdict.UNKNOWN.value:
+            if line["dir"] is not None and self._is_always_kept(line["row"], Verdict(line["verdict"])):
                 self._needed[line["dir"]] = 1
             for name in line["anomalies"]:
                 self._keep_if_smallest((line["row"], line["nemesis"], name), line["operations"], line["dir"])
 
-    def keep_or_delete_run_directory(self, place: RunCoordinates, run: RunLine) -> None:
+    def keep_or_delete_run_directory(self, place: RunCoordinates, run: RunLine) -> RunLine:
+        """Return the run, without its directory if that was deleted."""
         if run.dir is None:
-            return
-        if run.verdict is Verdict.UNKNOWN:
+            return run
+        if self._is_always_kept(place.row, run.verdict):
             self._needed[run.dir] = 1
         for found in run.anomalies:
             self._keep_if_smallest((place.row, place.nemesis, found.name), sum(run.ops.values()), run.dir)
-        self._delete_if_unneeded(run.dir)
+        return msgspec.structs.replace(run, dir=None) if self._delete_if_unneeded(run.dir) else run
+
+    def _is_always_kept(self, row: str, verdict: Verdict) -> bool:
+        return verdict is Verdict.UNKNOWN or (verdict is Verdict.INVALID and row in self._real_rows)
 
     def delete_unfinished_runs(self, root: Path) -> None:
         """Delete the directories of interrupted or unfinished runs. Directories are matched by name,
         because a sweep may have been moved.
         """
-        needed = {Path(folder).name for folder, times in self._needed.items() if times}
-        for spec in root.glob(f"*/{store.SPEC}"):
-            if spec.parent.name not in needed and not spec.parent.is_symlink():
-                shutil.rmtree(spec.parent, ignore_errors=True)
+        named = {Path(line["dir"]).name for line in self._table.read_rows() if line["dir"]}
+        for spec in list(root.glob(f"*/{store.SPEC}")):
+            if spec.parent.name not in named and not spec.parent.is_symlink():
+                store.remove_run_directory(spec.parent)
 
     def _keep_if_smallest(self, place: tuple[str, str, str], operations: int, folder: str | None) -> None:
         best = self._best.get(place)
@@ -220,8 +229,11 @@ class RunDirectoryPruner:
         self._needed[folder] = self._needed.get(folder, 0) + 1
         if best is not None:
             self._needed[best[1]] -= 1
-            self._delete_if_unneeded(best[1])
+            if self._delete_if_unneeded(best[1]):
+                self._table.forget_directory(best[1])
 
-    def _delete_if_unneeded(self, folder: str) -> None:
-        if not self._needed.get(folder) and (Path(folder) / store.SPEC).exists():
-            shutil.rmtree(folder, ignore_errors=True)
+    def _delete_if_unneeded(self, folder: str) -> bool:
+        if self._needed.get(folder) or not (Path(folder) / store.SPEC).exists():
+            return False
+        store.remove_run_directory(Path(folder))
+        return True

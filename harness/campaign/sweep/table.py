@@ -7,6 +7,7 @@ is written atomically, so that readers of a running sweep see only complete file
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,7 +16,10 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError
+from ...api.formatting import format_count
+from ...api.versions import parse_series
 from ...files.atomic_write import write_atomically
+from ...run.planning.plan import get_chaos_version
 from ..runs import RunLine
 from .matrix import RunCoordinates
 
@@ -44,6 +48,7 @@ COLUMNS = (
     "dir",
     "unrecovered",
 )
+"""The columns that every row has, and that are exported. Later releases have added optional ones."""
 COUNTS = ("affected", "situations")
 """The columns that map names to counts."""
 
@@ -59,6 +64,8 @@ class Table:
         self._rows = self._read_file() if self._path.exists() else self._read_parquet()
         self._stored = len(self._rows) if self._path.exists() else 0
         self._exported: int | None = None
+        self._changed: set[int] = set()
+        """The positions of the rows that have changed since their export."""
         self._clock = clock
         self._flushed = clock()
 
@@ -66,6 +73,30 @@ class Table:
         self._rows.append(_convert_run_to_table_row(place, run))
         if len(self._rows) - self._stored >= ROWS_PER_FILE or self._clock() - self._flushed >= FLUSH_S:
             self.flush()
+
+    def forget_directory(self, folder: str) -> None:
+        """Remove a run directory from the row that names it, also in the files."""
+        positions = {position for position, row in enumerate(self._rows) if row["dir"] == folder}
+        for position in positions:
+            self._rows[position]["dir"] = None
+        self._stored = self._stored_bytes = 0
+        self._changed |= positions
+        self.flush()
+
+    def describe_releases(self) -> str | None:
+        """Return a warning if different release series of chaos made the runs."""
+        counts = Counter(parse_series(row.get("chaos_version") or "") for row in self.read_rows())
+        if len(counts) < 2:
+            return None
+        parts = [
+            f"{format_count(count, 'run')} of "
+            + (f"{series[0]}.{series[1]}" if series else "0.10 or earlier")
+            for series, count in counts.items()
+        ]
+        return (
+            f"this sweep mixes releases of chaos ({', '.join(parts)}), whose faults can differ: "
+            "start a new sweep to compare its cells"
+        )
 
     def flush(self) -> None:
         self._flushed = self._clock()
@@ -128,20 +159,31 @@ class Table:
         return [empty | row for part in parts for row in parquet.ParquetFile(part).read().to_pylist()]
 
     def _export(self) -> None:
-        import pyarrow
         from pyarrow import parquet
 
-        parts = list(self._folder.glob(PARTS))
-        if self._exported is None:
-            self._exported = sum(parquet.read_metadata(part).num_rows for part in parts)
-        if self._exported >= len(self._rows):
-            return
-        rows = [row | {name: dict(row[name]) for name in COUNTS} for row in self._rows[self._exported :]]
-        whole = pyarrow.BufferOutputStream()
-        parquet.write_table(pyarrow.Table.from_pylist(rows, schema=_build_arrow_schema(pyarrow)), whole)
-        self._folder.mkdir(exist_ok=True)
-        write_atomically(self._folder / f"part-{len(parts):06}.parquet", whole.getvalue().to_pybytes())
-        self._exported = len(self._rows)
+        parts = sorted(self._folder.glob(PARTS))
+        if self._exported is None or self._changed:
+            end = 0
+            for part in parts:
+                start, end = end, end + parquet.read_metadata(part).num_rows
+                if self._changed.intersection(range(start, end)):
+                    _write_part(part, self._rows[start:end])
+            self._exported = end
+            self._changed.clear()
+        if self._exported < len(self._rows):
+            self._folder.mkdir(exist_ok=True)
+            _write_part(self._folder / f"part-{len(parts):06}.parquet", self._rows[self._exported :])
+            self._exported = len(self._rows)
+
+
+def _write_part(path: Path, rows: list[dict[str, Any]]) -> None:
+    import pyarrow
+    from pyarrow import parquet
+
+    rows = [row | {name: dict(row[name]) for name in COUNTS} for row in rows]
+    whole = pyarrow.BufferOutputStream()
+    parquet.write_table(pyarrow.Table.from_pylist(rows, schema=_build_arrow_schema(pyarrow)), whole)
+    write_atomically(path, whole.getvalue().to_pybytes())
 
 
 def _build_arrow_schema(arrow: Any) -> Any:
@@ -175,4 +217,6 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "wall_seconds": run.wall_seconds,
         "dir": run.dir,
         "unrecovered": run.unrecovered,
+        "unproven": list(run.unproven or ()),
+        "chaos_version": get_chaos_version(),
     }

@@ -85,12 +85,22 @@ def list_declared_settings(system: System, workload: Workload) -> tuple[Setting,
     return tuple({s.name: s for s in reversed(declared)}.values())
 
 
+def pin_former_defaults(spec: Spec) -> Spec:
+    """Convert a specification of an earlier release to this one, with its former defaults as settings."""
+    if not (former := get_former_defaults(spec.chaos_version)):
+        return spec
+    system, workload = registry.load("systems", spec.system), registry.load("workloads", spec.workload)
+    pinned = {s.name: former[s.name] for s in list_declared_settings(system, workload) if s.name in former}
+    return msgspec.structs.replace(spec, settings=pinned | spec.settings, chaos_version=get_chaos_version())
+
+
 def resolve_plan(spec: Spec) -> Plan:
     """Validate `spec` and return a plan that is ready to run.
 
     Raises `UserError` for an unknown name, an invalid setting, a contradictory configuration, a system that
     lacks a capability that the workload needs, or a backend that does not support a fault kind.
     """
+    spec = pin_former_defaults(spec)
     _validate_numeric_option_ranges(spec)
     validate_signatures(spec.accept)
     system: System = registry.load("systems", spec.system)
@@ -123,9 +133,7 @@ def resolve_plan(spec: Spec) -> Plan:
     declared = list_declared_settings(system, workload)
     # Dependent defaults read the settings before they are parsed.
     spelled = {s.name: s.normalize(spec.settings[s.name]) for s in declared if s.name in spec.settings}
-    former = get_former_defaults(spec.chaos_version)
-    # They become explicit settings, because the resolved specification has the current version.
-    settings = {**{s.name: former[s.name] for s in declared if s.name in former}, **spec.settings, **spelled}
+    settings = {**spec.settings, **spelled}
     spec = msgspec.structs.replace(spec, settings=dict(settings))
     if driver is None and system.accepts_driver:
         declared = _without_driver_settings(declared, settings)

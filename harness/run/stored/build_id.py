@@ -14,6 +14,8 @@ from ..planning.plan import get_chaos_version
 
 PACKAGES = ("harness", "systems", "workloads", "nemeses", "checkers")
 """The packages whose code can affect a run or its verdict."""
+NOT_REPRODUCED = "not reproduced by this version"
+"""Describes a failure of another build that does not recur. Its bug may be fixed, or the run may differ."""
 
 
 @functools.cache

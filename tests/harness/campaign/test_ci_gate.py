@@ -93,6 +93,12 @@ def test_an_entry_from_any_other_build_is_searched(version: str, build: str) -> 
     assert result.notes[0].startswith("recorded by another")
 
 
+def test_an_older_entry_that_does_not_recur_is_not_called_fixed() -> None:
+    result = run_gate("0.9.0")["entry"]
+    assert result.outcome == run.PASSED
+    assert "not reproduced by this version" in result.reason
+
+
 def test_an_entry_from_this_build_is_replayed_once() -> None:
     result = run_gate(get_chaos_version(), hash_build(), failing=(7,))["entry"]
     assert (result.outcome, result.runs, result.notes) == (run.PASSED, 1, ())

@@ -124,6 +124,8 @@ def test_every_cell_lists_its_findings(toy_matrix: Matrix, tmp_path: Path) -> No
     assert (Path(example.dir) / "history.jsonl").exists()
     kept = [f for f in (folder / "runs").iterdir() if not f.is_symlink()]
     assert kept == [Path(example.dir)]
+    assert [row["dir"] for row in Table(folder).read_rows() if row["dir"]] == [example.dir]
+    assert (folder / "runs" / "latest").resolve() == kept[0]
 
 
 @pytest.mark.long

@@ -1,61 +1,78 @@
-"""The rows of a sweep need no extra, and reach the Parquet files if pyarrow is installed."""
+"""What a sweep stores about its runs: their directories, their release and their unproven anomalies."""
+
+import json
 
 import pytest
+from pyarrow import parquet
 
-from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.campaign.runs import RunLine
-from chaos_harness.harness.campaign.sweep import table
-from chaos_harness.harness.campaign.sweep.matrix import RunCoordinates
+from chaos_harness.harness.campaign.expected_results import decide_runs
+from chaos_harness.harness.campaign.runs import Finding, RunLine
+from chaos_harness.harness.campaign.sweep.cells import summarize_cells
+from chaos_harness.harness.campaign.sweep.folder import RunDirectoryPruner
+from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
+from chaos_harness.harness.campaign.sweep.table import Table
 
 
-def add(folder, *seeds):
-    rows = table.Table(folder)
-    for seed in seeds:
-        times = {"sim_seconds": 1.0, "wall_seconds": 1.0}
-        found = {"verdict": Verdict.VALID, "reason": None, "anomalies": (), "situations": {"failover": 2}}
-        rows.add(
-            RunCoordinates("acks=1", "kill", seed), RunLine(seed=seed, ops={}, dir=None, **found, **times)
-        )
-    rows.flush()
+def failing_run(operations=1, folder=None, unproven=()):
+    return RunLine(
+        seed=0,
+        verdict=Verdict.INVALID,
+        reason=None,
+        anomalies=(Finding("lost-write", 1, ""),),
+        ops={"ok": operations},
+        situations={},
+        sim_seconds=0,
+        wall_seconds=0,
+        dir=folder,
+        unproven=unproven,
+    )
 
 
-def read_seeds(folder):
-    return [row["seed"] for row in table.Table(folder).read_rows()]
+@pytest.mark.parametrize(("real_rows", "kept"), [((), [1]), (("r",), [0, 1, 2])])
+def test_the_rows_name_exactly_the_kept_directories(tmp_path, real_rows, kept):
+    folders = [tmp_path / "runs" / f"2027-{seed}" for seed in range(3)]
+    for seed, operations in enumerate([20, 10, 30]):
+        table, place = Table(tmp_path), RunCoordinates("r", "kill", seed)
+        pruner = RunDirectoryPruner(table, real_rows)
+        folders[seed].mkdir(parents=True)
+        (folders[seed] / "spec.json").touch()
+        run = failing_run(operations, str(folders[seed]))
+        table.add(place, pruner.keep_or_delete_run_directory(place, run))
+        pruner.delete_unfinished_runs(tmp_path / "runs")
+        table.flush()
+    assert [seed for seed in range(3) if folders[seed].exists()] == kept
+    named = [str(folder) if folder.exists() else None for folder in folders]
+    assert [row["dir"] for row in Table(tmp_path).read_rows()] == named
+    assert parquet.read_table(tmp_path / "runs.parquet")["dir"].to_pylist() == named
 
 
-@pytest.fixture
-def without_pyarrow(monkeypatch):
-    monkeypatch.setattr(table, "find_spec", lambda name: None)
+def test_mixed_releases_are_named(tmp_path):
+    table = Table(tmp_path)
+    for seed in range(2):
+        table.add(RunCoordinates("r", "kill", seed), failing_run())
+    assert table.describe_releases() is None
+    old, new = table.read_rows()
+    del old["chaos_version"], old["unproven"]
+    (tmp_path / "runs.jsonl").write_text(f"{json.dumps(old)}\n{json.dumps(new)}\n")
+    assert "1 run of 0.10 or earlier" in Table(tmp_path).describe_releases()
 
 
-@pytest.mark.usefixtures("without_pyarrow")
-def test_a_sweep_continues_after_half_a_line(tmp_path):
-    add(tmp_path, 1, 0)
-    with (tmp_path / table.ROWS).open("a") as file:
-        file.write('{"row":')
-    add(tmp_path, 2, 1)
-    assert read_seeds(tmp_path) == [0, 1, 2]
-
-
-@pytest.mark.parametrize("line", ["{}", "[", "3"])
-def test_a_damaged_line_is_named(tmp_path, line):
-    (tmp_path / table.ROWS).write_text(f"{line}\n")
-    with pytest.raises(UserError, match="line 1 is damaged"):
-        table.Table(tmp_path)
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("without_pyarrow")
-def test_parquet_gets_each_row_once_and_suffices_as_in_earlier_releases(tmp_path, monkeypatch):
-    import duckdb
-
-    add(tmp_path, 0)
-    monkeypatch.undo()
-    add(tmp_path, 1)
-    (tmp_path / table.ROWS).unlink()
-    add(tmp_path, 2)
-    files = str(tmp_path / table.FOLDER / table.PARTS)
-    rows = duckdb.execute("select seed, situations from read_parquet(?) order by seed", [files]).fetchall()
-    assert rows == [(seed, {"failover": 2}) for seed in range(3)]
-    assert read_seeds(tmp_path) == [0, 1, 2]
+@pytest.mark.parametrize(
+    ("expected", "verdict"),
+    [
+        ("may lost-write", Verdict.UNKNOWN),
+        ("lost-write; lso-stuck", Verdict.UNKNOWN),
+        ("lost-write; may lso-stuck", Verdict.VALID),
+        ("lost-write; duplicate", Verdict.INVALID),
+        ("lso-stuck", Verdict.INVALID),
+    ],
+)
+def test_a_cell_decides_an_unproven_anomaly_as_a_test_does(tmp_path, expected, verdict):
+    run, table = failing_run(unproven=("lso-stuck",)), Table(tmp_path)
+    table.add(RunCoordinates("r", "kill", 0), run)
+    matrix = Matrix(name="m", nemeses=("kill",), rows=(Row(name="r", predict={"kill": expected}),), seeds=1)
+    [cell] = summarize_cells(matrix, table.read_rows())
+    assert decide_runs([run], [expected]).verdict is verdict
+    assert bool(cell.disagreements) == (verdict is Verdict.INVALID)
+    assert cell.is_conclusive == (verdict is not Verdict.UNKNOWN)
