@@ -9,7 +9,8 @@ of them use have a name in one of three tables:
     [shared.settings]     settings = "$NAME", or a list of names and tables that is merged from left to right
 
 `[releases]` describes the real product that the system can model, with its `[[releases.differences]]`.
-The file `workarounds.toml` beside it has the `[[workarounds]]` for its flaws.
+The file `workarounds.toml` beside it has the `[[workarounds]]` for its flaws, and `hazards.toml` has the
+`[[hazards]]` of the unsafe settings.
 
 `"$file.NAME"` refers to a value in another file of the same directory.
 """
@@ -27,6 +28,7 @@ import msgspec
 
 from .advice import Advice
 from .catalogue import DirectedTest, Entry, attach_schedules
+from .hazards import Hazard, HazardTable
 from .releases import Difference, Releases, Workaround
 from .schedule import Schedule
 
@@ -50,6 +52,7 @@ class CatalogueFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     schedules: dict[str, DirectedTest] = {}
     releases: Releases | None = None
     workarounds: tuple[Workaround, ...] = ()
+    hazards: tuple[Hazard, ...] = ()
 
 
 def load_catalogue(package: str, *names: str) -> tuple[Entry, ...]:
@@ -59,6 +62,12 @@ def load_catalogue(package: str, *names: str) -> tuple[Entry, ...]:
     entries = [entry for file in files for entry in file.entries]
     schedules = {bug: test for file in files for bug, test in file.schedules.items()}
     return attach_schedules(entries, schedules)
+
+
+def load_hazards(package: str, system: str) -> HazardTable:
+    """Return the rows of `hazards.toml` in a package, whose tests run on `system`."""
+    path = Path(str(sys.modules[package].__file__)).with_name("hazards.toml")
+    return HazardTable(system, read_catalogue_file(path).hazards)
 
 
 def load_releases(package: str, name: str, entries: Iterable[Entry]) -> Releases:
@@ -104,6 +113,7 @@ def read_catalogue_file(path: Path) -> CatalogueFile:
     if releases := tables.get("releases"):
         differences = [_resolve_test(each, path) for each in releases.get("differences", [])]
         tables["releases"] = releases | {"differences": differences}
+    tables["hazards"] = [_resolve_test(each, path) for each in tables.get("hazards", [])]
     try:
         return msgspec.convert(tables, CatalogueFile)
     except msgspec.ValidationError as error:

@@ -17,6 +17,7 @@ from .error_response import ErrorInjector
 from .expiry import Expiry
 from .external_server import ExternalServer
 from .failures import IntentionalExit
+from .hazards import HazardTable
 from .logs import ReplicatedLog
 from .node import Address, NodeEvent
 from .permitted_anomalies import Cost, Strain
@@ -425,6 +426,8 @@ class Instrumentation:
     """Maps each injectable bug (`--bug`) to a one-line description."""
     catalogue: Sequence[Entry] = ()
     """Known bugs and misconfigurations, with the tests that expose them (`chaos bugs`)."""
+    hazards: HazardTable = HazardTable()
+    """The tests that show what the unsafe settings permit. A run that does not show it names the test."""
     steps: Mapping[str, str] = {}
     """Maps each protocol step (`NodeEnvironment.step`) that a fault can target to a one-line description.
 

@@ -16,6 +16,7 @@ from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
 from ...harness.api.variations import Variation
+from .catalogue import HAZARDS
 from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
 from .observation.view import BrokerView, list_logs, list_voters
@@ -39,6 +40,7 @@ class KafkaSystem(System):
     frequent_checks: Mapping[str, Value] = FREQUENT_CHECKS
     sync_settings: Mapping[str, Value] = {"log.flush.interval.messages": 1}
     releases = RELEASES
+    hazards = HAZARDS
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         return choose_timeouts(given) | choose_request_defaults(given)

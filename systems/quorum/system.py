@@ -17,7 +17,7 @@ from ...harness.api.system import Change, ClusterView, System
 from ...harness.api.topology import NodeInfo, Topology
 from . import events
 from .abstract_state import QuorumStateModel
-from .catalogue import CATALOGUE
+from .catalogue import CATALOGUE, HAZARDS
 from .expiries import list_expiries
 from .guarantee import describe_guarantee
 from .permitted_anomalies import list_permitted_anomalies
@@ -57,6 +57,7 @@ class QuorumSystem(System):
     settings: tuple[Setting, ...] = SETTINGS
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
     catalogue: Sequence[Entry] = CATALOGUE
+    hazards = HAZARDS
     bugs: Mapping[str, str] = get_injectable_bugs(CATALOGUE)
     situations: Mapping[str, str] = SITUATIONS
     reached_by: Mapping[str, Sequence[str]] = REACHED_BY

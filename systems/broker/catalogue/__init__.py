@@ -5,7 +5,7 @@ component.
 from __future__ import annotations
 
 from ....harness.api.catalogue import Entry, attach_schedules  # noqa: F401
-from ....harness.api.catalogue_files import load_catalogue
+from ....harness.api.catalogue_files import load_catalogue, load_hazards
 
 CATALOGUE: tuple[Entry, ...] = load_catalogue(
     __name__,
@@ -21,3 +21,4 @@ CATALOGUE: tuple[Entry, ...] = load_catalogue(
     "directed_groups",
     "directed_transactions",
 )
+HAZARDS = load_hazards(__name__, "broker")

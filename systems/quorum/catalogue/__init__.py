@@ -5,7 +5,7 @@ grouped by component.
 from __future__ import annotations
 
 from ....harness.api.catalogue import Entry, attach_schedules  # noqa: F401
-from ....harness.api.catalogue_files import load_catalogue
+from ....harness.api.catalogue_files import load_catalogue, load_hazards
 
 CATALOGUE: tuple[Entry, ...] = load_catalogue(
     __name__,
@@ -18,3 +18,4 @@ CATALOGUE: tuple[Entry, ...] = load_catalogue(
     "directed_repair",
     "directed_ring",
 )
+HAZARDS = load_hazards(__name__, "quorum")
