@@ -70,7 +70,8 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The measured facts, the cause if they single one out, and the changes to make.
 
     Raises `ValueError` if it has steps that its evidence does not support: a guess or a list of candidates
-    leads to a question, and never to a change.
+    leads to a question, and never to a change. Beside a known cause, candidates are guesses at what is behind
+    it, or at what it leaves unexplained.
     """
 
     name: str = ""
@@ -92,7 +93,7 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Other steps that can be followed instead of `steps`, such as an upgrade instead of a workaround."""
 
     def __post_init__(self) -> None:
-        if self.steps and (self.basis == "guess" or self.candidates):
+        if self.steps and (self.basis == "guess" or (self.candidates and not self.cause)):
             raise ValueError(f"advice without a known cause must not have steps: {self.cause or self.name}")
 
     @property

@@ -69,7 +69,7 @@ def name_flaws(
         is_symptom = any(anomaly.cause in flaws[name].mimics for name in names)
         # A stall always has candidates, so only those of other anomalies are evidence.
         has_candidates = anomaly.advice and anomaly.advice.candidates and not _is_stuck(anomaly.name)
-        has_cause = (anomaly.cause and not is_symptom) or has_candidates or anomaly.permitted_by
+        has_cause = ((anomaly.cause or has_candidates) and not is_symptom) or anomaly.permitted_by
         flaw = KnownFlaw(
             names=names,
             release=f"{releases.product} {release}",
