@@ -18,6 +18,7 @@ from ..harness.run.checking.tested import Tested, sum_fault_counts_of_runs
 from ..harness.run.stored.outcome import load_stored_run_outcome
 from .advice import format_entries
 from .checklist import describe_omitted_scenarios, format_checklist_totals
+from .hazards import format_hazards
 from .terminal import format_anomaly, format_blame
 from .tested import describe_faults_reads_and_load
 
@@ -71,7 +72,13 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
         and (relevant is None or name in relevant)
     }
     lines += _format_situations({name: n for name, n in tally.situations.items() if n or name in reachable})
-    return "\n".join([*lines, f"{_format_verdict(summary, tally)}{omitted}"])
+    return "\n".join(
+        [
+            *lines,
+            f"{_format_verdict(summary, tally)}{omitted}",
+            *format_hazards(summary.not_shown or (), "  "),
+        ]
+    )
 
 
 def _format_verdict(summary: Summary, tally: Tally) -> str:

@@ -21,6 +21,7 @@ from ..harness.run.checking.advice import AdviceEntry
 from .advice import LABEL_WIDTH, format_entries, format_entries_as_markdown, replace_control_characters
 from .blame import summarize_blame
 from .checklist import build_checklist_rows
+from .hazards import format_hazards, read_hazards
 from .html import HERE, get_jinja_environment
 from .junit import Case, render_junit
 from .markdown import LINE_BREAKS, escape_markdown, format_code_block
@@ -111,9 +112,10 @@ def render_github_annotations(answers: Answers) -> list[str]:
                     kind, f"{len(matching) - len(shown)} more", f"{outcome} too: {rest}"
                 )
             )
-    remarked = [a for a in answers if a["outcome"] == "passed" and a.get("advice")][:MAX_ANNOTATIONS]
+    remarked = [a for a in answers if a["outcome"] == "passed" and (a.get("advice") or a.get("not_shown"))]
     return commands + [
-        _format_github_annotation("notice", a["name"], "\n".join(format_details(a))) for a in remarked
+        _format_github_annotation("notice", a["name"], "\n".join(format_details(a)))
+        for a in remarked[:MAX_ANNOTATIONS]
     ]
 
 
@@ -131,6 +133,7 @@ def write_html_index_of_test_results(path: Path, answers: Answers, seconds: floa
             **a,
             "failures": [_add_report_link_to_failed_run(f, path.parent) for f in a["failures"]],
             "advice": _read_advice(a),
+            "not_shown": read_hazards(a),
         }
         for a in answers
     ]
@@ -175,7 +178,9 @@ def format_details(answer: Mapping[str, Any], indent: str = "") -> list[str]:
         labelled = (*_list_facts(failure), *_list_pointers(failure))
         lines += [f"{label:<{LABEL_WIDTH}} {text}" for label, text in labelled]
     details = [indent + replace_control_characters(line) for line in lines]
-    return details + format_entries(_read_advice(answer), indent)
+    return (
+        details + format_entries(_read_advice(answer), indent) + format_hazards(read_hazards(answer), indent)
+    )
 
 
 def _format_details_as_markdown(answer: Mapping[str, Any]) -> list[str]:
@@ -189,6 +194,9 @@ def _format_details_as_markdown(answer: Mapping[str, Any]) -> list[str]:
         lines += [
             f"- {label}: {_format_markdown_inline_code(text)}" for label, text in _list_pointers(failure)
         ]
+    for hazard in read_hazards(answer):
+        lines.append(f"- not shown: {escape_markdown(hazard.describe())}")
+        lines += [f"- to see it: {_format_markdown_inline_code(hazard.command)}"] if hazard.command else []
     advice = format_entries_as_markdown(_read_advice(answer))
     return ["", *lines, *advice] if lines else advice
 

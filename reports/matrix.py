@@ -17,6 +17,7 @@ from markupsafe import Markup
 
 from ..harness.api.anomalies import severity_sort_key
 from ..harness.api.formatting import format_count
+from ..harness.api.hazards import UnshownHazard
 from ..harness.files.atomic_write import write_atomically
 from .html import HERE, compute_csp_hash, get_jinja_environment
 
@@ -48,6 +49,7 @@ def write_matrix_files(
     tested: Sequence[str] = (),
     models: Sequence[str] = (),
     warning: str | None = None,
+    not_shown: Sequence[UnshownHazard] = (),
 ) -> Path:
     """Write `matrix.csv` and `matrix.html` in the sweep directory, and return the path of the HTML file.
 
@@ -60,7 +62,10 @@ def write_matrix_files(
     path = folder / PAGE
     write_atomically(folder / TABLE, render_sweep_results_as_csv(cells).encode())
     write_atomically(
-        path, render_sweep_results_as_html(matrix, cells, folder, answer, tested, models, warning).encode()
+        path,
+        render_sweep_results_as_html(
+            matrix, cells, folder, answer, tested, models, warning, not_shown
+        ).encode(),
     )
     return path
 
@@ -73,6 +78,7 @@ def render_sweep_results_as_html(
     tested: Sequence[str] = (),
     models: Sequence[str] = (),
     warning: str | None = None,
+    not_shown: Sequence[UnshownHazard] = (),
 ) -> str:
     found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
     style = "".join(
@@ -86,6 +92,7 @@ def render_sweep_results_as_html(
             matrix=matrix,
             tested=tested,
             models=models,
+            not_shown=not_shown,
             warning=warning,
             rows=[(row, [found.get((row["name"], n)) for n in matrix["nemeses"]]) for row in matrix["rows"]],
             runs=sum(cell["runs"] for cell in cells),

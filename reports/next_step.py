@@ -37,6 +37,8 @@ def suggest_next_step(
             else ""
         )
     if verdict == "valid":
+        if result.get("not_shown"):
+            return "Do not conclude that these settings are safe: they permit what is named above."
         if read_remarks(result.get("results") or ()):
             return "Read the remarks above, which may point to defects that this guarantee allows."
         if str(result.get("repro")).startswith("chaos replay "):

@@ -12,6 +12,7 @@ from ..harness.api.errors import UserError
 from ..harness.api.events import ClientHost, DescribedEvent, Exited, describe_events, get_event_kind
 from ..harness.api.formatting import join_names_as_english_list
 from ..harness.api.front_end import find_front_end
+from ..harness.api.hazards import UnshownHazard
 from ..harness.api.node import NodeEvent
 from ..harness.api.registry import Group, get_system_display_name, is_adapter_file_path, is_simulated, load
 from ..harness.api.spec import Spec
@@ -23,6 +24,7 @@ from .blame import explain_invalid_verdict
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
+from .hazards import read_hazards
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
 from .next_step import REPLAY_STATE, suggest_next_step
@@ -132,6 +134,7 @@ class Page(msgspec.Struct, frozen=True):
     """The model or the release that the verdict is about."""
     advice: list[AdviceEntry] = []
     """The distinct advice for the violations, and then the checkers' remarks."""
+    not_shown: list[UnshownHazard] = []
 
 
 def build_report_template_data(run: Run) -> Page:
@@ -180,6 +183,7 @@ def build_report_template_data(run: Run) -> Page:
         needs=needs.describe_needed_faults(result),
         remarks=[str(remark) for remark in result.get("remarks") or ()],
         tested=describe_faults_reads_and_load(result),
+        not_shown=read_hazards(result),
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
         all_the_same=explain_invalid_verdict(

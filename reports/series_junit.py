@@ -11,6 +11,7 @@ from ..harness.campaign.exit_codes import INVALID, VALID
 from ..harness.campaign.expect import parse_expected_anomalies
 from ..harness.campaign.expected_results import compute_exit_code, describe_expectation, is_failure
 from .advice import format_entries
+from .hazards import format_hazards
 from .junit import STATUSES, Case, Status
 
 if TYPE_CHECKING:
@@ -27,9 +28,10 @@ def make_verdict_case(group: str, exit_code: int, sentence: str, seconds: float 
 def list_seed_cases(group: str, summary: Summary, expect: Sequence[str], omitted: str = "") -> Iterator[Case]:
     """Yield a case for the verdict and for each seed. `omitted` describes the seeds that were not run."""
     sentence = describe_expectation(summary, expect) or summary.reason or summary.verdict.value
-    yield make_verdict_case(
+    verdict = make_verdict_case(
         group, compute_exit_code(summary, expect, has_ended_early=bool(omitted)), sentence
     )
+    yield verdict._replace(output="\n".join(format_hazards(summary.not_shown or ())))
     expected = parse_expected_anomalies(expect)
     for run in summary.runs:
         is_expected = run.verdict is Verdict.INVALID and not is_failure(run, expected)
@@ -58,7 +60,7 @@ def list_cell_cases(group: str, cells: Sequence[Cell]) -> Iterator[Case]:
             runs = [f"{e.anomaly}: chaos replay {shorten_path(e.dir)}" for e in cell.examples if e.dir]
             yield Case(name, group, "failed", "; ".join(cell.disagreements), details="\n".join(runs))
         elif cell.is_conclusive:
-            yield Case(name, group)
+            yield Case(name, group, output="\n".join(format_hazards(cell.not_shown or ())))
         else:
             reason = cell.missed or cell.unrecovered or next(iter(cell.unknown), "not run")
             yield Case(

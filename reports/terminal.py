@@ -17,6 +17,7 @@ from .advice import format_advice, format_entries, replace_control_characters
 from .blame import summarize_blame
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
+from .hazards import format_hazards, read_hazards
 from .needs import describe_needed_faults
 from .page import build_repro_command, list_deciding_checkers
 from .remedies import find_advice_for_unknown_verdict
@@ -58,6 +59,7 @@ def format_run_summary(
     lines[0] += describe_omitted_scenarios([result])
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
+    lines += format_hazards(read_hazards(result), "  ")
     lines[1:1] = [
         f"  panic      {replace_control_characters(text)}" for text in describe_server_failures(result)
     ]

@@ -9,6 +9,7 @@ import msgspec
 
 from ..api.anomalies import severity_sort_key
 from ..api.failures import SIGNATURE, identify_anomaly
+from ..api.hazards import UnshownHazard, merge_unshown
 from ..api.history.history import History
 from ..api.history.ops import READ_ONLY_FUNCTIONS
 from ..api.results import Anomaly, Blame, Result, Verdict
@@ -102,6 +103,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The distinct advice for the violations, and then the remarks."""
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because an overloaded machine can explain them."""
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that the run did not show."""
 
 
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
@@ -151,6 +154,12 @@ def list_advice(results: Sequence[Result]) -> list[AdviceEntry]:
 def list_advice_of_series(runs: Iterable[RunLine]) -> list[AdviceEntry]:
     """Return the distinct advice and remarks of several runs, each with the seeds that have it."""
     return merge_advice((run.seed, run.advice or ()) for run in runs)
+
+
+def list_unshown_hazards(runs: Sequence[RunLine]) -> tuple[UnshownHazard, ...]:
+    """Return the anomalies that the settings permit, but that none of the runs showed."""
+    found = {each.name for run in runs for each in run.anomalies}
+    return merge_unshown((each for run in runs for each in run.not_shown or ()), found)
 
 
 def group_anomalies_by_name(

@@ -9,8 +9,9 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from ..api.hazards import UnshownHazard
 from ..api.results import Verdict
-from .runs import RunLine
+from .runs import RunLine, list_unshown_hazards
 
 
 class Tally:
@@ -72,12 +73,19 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     verdict: Verdict
     reason: str | None
     runs: tuple[RunLine, ...]
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that no run showed."""
 
 
 def summarize_runs(runs: Iterable[RunLine]) -> Summary:
     lines = tuple(sorted(runs, key=lambda r: r.seed))
     tally = Tally.from_runs(lines)
-    return Summary(verdict=tally.verdict, reason=_explain_verdict(lines, tally), runs=lines)
+    return Summary(
+        verdict=tally.verdict,
+        reason=_explain_verdict(lines, tally),
+        runs=lines,
+        not_shown=list_unshown_hazards(lines) or msgspec.UNSET,
+    )
 
 
 def _explain_verdict(lines: tuple[RunLine, ...], tally: Tally) -> str | None:

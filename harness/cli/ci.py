@@ -200,7 +200,7 @@ def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json:
     progress.clear()
     outcome = click.style(f"{answer.outcome:<8}", fg=COLOURS[answer.outcome])
     click.echo(f"{outcome} {answer.name}: {'; '.join([answer.reason, *answer.notes])}")
-    if answer.failures or answer.advice:
+    if answer.failures or answer.advice or answer.not_shown:
         from ...reports.ci import format_details
 
         click.echo("\n".join(format_details(msgspec.to_builtins(answer), "  ")))

@@ -14,7 +14,8 @@ from ..api.formatting import shorten_path
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
-from ..campaign.sweep.experiment import describe_experiment
+from ..campaign.sweep.cells import list_unshown_by_rows
+from ..campaign.sweep.experiment import describe_experiment, list_unused_options
 from ..campaign.sweep.study import summarize_study
 from . import options
 from .help_sections import SectionedCommand
@@ -25,6 +26,7 @@ from .sweep import (
     find_sweeps_to_resume,
     load_matrix_with_options,
     print_sweep_models,
+    print_unshown_hazards,
     reject_resume_conflicts,
     report_early_stop,
     run_sweep_with_progress,
@@ -55,15 +57,23 @@ def command(
     asked = sweeps.read_stored_sweep_definition(folder)
     budget = Budget(series.budget_s)
     cells = run_sweep_with_progress(folder, where, series.jobs, quiet=series.as_json, budget=budget)
-    summary = summarize_study(cells)
+    summary = summarize_study(cells, list_unused_options(asked))
     tested, *details = describe_experiment(asked)
     code = VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
     if report_early_stop(folder, cells, budget, command="chaos study"):
         code = INTERRUPTED
     if series.as_json:
-        result = {"question": asked.question, "tested": [tested, *details], "answer": summary}
+        result: dict[str, object] = {
+            "question": asked.question,
+            "tested": [tested, *details],
+            "answer": summary,
+        }
+        if hazards := list_unshown_by_rows(cells):
+            result["not_shown"] = hazards
         click.echo(msgspec.json.encode(result | {"dir": str(folder)}).decode())
         return code
+    click.secho(summary[-1], bold=True)
+    print_unshown_hazards(cells)
     click.echo(f"Asked: {asked.question or asked.about}")
     click.secho(f"Tested: {tested}", bold=True)
     for line in details:
@@ -73,7 +83,6 @@ def command(
         click.echo(f"  {paragraph}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    click.echo(summary[-1])
     return code
 
 

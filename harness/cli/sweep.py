@@ -22,8 +22,8 @@ from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
-from ..campaign.sweep.cells import Cell
-from ..campaign.sweep.experiment import describe_experiment
+from ..campaign.sweep.cells import Cell, list_unshown_by_rows
+from ..campaign.sweep.experiment import describe_experiment, list_unused_options
 from ..campaign.sweep.study import summarize_study
 from ..campaign.sweep.table import Table
 from . import options
@@ -214,7 +214,9 @@ def build_matrix_from_options(given: Mapping[str, Any], vary: tuple[str, ...]) -
     return msgspec.structs.replace(
         asked,
         name=asked.workload,
-        rows=matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings)),
+        rows=matrix.combination_rows(
+            _parse_setting_values_to_compare(vary, asked.settings), matrix.name_configuration(asked)
+        ),
     )
 
 
@@ -360,8 +362,16 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
     print_sweep_models(sweeps.read_stored_sweep_definition(folder))
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
     click.echo(summarize_study(cells)[-1])
+    print_unshown_hazards(cells)
     for cell in [cell for cell in cells if cell.unrecovered][:1]:
         click.echo(f"unknown: {cell.row} under {cell.nemesis}: {cell.unrecovered}")
+
+
+def print_unshown_hazards(cells: list[Cell]) -> None:
+    from ...reports.hazards import format_hazards
+
+    for line in format_hazards(list_unshown_by_rows(cells), "  "):
+        click.echo(line)
 
 
 def print_sweep_models(asked: matrix.Matrix) -> None:
@@ -379,10 +389,11 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
         models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
         path: Path = write_matrix_files(
             folder,
-            summarize_study(cells),
+            summarize_study(cells, list_unused_options(asked) if asked.question else ()),
             describe_experiment(asked),
             models,
             Table(folder).describe_releases(),
+            list_unshown_by_rows(cells),
         )
         return path
     except OSError as error:

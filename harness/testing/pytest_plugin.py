@@ -244,6 +244,7 @@ class Chaos:
         origin: str | None = None,
     ) -> Summary:
         from ...reports.advice import format_entries
+        from ...reports.hazards import format_hazards
         from ...reports.hooks import write_unless_valid
         from ..api.errors import UserError
         from ..campaign.coverage import (
@@ -287,8 +288,9 @@ class Chaos:
                 heading + format_failure_message(summary, describe_expectation(summary, expected)),
                 pytrace=False,
             )
-        if remarks := [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]:
-            self._show_remarks("\n".join(format_entries(remarks)))
+        remarks = [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]
+        if lines := format_entries(remarks) + format_hazards(summary.not_shown or ()):
+            self._show_remarks("\n".join(lines))
         return summary
 
 

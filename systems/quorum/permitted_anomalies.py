@@ -39,7 +39,10 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
         if not config["hinted.handoff.enabled"] or int(config["max.hint.window.ms"]) < strain.lasted_ms / 2:
             # Otherwise hints repair a node that was down, because no node is down for most of a run.
             yield Cost("anti.entropy.interval.ms", 0, 1_000, ("under-replication",))
-    if strain.without_disk >= write:
+    if strain.without_disk and int(config["replication.factor"]) == 1:
+        # With one replica, every level of write.quorum is the same.
+        yield Cost("replication.factor", 1, 3, (Cause.GONE,))
+    elif strain.without_disk >= write:
         yield Cost("write.quorum", levels["write.quorum"], "ALL", (Cause.GONE,))
     if config["empty.disk"] == "stream" and strain.without_disk:
         yield Cost("empty.disk", "stream", "rebuild", _MISSING_DATA)
@@ -61,11 +64,13 @@ def _list_lww_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[C
     """Yield the anomalies that last-write-wins permits, since it orders writes by wall clock and ignores
     causality.
     """
+    skew = ", which were skewed" if strain.clocks_moved else ""
+    note = f"lww orders writes by the nodes' clocks{skew}; in Cassandra, lightweight transactions replace abd"
     if strain.clocks_moved:
-        yield Cost("conflict", "lww", "abd", (Cause.CLOCK,))
+        yield Cost("conflict", "lww", "abd", (Cause.CLOCK,), note=note)
     if config["read.repair"] in ("none", "async"):
         # An unacknowledged write may be visible to one read and not to the next. Acknowledged writes are
         # visible to all reads.
         permits = ("nonlinearizable", "nonmonotonic-read")
         yield Cost("read.repair", config["read.repair"], "blocking", permits)
-    yield Cost("conflict", "lww", "abd", ("nonlinearizable",))
+    yield Cost("conflict", "lww", "abd", ("nonlinearizable",), note=note)

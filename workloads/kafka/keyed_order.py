@@ -92,8 +92,8 @@ class KeyedOrder(OneTopic, ReadsLogBack):
         """Yield the anomalies that are expected if the settings spread one key over several partitions.
         Kafka does not order records across partitions.
         """
-        if config["keyed-order.partitioner"] == "mixed":
-            yield Cost("keyed-order.partitioner", "mixed", "murmur2", (Cause.SPREAD,), Blame.WORKLOAD)
+        if (partitioner := config["keyed-order.partitioner"]) in ("mixed", "sticky", "round-robin"):
+            yield Cost("keyed-order.partitioner", partitioner, "murmur2", (Cause.SPREAD,), Blame.WORKLOAD)
         if config["keyed-order.grow.to"]:
             yield Cost(
                 "keyed-order.grow.to", config["keyed-order.grow.to"], 0, (Cause.SPREAD,), Blame.WORKLOAD

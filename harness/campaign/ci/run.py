@@ -15,6 +15,7 @@ import msgspec
 
 from ...api import registry
 from ...api.formatting import format_count, shorten_path
+from ...api.hazards import UnshownHazard
 from ...api.results import Anomaly, Verdict
 from ...api.spec import Spec
 from ...run.checking.advice import AdviceEntry
@@ -30,7 +31,7 @@ from ..expect import Decision, parse_expected_anomalies
 from ..expected_results import decide_runs, is_failure
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
-from ..runs import RunLine, describe_unrecovered_run, list_advice_of_series
+from ..runs import RunLine, describe_unrecovered_run, list_advice_of_series, list_unshown_hazards
 from ..shard import Shard
 from ..tally import Tally
 from .corpus import Entry, replay_spec
@@ -74,6 +75,8 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The directory of an inconclusive run in which the system did not recover."""
     advice: tuple[AdviceEntry, ...] = ()
     """The distinct advice for the unexpected anomalies of all runs, and then the remarks."""
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that no run showed."""
 
 
 def add_details(failure: FailedRun, expect: Sequence[str]) -> FailedRun:
@@ -319,6 +322,7 @@ class SuiteRunner:
             notes=notes,
             unrecovered=next((run.dir for run in runs if run.unrecovered), None),
             advice=select_advice(runs, test.expect),
+            not_shown=list_unshown_hazards(runs) or msgspec.UNSET,
         )
 
     def _rerun_failing_seed(self, test: Test, run: RunLine) -> FailedRun:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from math import sqrt
 from statistics import NormalDist, median
 from typing import Any
@@ -12,6 +12,7 @@ import msgspec
 
 from ...api import anomalies, registry
 from ...api.formatting import format_count
+from ...api.hazards import UnshownHazard, merge_unshown
 from ...api.results import Verdict
 from ...run.checking.overload import describe_unproven
 from ..coverage import describe_unreached_system_states, required_situations
@@ -69,6 +70,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     disagreements: tuple[str, ...]
     unrecovered: str | None = None
     """For a cell without anomalies, the description of a run in which the system did not recover."""
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that no run of the cell showed."""
 
     @property
     def is_conclusive(self) -> bool:
@@ -93,6 +96,15 @@ def summarize_cells(matrix: Matrix, lines: Iterable[Mapping[str, Any]]) -> list[
     ]
 
 
+def list_unshown_by_rows(cells: Sequence[Cell]) -> list[UnshownHazard]:
+    """Return the anomalies that some configuration permits, but showed under none of the nemeses."""
+    found: dict[str, set[str]] = {}
+    for cell in cells:
+        found.setdefault(cell.row, set()).update(cell.found)
+    hazards = (each for cell in cells for each in merge_unshown(cell.not_shown or (), found[cell.row]))
+    return list(dict.fromkeys(hazards))
+
+
 def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]) -> Cell:
     prediction = cell_expectation(matrix, row, nemesis)
     tally = Tally()
@@ -115,6 +127,9 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
             missed = describe_unproven(decision.unproven)
         elif decision.verdict is Verdict.UNKNOWN:
             missed = f"the sweep ended before {', '.join(decision.missing)} was found"
+    hazards = msgspec.convert(
+        [each for run in runs for each in run.get("not_shown", ())], list[UnshownHazard]
+    )
     return Cell(
         row=row.name,
         nemesis=nemesis,
@@ -131,6 +146,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         missed=missed,
         prediction=prediction,
         disagreements=tuple(wrong),
+        not_shown=merge_unshown(hazards, found) or msgspec.UNSET,
         unrecovered=next(
             (
                 describe_unrecovered_run(run["dir"], run["reason"])

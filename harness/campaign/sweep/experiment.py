@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...api import registry
-from ...api.settings import ANY, format_setting_value
+from ...api.settings import ANY, Setting, Value, format_setting_value
+from ...api.system import System
 from ...api.workload import Workload
+from ...run.checking.hazards import find_table
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from .matrix import Matrix, cell_spec
 
@@ -24,11 +26,41 @@ def describe_experiment(matrix: Matrix) -> list[str]:
         lines.append(f"{name}: {workload.description}")
         given = [spec.settings for spec in specs if spec.workload == name]
         lines += _list_unused_behaviors(workload, given)
+    lines += [
+        f"not tested: {option}, with which {effect}" for option, effect in list_unused_options(matrix).items()
+    ]
     names = dict.fromkeys(name for column in nemeses for name in parse_nemesis_names(column))
     lines += [
         f"{name}: {registry.load('nemeses', name).description}" for name in names if name not in (ANY, "none")
     ]
     return lines
+
+
+def list_unused_options(matrix: Matrix) -> dict[str, str]:
+    """Return the unsafe options of the workloads that no row has changed, each with its effect."""
+    system: System = registry.load("systems", matrix.system)
+    options: dict[str, str] = {}
+    used: set[str] = set()
+    for row in matrix.rows:
+        spec = cell_spec(matrix, row, "none", matrix.seed)
+        workload: Workload = registry.load("workloads", spec.workload)
+        given = {**workload.profiles.get(spec.profile, {}), **spec.settings}
+        # `_list_unused_behaviors` names the probabilities.
+        for setting in (each for each in workload.settings if not each.name.endswith(".probability")):
+            for hazard in find_table(setting.name, system, workload).rows:
+                if hazard.setting == setting.name:
+                    unsafe = hazard.settings.get(setting.name, setting.default)
+                    option = f"{setting.name}={format_setting_value(unsafe)}"
+                    options[option] = hazard.effect
+                    if _is_used(setting, unsafe, given.get(setting.name, setting.default)):
+                        used.add(option)
+    return {option: effect for option, effect in options.items() if option not in used}
+
+
+def _is_used(setting: Setting, unsafe: Value, given: Value) -> bool:
+    """Return True if `given` switches the option on. For a number, any value but the default does."""
+    value = setting.default if given == ANY else setting.parse(given)
+    return unsafe in (setting.default, value) or (value != setting.default and not setting.choices)
 
 
 def _list_unused_behaviors(workload: Workload, given: list[dict[str, object]]) -> Iterator[str]:

@@ -22,12 +22,15 @@ from ..expect import parse_expected_anomalies
 from ..runs import RunLine
 from .cells import NO_FAULTS, Cell, summarize_cells
 from .matrix import (
+    DEFAULT_ROW,
     Matrix,
+    Row,
     RunCoordinates,
     build_sweep_matrix_from_dict,
     cell_expectation,
     cell_spec,
     iter_run_specs_of_sweep,
+    name_configuration,
     validate_matrix,
 )
 from .table import Table
@@ -90,6 +93,9 @@ def find_latest_sweep(root: Path, matrix: Matrix) -> Path | None:
         if path.read_bytes() == stored:
             _created[path.parent] = matrix
             return path.parent
+    if (name := name_configuration(matrix)) != DEFAULT_ROW and matrix.rows == (Row(name=name),):
+        # Release 0.10 and earlier did not name the only row after its settings.
+        return find_latest_sweep(root, msgspec.structs.replace(matrix, rows=(Row(name=DEFAULT_ROW),)))
     return None
 
 

@@ -14,9 +14,11 @@ import msgspec
 
 from ...api import registry
 from ...api.errors import UserError, make_unknown_name_error
+from ...api.settings import format_setting_value
 from ...api.spec import DERIVED_FIELDS, Spec
 from ...files.text import read_toml
 from ...files.toml_text import parse_toml
+from ...run.execution.run_secrets import mask_secrets_in_spec
 from ...run.planning.config_parsing import convert_config_data_to_type
 from ...run.planning.plan import resolve_plan
 from ..coverage import required_situations
@@ -41,6 +43,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     changes: dict[str, Any] = msgspec.field(default_factory=dict)
 
 
+DEFAULT_ROW = "defaults"
 MATRIX_ONLY_FIELDS = frozenset({"system", "nemesis", "schedule", "seed", "seeds", "situations"})
 """Fields that a row cannot override."""
 
@@ -230,14 +233,22 @@ def _parse_configuration_row(given: Any, at: str) -> Row:
     return msgspec.structs.replace(convert_config_data_to_type(own, Row, at), **of_row, changes=changes)
 
 
-def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
-    """Return one row per combination of the given setting values, or a single default row if there are
+def name_configuration(test: Test) -> str:
+    """Return the profile and the settings of a test, as the name of a sweep's only row."""
+    settings = mask_secrets_in_spec(test.to_run_spec()).settings
+    parts = [f"profile {test.profile}"] if test.profile else []
+    parts += [f"{name}={format_setting_value(value)}" for name, value in settings.items()]
+    return ", ".join(parts) or DEFAULT_ROW
+
+
+def combination_rows(vary: Mapping[str, Sequence[str]], name: str = DEFAULT_ROW) -> tuple[Row, ...]:
+    """Return one row per combination of the given setting values, or a single row called `name` if there are
     none. The value `default` leaves a setting unset.
     """
     keys = list(vary)
     return tuple(
         Row(
-            name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or "defaults",
+            name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or name,
             settings={k: v for k, v in zip(keys, values, strict=True) if v != "default"},
         )
         for values in itertools.product(*vary.values())

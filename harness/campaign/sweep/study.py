@@ -7,23 +7,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...api import anomalies
-from .cells import Cell
+from .cells import Cell, list_unshown_by_rows
 
 CONFIDENCE = 0.95
 
 
-def summarize_study(cells: Iterable[Cell]) -> list[str]:
-    """Return one paragraph per configuration, followed by an overall conclusion."""
+def summarize_study(cells: Iterable[Cell], unused: Iterable[str] = ()) -> list[str]:
+    """Return one paragraph per configuration, followed by an overall conclusion. `unused` has the unsafe
+    options of the workload that no configuration switched on.
+    """
     by_row: dict[str, list[Cell]] = {}
     for cell in cells:
         by_row.setdefault(cell.row, []).append(cell)
     return [
         *(f"{row} {_describe_configuration_results(in_row)}" for row, in_row in by_row.items()),
-        _format_study_conclusion(by_row),
+        _format_study_conclusion(by_row, list(unused)),
     ]
 
 
-def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]]) -> str:
+def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str]) -> str:
     losing: dict[str, tuple[str, ...]] = {}
     for row, cells in by_row.items():
         if under := tuple(
@@ -32,25 +34,44 @@ def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]]) -> str:
             losing[row] = under
     # Name these anomalies instead of claiming "no loss", because an ordering violation may be caused by a
     # lost write.
-    wrong = {
-        row: tuple(sorted({name for c in cells for name in c.found}, key=anomalies.severity_sort_key))
-        for row, cells in by_row.items()
-        if any(c.found for c in cells) and row not in losing
-    }
+    wrong: dict[tuple[tuple[str, ...], str], list[str]] = {}
+    for row, cells in by_row.items():
+        if row not in losing and (names := _sort_anomalies({name for c in cells for name in c.found})):
+            nemeses = _join_with_and([c.nemesis for c in cells if names[0] in c.found])
+            wrong.setdefault((names, nemeses), []).append(row)
     silent = [row for row, cells in by_row.items() if not any(c.found for c in cells)]
     proven = [row for row in silent if all(cell.is_conclusive for cell in by_row[row])]
     parts = [f"data is lost {'; '.join(_describe_lossy_configs(losing))}"] if losing else []
     parts += [
-        f"{_join_with_and(names)} {'was' if len(names) == 1 else 'were'} found with "
-        + _join_quoted_configuration_names([row for row, its in wrong.items() if its == names])
-        for names in dict.fromkeys(wrong.values())
+        f"under {nemeses} with {_join_quoted_configuration_names(rows)}, {_describe_anomalies(*names)}"
+        for (names, nemeses), rows in wrong.items()
     ]
     parts += [f"nothing was found with {_join_quoted_configuration_names(proven)}"] if proven else []
     unknown = [row for row in silent if row not in proven]
     parts += (
         [f"the results are inconclusive for {_join_quoted_configuration_names(unknown)}"] if unknown else []
     )
+    permitted: dict[str, dict[str, None]] = {}
+    for hazard in list_unshown_by_rows([cell for cells in by_row.values() for cell in cells]):
+        permitted.setdefault(" with ".join(hazard.settings), {})[hazard.anomalies[0]] = None
+    claims = [f"{settings} permits {_join_with_and(list(names))}" for settings, names in permitted.items()]
+    caveats = [f"{_join_with_and(claims)}, which these runs did not show"] if claims else []
+    if unused and len(silent) == len(by_row):
+        caveats.insert(0, f"no run tested {' or '.join(unused)}")
+    parts += [f"however, {', and '.join(caveats)}"] if caveats else []
     return f"In short: {'; '.join(parts)}."
+
+
+def _sort_anomalies(found: set[str]) -> tuple[str, ...]:
+    """Sort by severity, but put a special case before the anomaly that includes it, because it is plainer."""
+    general = {anomalies.SUBSUMED_BY.get(name) for name in found}
+    return tuple(sorted(found, key=lambda name: (name in general, anomalies.severity_sort_key(name))))
+
+
+def _describe_anomalies(name: str, *others: str) -> str:
+    meaning = anomalies.get_anomaly_definition(name).meaning.partition(";")[0]
+    also = f"; also {_join_with_and(others)}" if others else ""
+    return f"{meaning or 'a guarantee is violated'} ({name}{also})"
 
 
 def _describe_lossy_configs(losing: Mapping[str, tuple[str, ...]]) -> Iterator[str]:

@@ -217,6 +217,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "wall_seconds": run.wall_seconds,
         "dir": run.dir,
         "unrecovered": run.unrecovered,
+        **({"not_shown": msgspec.to_builtins(run.not_shown)} if run.not_shown else {}),
         "unproven": list(run.unproven or ()),
         "chaos_version": get_chaos_version(),
     }

@@ -39,8 +39,17 @@ def test_data_loss_is_reported_as_loss(anomaly: str) -> None:
     assert short == "In short: data is lost under kill with 'acks=1'."
 
 
-@pytest.mark.parametrize("anomaly", ["duplicate", "nonlinearizable"])
-def test_other_anomalies_are_named(anomaly: str) -> None:
+@pytest.mark.parametrize(
+    ("anomaly", "meaning"),
+    [
+        ("duplicate", "a value that was sent, inserted or issued once appears more than once"),
+        (
+            "nonlinearizable",
+            "no order of a key's operations is consistent with both their results and real time",
+        ),
+    ],
+)
+def test_other_anomalies_are_named(anomaly: str, meaning: str) -> None:
     """Whether a write was lost is not known of each of them."""
     _, short = summarize_study([cell(anomaly)])
-    assert short == f"In short: {anomaly} was found with 'acks=1'."
+    assert short == f"In short: under kill with 'acks=1', {meaning} ({anomaly})."

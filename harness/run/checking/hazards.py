@@ -1,0 +1,114 @@
+"""Finds the anomalies that a run's settings permit and its workload could show.
+
+Every configuration loses data under some faults, so only the settings that the user or a profile changed
+count. The run's own faults do not count, because they may be the reason that it showed nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any
+
+from ...api import registry
+from ...api.anomalies import get_anomaly_definition, severity_sort_key
+from ...api.blame import fill_default_settings
+from ...api.hazards import Hazard, HazardTable, UnshownHazard
+from ...api.permitted_anomalies import Cost, Strain
+from ...api.settings import format_setting_value
+from ...api.spec import Spec
+from ...api.system import System
+from ...api.workload import Workload
+
+
+def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[UnshownHazard]:
+    """Return the hazards of a resolved specification that `checkers` could report, most severe first."""
+    # The clients of a front end are the user's own, so the settings of the bundled ones do not describe them.
+    if spec.workload not in {*registry.list_names("workloads")} - {*registry.list_names("front_ends")}:
+        return []
+    workload: Workload = registry.load("workloads", spec.workload)
+    defaults = fill_default_settings(system, fill_default_settings(workload, {}))
+    config = defaults | spec.config
+    given = {*spec.settings, *system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
+    changed = {name for name in given & defaults.keys() if config[name] != defaults[name]}
+    # A time limit above its default is safer than the default.
+    changed -= {
+        expiry.setting
+        for expiry in system.list_expiries(config)
+        if expiry.setting in changed and _is_raised(config[expiry.setting], defaults[expiry.setting])
+    }
+    if not changed:
+        return []
+    known = {name for checker in checkers for name in registry.load("checkers", checker).anomalies}
+    hazards: dict[object, UnshownHazard] = {}
+    for cost in list_costs(system, workload, config, spec.nodes):
+        table = find_table(cost.setting, system, workload) if cost.setting in changed else system.hazards
+        rows = [row for row in table.rows if row.setting == cost.setting]
+        if not rows and cost.setting in changed and (names := _list_permitted_names(cost, known)):
+            unlisted = UnshownHazard(settings=_format_settings([cost.setting], config), anomalies=names)
+            hazards.setdefault(cost.setting, unlisted)
+        for row in sorted(rows, key=lambda row: _measure_distance(row, spec.workload, config)):
+            chosen = [name for name in (row.setting, *row.unless) if name in changed]
+            names = tuple(name for name in row.expect if name in known)
+            if chosen and names and _applies(row, cost, spec.workload, config):
+                hazard = UnshownHazard(
+                    settings=_format_settings([row.setting, *chosen], config),
+                    anomalies=names,
+                    effect=row.effect,
+                    command=row.format_command(table.system),
+                )
+                hazards.setdefault((row.setting, names[0]), hazard)
+    return sorted(hazards.values(), key=lambda each: severity_sort_key(each.anomalies[0]))
+
+
+def list_costs(system: System, workload: Workload, config: Mapping[str, Any], nodes: int) -> Iterator[Cost]:
+    """Yield what the settings permit under the worst faults of the stock nemeses, long absences included."""
+    strain = Strain(
+        without_power=nodes,
+        without_disk=1,
+        clocks_moved=True,
+        lasted_ms=float("inf"),
+        requires=workload.requires,
+        offers=system.offers(config),
+    )
+    for part in (workload, system):
+        yield from (cost for cost in part.get_permitted_anomalies(config, strain) if cost.value != cost.safe)
+    used = workload.get_required_capabilities(config)
+    for expiry in system.list_expiries({**config, **workload.get_overridden_settings(config)}):
+        if expiry.permits and expiry.needs <= used:
+            yield Cost(expiry.setting, config[expiry.setting], None, expiry.permits)
+
+
+def _is_raised(limit: Any, default: Any) -> bool:
+    """Return True if a limit is above its default. A negative default stands for no limit."""
+    return isinstance(default, int | float) and 0 <= default < limit
+
+
+def find_table(setting: str, system: System, workload: Workload) -> HazardTable:
+    """Return the system's table. A workload's setting has the same effect on any system, so its row may also
+    come from another one.
+    """
+    if not system.hazards.rows and any(each.name == setting for each in workload.settings):
+        for _, other in registry.load_available("systems"):
+            table: HazardTable = other.hazards
+            if any(row.setting == setting for row in table.rows):
+                return table
+    return system.hazards
+
+
+def _applies(row: Hazard, cost: Cost, workload: str, config: Mapping[str, Any]) -> bool:
+    is_ruled_out = any(config.get(name, value) == value for name, value in row.unless.items())
+    return row.permits in cost.permits and not is_ruled_out and workload in (row.workloads or (workload,))
+
+
+def _measure_distance(row: Hazard, workload: str, config: Mapping[str, Any]) -> tuple[int, bool]:
+    """Return a sort key that puts the test first which is most like the user's."""
+    return sum(config.get(name) != value for name, value in row.settings.items()), row.workload != workload
+
+
+def _list_permitted_names(cost: Cost, known: Collection[str]) -> tuple[str, ...]:
+    names = (name for name in known if {name, *get_anomaly_definition(name).causes} & {*cost.permits})
+    return tuple(sorted(names, key=severity_sort_key))
+
+
+def _format_settings(names: Iterable[str], config: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple(f"{name}={format_setting_value(config[name])}" for name in dict.fromkeys(names))
