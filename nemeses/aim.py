@@ -63,8 +63,7 @@ class Aim(NamedTuple):
     @property
     def role_name_of_data_nodes(self) -> str:
         """The role name of the nodes that serve client requests, such as the brokers of a Kafka cluster."""
-        roles = [n.role for n in self.topology.nodes]
-        return next((r for r in roles if r != QUORUM_ROLE), roles[0])
+        return self.topology.data_nodes[0].role
 
     @property
     def all_data_nodes_selector(self) -> str:

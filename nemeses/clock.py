@@ -22,6 +22,7 @@ OFFSETS_MS = (50, 500, 5_000, 60_000, 3_600_000)
 class ClockSkew(Nemesis):
     description = "wall clocks jump, drift or strobe, on one node or on all"
     needs = frozenset({"clock"})
+    starts_at_data = True
     strain = Strain(clocks_moved=True)
 
     def schedule(

@@ -27,6 +27,7 @@ SERVING_MS = Range(2_000, 4_000)
 class ClusterRestart(Nemesis):
     description = "kills all nodes at once, repeatedly, and restarts a different majority first each time"
     needs = frozenset({"kill"})
+    crashes_in_flight = True
     included_in_any = False
 
     def schedule(

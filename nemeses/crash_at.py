@@ -22,6 +22,8 @@ from .rhythm import choose_weighted_random_value, schedule_episodes
 class CrashAt(Nemesis):
     description = "kills a node, then crashes another at a named protocol step of the resulting recovery"
     needs = frozenset({"kill"})
+    starts_at_data = True
+    crashes_in_flight = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -27,6 +27,7 @@ MAX_CLUSTER_WIDE_LATENCY_MS = 300
 class DiskFull(Nemesis):
     description = "fills the disk of the leader, a random node, a controller or all data nodes"
     needs = frozenset({"disk-full"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
@@ -40,6 +41,7 @@ class DiskFull(Nemesis):
 class SlowDisk(Nemesis):
     description = "delays every fsync by a varying amount, on one node or on all nodes"
     needs = frozenset({"slow-disk"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -23,6 +23,7 @@ class Flaky(Nemesis):
         "drops packets or limits bandwidth on the links of one node or all nodes, in one or both directions"
     )
     needs = frozenset({"flaky"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

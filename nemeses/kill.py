@@ -34,6 +34,8 @@ class Kill(Nemesis):
         "a leader whose followers lag, or a node at a named protocol step"
     )
     needs = frozenset({"kill", "pause"})
+    starts_at_data = True
+    crashes_in_flight = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

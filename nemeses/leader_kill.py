@@ -19,6 +19,8 @@ class LeaderKill(Nemesis):
         "repeatedly kills the current leader and restarts it after a successor can have been elected"
     )
     needs = frozenset({"kill"})
+    starts_at_data = True
+    crashes_in_flight = True
     needs_leaders = True
     included_in_any = False
 

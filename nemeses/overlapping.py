@@ -23,6 +23,7 @@ AFTER_THE_RETURN_MS = Range(20, 800)
 class Overlapping(Nemesis):
     description = "kills nodes in sequence, each before the previous one has restarted or caught up"
     needs = frozenset({"kill"})
+    crashes_in_flight = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

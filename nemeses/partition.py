@@ -18,9 +18,11 @@ import msgspec
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
+from ..harness.api.nemesis_settings import AT_DATA, FLAPPING
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim
+from .flapping import draw_flapping_split, suits_flapping
 from .rhythm import choose_weighted_random_value, schedule_episodes
 
 TRANSACTION_COMPLETE = "group.transactional_offsets.pending"
@@ -39,6 +41,7 @@ class Partition(Nemesis):
         "halves, a majorities-ring or a bridge, cuts links one way, or cuts a leader off from its peers only"
     )
     needs = frozenset({"partition"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
@@ -52,10 +55,11 @@ class Partition(Nemesis):
                 lambda: [_isolate_app_instance(aim)], lambda: [next(shapes)(aim)]
             )
         )
+        opening = [draw_flapping_split(aim)] if config.get(FLAPPING.name) and suits_flapping(aim) else []
         return schedule_episodes(
             time_limit_ms,
             rng,
-            script,
+            lambda: opening.pop() if opening else script(),
             quiet_ms=Range(3_000, 6_000) if aim.has_application_under_test else aim.timeouts.gaps,
             redraw=not aim.has_application_under_test,
             first_whole=aim.has_application_under_test,
@@ -110,6 +114,8 @@ def _draw_network_partition_fault(
     timeout_ms: int = 0,
 ) -> Fault:
     """Return a network partition of a random duration. `timeout_ms` is that of `Aim.draw_duration_ms`."""
+    # A single node has no peers to lose.
+    is_alone = bool(aim.config.get(AT_DATA.name)) and len(aim.topology.data_nodes) == 1
     return Fault(
         at_ms=0,
         kind="partition",
@@ -119,7 +125,7 @@ def _draw_network_partition_fault(
             "shape": shape,
             "direction": direction,
             "how": how or choose_weighted_random_value(aim.rng, HOW),
-            "clients": clients,
+            "clients": clients or (is_alone and not aim.has_application_under_test),
         }
         | ({"step": step} if step else {}),
     )

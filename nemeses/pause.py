@@ -24,6 +24,7 @@ class Pause(Nemesis):
         "for less or more than the session timeout"
     )
     needs = frozenset({"pause"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -31,6 +31,8 @@ class Power(Nemesis):
         "cuts the power of one node at a time: a leader, a random node, or the last member of a shrunk ISR"
     )
     needs = frozenset({"power", "partition"})
+    starts_at_data = True
+    crashes_in_flight = True
     strain = Strain(without_power=1)
 
     def schedule(

@@ -24,6 +24,7 @@ MORE_MB = (0, 1, 4)
 class ScarceCpu(Nemesis):
     description = "limits the leader, a random node or the controller to a fraction of one CPU"
     needs = frozenset({"cpu"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

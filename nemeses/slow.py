@@ -26,6 +26,7 @@ MAX_CLUSTER_WIDE_LATENCY_MS = 200
 class Slow(Nemesis):
     description = "latency and jitter on the links of one node or of all"
     needs = frozenset({"slow"})
+    starts_at_data = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

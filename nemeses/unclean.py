@@ -13,6 +13,7 @@ from typing import Any
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
+from ..harness.api.nemesis_settings import AT_DATA
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
@@ -27,6 +28,9 @@ class Unclean(Nemesis):
         "and resumes only the stale follower"
     )
     needs = frozenset({"pause", "partition", "kill"})
+
+    def requires_leaders(self, config: Mapping[str, Any]) -> bool:
+        return bool(config.get(AT_DATA.name))
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -25,6 +25,8 @@ CATCH_UP_MS = Range(7_000, 10_000)
 class Wipe(Nemesis):
     description = "kills the leader or a random node and restarts it with an empty disk, one node at a time"
     needs = frozenset({"wipe"})
+    starts_at_data = True
+    crashes_in_flight = True
     strain = Strain(without_disk=1)
 
     def schedule(

@@ -36,10 +36,20 @@ class Nemesis(ABC):
     """
     needs_leaders: bool = False
     """True if this nemesis targets only leaders. A cluster that reports no leaders is rejected up front."""
+    starts_at_data: bool = False
+    """True if a schedule is drawn again unless its first fault strikes a node that holds the workload's data
+    (`fault.at.data`).
+    """
+    crashes_in_flight: bool = False
+    """True if some of its crashes get a brief cut of the node's links before them (`fault.in.flight`)."""
     included_in_any: bool = True
     """Whether `--nemesis any` can choose this nemesis. Adding a candidate changes what every seed chooses,
     so bundled nemeses that are newer than the current series set this to False.
     """
+
+    def requires_leaders(self, config: Mapping[str, Any]) -> bool:
+        """Return `needs_leaders`. Override this method if the result depends on a setting."""
+        return self.needs_leaders
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         """Raise `UserError` if this nemesis cannot be applied to the cluster."""

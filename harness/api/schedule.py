@@ -23,6 +23,8 @@ import msgspec
 
 FORMAT_VERSION = 1
 PROMOTE = "promote"
+BEFORE_CRASH = "before_crash_ms"
+"""The parameter of a partition that only leads up to a crash."""
 RESOURCE_LIMIT_KINDS = frozenset({"cpu", "memory"})
 """Fault kinds that need a real operating system, because simulated nodes have no CPU or memory of their
 own.

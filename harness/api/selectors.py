@@ -11,7 +11,8 @@ A selector is resolved against the cluster's state when the fault starts. It is 
   `outside-isr(orders/0)`, `successor(orders/0)`, `coordinator(TXN)`, `group-coordinator(GROUP)`,
   `controller`
 - a function of a store: `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` and, with consensus, `leader(KEY)`
-- a function of the run's past: `previous`, `faulty`, `healed`, `most-behind`, `former-leader(orders/0)`
+- a function of the run's past: `previous`, `faulty`, `healed`, `busiest`, `most-behind`,
+  `former-leader(orders/0)`
 
 A function without an argument (`leader`) uses a random subject of the run, such as a partition of the
 workload, but never a coordinator's log. Without an argument, `minority` and `majority` sample each role
@@ -47,7 +48,7 @@ FUNCTIONS = (
     "controller",
 )
 """Selector functions that always parse, in addition to those in `Topology.subjects`."""
-PAST_FUNCTIONS = ("previous", "faulty", "healed", "most-behind", "former-leader")
+PAST_FUNCTIONS = ("previous", "faulty", "healed", "busiest", "most-behind", "former-leader")
 """Selector functions that the fault injector evaluates, for every system."""
 
 

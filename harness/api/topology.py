@@ -92,6 +92,12 @@ class Topology(msgspec.Struct, frozen=True):
         return tuple(n for n in self.nodes if not n.spare)
 
     @property
+    def data_nodes(self) -> tuple[NodeInfo, ...]:
+        """The nodes of the initial cluster that serve clients: those of the first role but `controller`."""
+        role = next((n.role for n in self.nodes if n.role != "controller"), self.nodes[0].role)
+        return tuple(n for n in self.founders if n.role == role)
+
+    @property
     def client_names(self) -> tuple[str, ...]:
         """The names of everything that connects to the servers as a client: the client hosts, and the
         nodes that run the application under test.

@@ -23,7 +23,7 @@ from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
 from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS
-from ..api.schedule import Fault, Schedule
+from ..api.schedule import BEFORE_CRASH, Fault, Schedule
 from ..api.selectors import PAST_FUNCTIONS, list_subjects, parse_node_selector, resolve_selector_to_hosts
 from ..api.system import ClusterView, System
 from ..api.topology import PROGRAM, Link, Topology
@@ -354,6 +354,9 @@ class Injector:
         async with self._lock:
             if not self._closed:
                 await self._inject_fault(position, fault)
+            if position in self._active and BEFORE_CRASH in fault.params and not self.site.simulated:
+                # Cutting real links can take so long that the crash is already due. It waits for the lock.
+                await asyncio.sleep(min(fault.params[BEFORE_CRASH], fault.duration_ms or 0) / 1000)
 
     def _create_active_fault(self, position: int, fault: Fault) -> ActiveFault:
         rng = random.Random(f"{self._seed}:fault:{fault.at_ms}:{fault.kind}:{fault.selector}")
@@ -365,8 +368,7 @@ class Injector:
         what = active.start_event_value
         self._append_fault_event_to_history("invoke", kind.name, what)
         try:
-            await self._observe_leaders(fault)
-            active.targets = kind.select_targets(active)
+            active.targets = await self._select_targets(active)
             active.links = kind.select_links(active)
         except Exception as error:
             self._record_fault_error(
@@ -386,6 +388,16 @@ class Injector:
             self._changes[position] = asyncio.ensure_future(self._run_change(active, what))
         else:
             await self._apply_fault_and_record_result(active, what)
+
+    async def _select_targets(self, active: ActiveFault) -> tuple[str, ...]:
+        """Resolve a fault's selector, unless the cut that leads up to this crash has done so."""
+        fault = active.scheduled
+        if active.kind.leaves == "stopped":
+            for cut in self._active.values():
+                if cut.params.get(BEFORE_CRASH) and cut.scheduled.selector == fault.selector:
+                    return cut.targets
+        await self._observe_leaders(fault)
+        return active.kind.select_targets(active)
 
     async def _observe_leaders(self, fault: Fault) -> None:
         observe = getattr(self.site.cluster, "observe_leaders", None)  # not every backend has it

@@ -23,6 +23,8 @@ from ..api.selectors import PAST_FUNCTIONS
 from ..api.system import ClusterView, RoleUnknownError
 from .kinds.admin import AdminAction
 
+RECENT_EVENTS = 200
+"""The number of history events from which the selector `busiest` is derived."""
 NOTICE_MS = 1_000
 """The time, in addition to a failover, within which a cluster notices that a node has restarted. Until then,
 the in-sync sets may still list the node's previous process.
@@ -118,6 +120,8 @@ class FaultObserver:
                 return self._healed
             case "faulty":
                 return tuple(node for _, targets in self._active.values() for node in targets)
+            case "busiest":
+                return self._find_busiest()
             case "most-behind":
                 self.update()
                 return tuple(node for node, _ in self.missed.most_common(1))
@@ -250,6 +254,18 @@ class FaultObserver:
 
     def _get_leaders(self) -> dict[str, tuple[str, ...]]:
         return {log.name: self._get_leader(log.name) for log in self._cluster.topology.logs}
+
+    def _find_busiest(self) -> tuple[str, ...]:
+        """Return the running node that acknowledged most of the latest writes."""
+        cluster = self._cluster
+        nodes = [node.name for node in cluster.topology.data_nodes if node.name in cluster.members]
+        writes = (
+            op for op in self._ops[-RECENT_EVENTS:] if op.type == "ok" and op.f not in READ_ONLY_FUNCTIONS
+        )
+        for node, _ in Counter(str(op.extra.get("node")) for op in writes).most_common():
+            if node in nodes and cluster.running(node):
+                return (node,)
+        raise RoleUnknownError("no recent write names its node", candidates=nodes)
 
     def _find_former_leader(self, subject: str) -> tuple[str, ...]:
         current = {name: self._get_leader(name) for name in self._list_logs(subject)}

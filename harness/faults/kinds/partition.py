@@ -12,6 +12,7 @@ from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
 from ...api.fault_kind import DIRECTION, STEP, TO, WAIT, FaultKind, Parameter
 from ...api.formatting import describe_node_selector
+from ...api.schedule import BEFORE_CRASH
 from ...api.topology import Link, Topology, get_network_links_between_hosts
 
 HOW = {"drop": "", "reject": ", connections are refused", "hold": ", messages are held back"}
@@ -28,8 +29,9 @@ class Partition(FaultKind):
             "`isolate`: cut each target off from all other nodes; `halves`: split the targets from the rest; "
             "`ring`: each node sees a different majority; `bridge`: two halves connected by one node; "
             "`peers`: cut the targets off from nodes with the same role; `clients`: "
-            "cut the targets off from the client hosts.",
-            choices=("isolate", "halves", "ring", "bridge", "peers", "clients"),
+            "cut the targets off from the client hosts; `sides`: like `halves`, with every second client "
+            "host on the side of the targets.",
+            choices=("isolate", "halves", "ring", "bridge", "peers", "clients", "sides"),
             label="{}",
         ),
         STEP,
@@ -54,6 +56,14 @@ class Partition(FaultKind):
             "one role. Empty means all.",
             holds="selector",
         ),
+        Parameter(
+            BEFORE_CRASH,
+            0.0,
+            "If not 0, the partition leads up to a crash with the same selector, which is scheduled this "
+            "much later. That crash strikes the same nodes, and waits if a real cluster is slow to cut the "
+            "links. Idle links do not make the verdict `unknown`.",
+            minimum=0,
+        ),
     )
     aimed_at = "links"
     leaves = "unreachable"
@@ -75,6 +85,8 @@ class Partition(FaultKind):
                 return f"{{who}} {{is}} cut off from the clients{one_way}{how}"
             case "halves":
                 return f"the network is split, {{who}} on one side{how}"
+            case "sides":
+                return f"the network is split, {{who}} and half of the clients on one side{how}"
         return f"the network is cut in the shape of a {{shape}} around {{who}}{how}"
 
     def select_links(self, fault: ActiveFault) -> tuple[Link, ...]:
@@ -137,6 +149,7 @@ def get_links_cut_by_partition(
 
     - `isolate`: cuts each target off from every other node.
     - `halves`: splits the targets from the rest. If all nodes are targets, they are split into random halves.
+    - `sides`: like `halves`, and each client host reaches only one side.
     - `peers`: cuts the targets off from the other nodes with the same role.
     - `clients`: cuts the targets off from the client hosts only.
     - `bridge`: creates two halves that are connected only through one of the targets.
@@ -161,6 +174,11 @@ def get_links_cut_by_partition(
         case "halves":
             servers, rest = _split_nodes_into_two_sides(servers, nodes, rng)
             links += get_network_links_between_hosts(servers, rest, direction)
+        case "sides":
+            servers, rest = _split_nodes_into_two_sides(servers, nodes, rng)
+            near, far = topology.client_names[::2], topology.client_names[1::2]
+            links += get_network_links_between_hosts(servers, [*rest, *far], direction)
+            links += get_network_links_between_hosts(near, rest, direction)
         case "peers":
             for target in servers:
                 role = topology.get_node(target).role

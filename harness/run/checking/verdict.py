@@ -32,6 +32,7 @@ from ...api.results import (
     combine_verdicts,
     ignore_low_coverage,
 )
+from ...api.schedule import BEFORE_CRASH
 from ...explain.guard import explaining
 from ...explain.target_nodes import SELF_REPORTING, annotate_target_nodes
 from ...faults.tolerance import ToleranceExceeded
@@ -435,13 +436,13 @@ def _idle_network_faults(windows: Sequence[FaultWindow], history: History) -> li
     unused or bypassed.
 
     Such a fault kind was not tested, even if other faults took effect. Faults with the parameter `optional`
-    are exempt.
+    are exempt, as are the cuts that lead up to a crash.
     """
     began: dict[str, dict[int, Any]] = {}
     awaited: dict[str, dict[str, None]] = {}
     for op in history.injected_faults:
         if op.type == "ok" and op.f in fault_kinds() and get_fault_kind(op.f).aimed_at == "links":
-            if op.value.get("params", {}).get("optional"):
+            if any(map(op.value.get("params", {}).get, ("optional", BEFORE_CRASH))):
                 continue
             began.setdefault(op.f, {})[get_fault_index_in_schedule(op.value)] = op.value.get("verified")
             request = op.value.get("params", {}).get("request", ALL_REQUESTS)

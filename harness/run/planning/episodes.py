@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ...api.durations import scale_fault, shift_fault
 from ...api.errors import UserError
-from ...api.schedule import Fault, Schedule
+from ...api.schedule import BEFORE_CRASH, Fault, Schedule
 
 QUIET_MS = 1_500
 """The minimum fault-free gap between two episodes. Faults that are closer together belong to one episode."""
@@ -88,7 +88,7 @@ def split_into_episodes(seed: int, faults: Sequence[Fault]) -> Iterator[Episode]
     groups: list[list[Fault]] = []
     over_ms = 0.0
     for fault in faults:
-        if not groups or fault.at_ms >= over_ms + QUIET_MS:
+        if not groups or fault.at_ms + fault.params.get(BEFORE_CRASH, 0) >= over_ms + QUIET_MS:
             groups.append([])
         groups[-1].append(fault)
         over_ms = max(over_ms, _get_fault_end_ms(fault))

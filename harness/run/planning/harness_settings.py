@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...api import expiry
+from ...api import expiry, nemesis_settings
 from ...api.durations import derive_waits
 from ...api.settings import Scope, Setting
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
@@ -62,6 +62,7 @@ SETTINGS: tuple[Setting, ...] = (
     replica_reads.SETTING,
     replica_catch_up.SETTING,
     fault_frequency.SETTING,
+    *nemesis_settings.SETTINGS,
     *expiry.SETTINGS,
     ticks.SETTING,
     needed_steps.SETTING,

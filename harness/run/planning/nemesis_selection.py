@@ -19,6 +19,7 @@ from ...api.disk_settings import DISK_IMAGE, DISK_LAYER
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.nemesis import Nemesis
+from ...api.nemesis_settings import AT_DATA, IN_FLIGHT
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.schedule import Schedule, merge
 from ...api.selectors import may_select_clients
@@ -35,6 +36,9 @@ from .clocks import enable_faketime_if_needed, reject_clocks_left_behind
 from .disk_images import needs_disk_images, needs_disk_layer
 from .durability import survives_power_loss
 from .fault_frequency import schedule_at_frequency
+from .first_fault import draw_starting_at_data
+from .high_load import HIGH_RATE
+from .in_flight import add_cuts_before_crashes
 from .nemesis_names import normalize_nemesis_names
 
 NEMESIS_COUNT_CHOICES: Final = (1, 2, 2, 3)
@@ -130,10 +134,11 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                     )
         for name, one in _load_nemeses(nemesis):
             one.validate(self.topology, self.config)
-            if one.needs_leaders and not self.topology.subjects.get("leader"):
+            if one.requires_leaders(self.config) and not self.topology.subjects.get("leader"):
                 raise UserError(
                     f"--nemesis {name}: system '{self.spec.system}' reports no leaders in this "
-                    "configuration: use a nemesis that also targets other nodes, such as kill"
+                    f"configuration: {self._suggest_leaders()}use a nemesis that also targets other nodes, "
+                    "such as kill"
                 )
         kinds = schedule.kinds.union(*(one.needs - one.optional for _, one in _load_nemeses(nemesis)))
         _check_system_supports_faults(self.spec, self.system, self.topology, schedule, kinds)
@@ -146,6 +151,12 @@ class FaultPlanner(msgspec.Struct, frozen=True):
             *(get_fault_kind(kind).get_required_capabilities({}) for kind in kinds)
         )
         _check_backend_supports_faults(self.spec, self.backend, self.system, self.config, needed)
+
+    def _suggest_leaders(self) -> str:
+        for name, settings in self.system.profiles.items():
+            if self.system.subjects({**self.config, **settings}).get("leader"):
+                return f"pass --profile {name}, which has leaders, or "
+        return ""
 
     def _should_draw_dense_faults(self, seed: int) -> bool:
         """Return True for every eighth seed of a simulation. A real cluster needs the pauses of `bursts`
@@ -172,10 +183,31 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         def generate(topology: Topology) -> Schedule:
             return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, self.config, seed)
 
-        schedule = self.system.aim_nemesis(
-            generate, nemesis.needs.difference(omitted), seen, self.config, rng
+        def draw() -> Schedule:
+            drawn = self.system.aim_nemesis(
+                generate, nemesis.needs.difference(omitted), seen, self.config, rng
+            )
+            return Schedule(tuple(fault for fault in drawn.faults if fault.kind not in omitted))
+
+        if self.workload.has_scenarios:  # The subject is an application, and not the servers' data.
+            return draw()
+        is_aimed = nemesis.starts_at_data and self.config.get(AT_DATA.name)
+        schedule = draw_starting_at_data(draw, seen, self.config) if is_aimed else draw()
+        if nemesis.crashes_in_flight and self._may_cut_before_crashes():
+            return add_cuts_before_crashes(
+                schedule, seen, self.config, seed, has_peer_traffic=self.system.has_peer_traffic
+            )
+        return schedule
+
+    def _may_cut_before_crashes(self) -> bool:
+        # A busy real cluster has traffic in flight, and a cut would put its clients behind proxies.
+        is_busy = not self.backend.simulated and self.spec.rate >= HIGH_RATE
+        return (
+            bool(self.config.get(IN_FLIGHT.name))
+            and "partition" in self.backend.get_capabilities_for(self.system) - self.system.only_on_request
+            and not self.topology.has_external_servers
+            and not is_busy
         )
-        return Schedule(tuple(fault for fault in schedule.faults if fault.kind not in omitted))
 
     def _list_omitted_kinds(self, nemesis: Nemesis, names: list[str]) -> tuple[str, ...]:
         """Return the optional kinds of a nemesis that cannot be injected, that need root, FUSE or a request,

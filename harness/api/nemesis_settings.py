@@ -1,0 +1,27 @@
+"""The settings that change what the bundled nemeses draw. They do not affect a schedule file."""
+
+from __future__ import annotations
+
+from .settings import Scope
+
+harness = Scope("harness")
+
+IN_FLIGHT = harness(
+    "fault.in.flight",
+    True,
+    "Drop a node's traffic just before some of its crashes, so that it goes down with writes that it has "
+    "not replicated or responses that it has not delivered",
+)
+AT_DATA = harness(
+    "fault.at.data",
+    True,
+    "Aim the first fault at a node that holds the workload's data, cut a single node off from its clients, "
+    "and reject the nemesis `unclean` where the data has no leader",
+)
+FLAPPING = harness(
+    "fault.flapping",
+    True,
+    "In a cluster without leaders, the nemesis `partition` begins with a split that comes and goes, "
+    "with clients on both sides",
+)
+SETTINGS = (IN_FLIGHT, AT_DATA, FLAPPING)
