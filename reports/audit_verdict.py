@@ -211,7 +211,8 @@ def _describe_causes(result: AuditResult) -> Headline:
 
 
 def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Headline:
-    risk, *others = risks
+    risk = risks[0]
+    others = [other for other in risks if other.name != risk.name]
     advice = read_risk_advice(risk)
     problem = advice.cause
     if result.verdict is Verdict.UNKNOWN:
@@ -222,7 +223,7 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Headlin
             f"{other.name}, which lost data" if other.state == "found" != risk.state else other.name
             for other in others
         )
-        problem += f" (other risks: {', '.join(names)})"
+        problem += f" (other risks: {', '.join(dict.fromkeys(names))})"
     remedies = (_describe_remedy(advice), f"to accept the risk, pass --accept {risk.name}")
     return Headline(cause=problem, remedy="; ".join(filter(None, remedies)))
 

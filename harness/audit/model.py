@@ -130,6 +130,7 @@ class RiskName(StrEnum):
     REPLICATION_CHANGE = "replication-change"
     REMOTE_FAILOVER = "remote-failover"
     SCYLLA_DIFFERENCES = "scylla-differences"
+    NON_DURABLE_WRITES = "non-durable-writes"
 
 
 class Risk(msgspec.Struct, frozen=True):

@@ -189,10 +189,6 @@ class Audit:
         rows = assessments[0].rows
         fixed = {name for fix in fixes for name in fix.prevents}
         has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
-        risks = sorted(
-            (risk for each in assessments for risk in each.risks),
-            key=lambda risk: get_args(RiskState).index(risk.state),
-        )
         result = AuditResult(
             verdict=combine_verdicts(
                 [
@@ -201,9 +197,7 @@ class Audit:
                     judge_flaws(known.flaws),
                 ]
             ),
-            risks=tuple(
-                risk for risk in risks if risk is next(each for each in risks if each.name == risk.name)
-            ),
+            risks=self._merge_risks(assessments),
             unresolved=tuple(
                 {
                     (item.origin, item.problem): item for each in assessments for item in each.unresolved
@@ -265,6 +259,16 @@ class Audit:
             if subject.topics:
                 topics.append(summarize_topics(subject, runner, assessments[-1], self._tolerated, seeds))
         return assessments, topics
+
+    def _merge_risks(self, assessments: list[Assessment]) -> tuple[RiskResult, ...]:
+        """Return the most serious finding of each risk, and the others that need steps of their own."""
+        merged: dict[tuple[str, str], RiskResult] = {}
+        found = (risk for each in assessments for risk in each.risks)
+        for risk in sorted(found, key=lambda risk: get_args(RiskState).index(risk.state)):
+            kind = self._product.risks.get(risk.name)
+            is_separate = kind and kind.has_own_steps and risk.state != "accepted"
+            merged.setdefault((risk.name, risk.advice if is_separate else ""), risk)
+        return tuple(merged.values())
 
     def _check_flaws(self, runner: Runner, seeds: int) -> FlawFindings:
         verify = self._request.fixes

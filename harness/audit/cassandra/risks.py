@@ -8,22 +8,26 @@ from msgspec.structs import replace
 
 from ...api.advice import Advice
 from ..experiments.risks import RiskKind
-from ..model import Origin, Risk, RiskName
+from ..model import Change, Origin, Risk, RiskName
 from ..quantities import HOUR_MS, format_duration
 from ..quorum.cluster import Cluster
 from ..quorum.limits import can_miss_deletes
 from ..quorum.operations import USUAL_REPLICAS
 from .advice import ADVICE
 from .config import Configuration, Files, advise_change
-from .config.rules import FAILOVER, REPLICATION, STRATEGY
+from .config.resolution import Resolution
+from .config.rules import FAILOVER, REPLICATION, RULES, STRATEGY
 from .config.schema import Member
 from .replication import find_change, list_steps
 
 SKEW_MS = 100
 SAFE_GRACE_S = 864_000
+SYNC_PERIOD = "commitlog_sync_period"
+LONGEST_SYNC_PERIOD_MS = 60_000
 RISKS = {
     RiskName.SEED_NODE: RiskKind(of_group=True, can_be_harmless=True),
-    RiskName.REPLICATION_CHANGE: RiskKind(of_group=True, can_be_harmless=True),
+    RiskName.REPLICATION_CHANGE: RiskKind(of_group=True, has_own_steps=True, can_be_harmless=True),
+    RiskName.NON_DURABLE_WRITES: RiskKind(of_group=True, has_own_steps=True),
     RiskName.SHORT_GRACE: RiskKind(),
     RiskName.CASCADING_DELETION: RiskKind(),
     RiskName.REMOTE_FAILOVER: RiskKind(of_group=True),
@@ -38,9 +42,9 @@ GENERAL_CONDITIONS = tuple(map(ADVICE.state, ("no-seeds", "repairs", "repairs-of
 
 
 def find_risks(
-    configuration: Configuration, cluster: Cluster, files: Files, table: str | None
+    configuration: Configuration, cluster: Cluster, files: Files, table: str | None, edits: Change
 ) -> Iterator[Risk]:
-    """Yield the risks of `configuration`, which is that of the group of `table` in `files`."""
+    """Yield the risks of `configuration`, which is that of the group of `table` in `files` after `edits`."""
 
     def make(name: RiskName, setting: str, advice: Advice, *, advisory: bool = False) -> Risk:
         return Risk.from_advice(name, configuration.find_origin(setting), advice, advisory=advisory)
@@ -48,10 +52,14 @@ def find_risks(
     yield from configuration.risks
     if configuration.server.is_seed and configuration.server.auto_bootstrap:
         yield make(RiskName.SEED_NODE, "seed", ADVICE.build("seed-node"))
-    if change := find_change(configuration, files, table):
+    if change := find_change(configuration, Resolution(files, edits, table)):
         cause = ADVICE.build("replication-change", changes=change.describe())
-        steps = ADVICE.combine(list_steps(change, configuration, files, table))
+        steps = ADVICE.combine(list_steps(change, files, table))
         yield make(RiskName.REPLICATION_CHANGE, REPLICATION, add_steps(cause, steps))
+    if weakness := _find_weak_commit_log(configuration):
+        setting, cause = weakness
+        steps = advise_change(files, {setting: RULES[setting].default}, table)
+        yield make(RiskName.NON_DURABLE_WRITES, setting, add_steps(cause, steps))
     if has_short_grace(cluster):
         remedy = _advise_on_short_grace(configuration, cluster, files, table)
         yield make(RiskName.SHORT_GRACE, name_grace_setting(configuration), remedy)
@@ -68,9 +76,9 @@ def find_risks(
 
 
 def classify_risks(configuration: Configuration, files: Files, table: str | None) -> dict[RiskName, RiskKind]:
-    """Return the kinds of risk. A run changes only the local factor, so it cannot clear a wider change."""
-    change = find_change(configuration, files, table)
-    if change and not change.is_within(configuration.data_centers[0].name):
+    """Return the kinds of risk. A run only raises the local factor, so it cannot clear another change."""
+    change = find_change(configuration, Resolution(files, {}, table))
+    if change and not change.only_raises(configuration.data_centers[0].name):
         return RISKS | {RiskName.REPLICATION_CHANGE: RiskKind(of_group=True)}
     return RISKS
 
@@ -81,6 +89,20 @@ def has_short_grace(cluster: Cluster) -> bool:
 
 def add_steps(cause: Advice, steps: Advice) -> Advice:
     return replace(cause, steps=steps.steps, verified=steps.verified, link=steps.link)
+
+
+def _find_weak_commit_log(configuration: Configuration) -> tuple[str, Advice] | None:
+    """Return the setting with which a node forgets far more writes than by default, and its effect.
+
+    No required scenario shows it with several replicas, because none crashes a second node.
+    """
+    server = configuration.server
+    if not configuration.keyspace.durable_writes:
+        return "durable_writes", ADVICE.build("no-commit-log")
+    if server.commitlog_sync == "periodic" and server.commitlog_sync_period_ms > LONGEST_SYNC_PERIOD_MS:
+        period = format_duration(server.commitlog_sync_period_ms)
+        return SYNC_PERIOD, ADVICE.build("rare-syncs", period=period)
+    return None
 
 
 def _advise_on_short_grace(
@@ -129,7 +151,7 @@ def name_grace_setting(configuration: Configuration) -> str:
 
 
 def list_conditions(configuration: Configuration, cluster: Cluster) -> Iterator[str]:
-    if not configuration.keyspace.durable_writes and cluster.size > 1:
+    if _find_weak_commit_log(configuration) and cluster.size > 1:
         yield ADVICE.state("repairs-after-crashes")
     if cluster.replicas[1:] and configuration.write_consistency in (
         "ANY",

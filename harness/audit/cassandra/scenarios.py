@@ -48,7 +48,7 @@ def _list_rows(
     yield operations.build_replacement(cluster)
     yield operations.build_join(cluster)
     yield _build_replication_raise(configuration, cluster, risks)
-    if configuration.repair_interval_ms is not None and can_miss_deletes(cluster):
+    if configuration.repair_interval_ms is not None:
         yield _build_late_repair(configuration, cluster)
     yield from list_wider_failures(cluster)
     for failure in operations.build_lagging_replacement(cluster):
@@ -153,11 +153,20 @@ def _build_replication_raise(
 
 
 def _build_late_repair(configuration: Configuration, cluster: Cluster) -> ScenarioGroup:
+    title = "Deletes wait for the next repair"
+    if not can_miss_deletes(cluster):
+        return ScenarioGroup(LATE_REPAIR, title, True, skipped=_explain_safe_deletes(cluster))
     interval_ms = configuration.repair_interval_ms
     local = cluster.keep_local()
     if not isinstance(interval_ms, int):
         interval_ms = YEAR_MS + cluster.config["gc.grace.ms"]
     scenario = delay_repair(local, min(interval_ms, 100 * YEAR_MS))
-    return ScenarioGroup(
-        LATE_REPAIR, "Deletes wait for the next repair", True, (scenario,), cluster=local.build_spec()
-    )
+    return ScenarioGroup(LATE_REPAIR, title, True, (scenario,), cluster=local.build_spec())
+
+
+def _explain_safe_deletes(cluster: Cluster) -> str:
+    if cluster.size == 1:
+        return "the keyspace has one replica"
+    if cluster.config["tombstone.gc"] != "time":
+        return "tombstones are kept until a repair"
+    return "every replica syncs a delete before it is acknowledged"

@@ -139,10 +139,15 @@ class CassandraSubject(Subject):
         return tuple(rows.values())
 
     def list_extreme_failures(self, *, safest: bool) -> tuple[ScenarioGroup, ...] | None:
+        bound = choose_bound(self.configuration, safest=safest)
         try:
-            return self.list_failures(choose_bound(self.configuration, safest=safest))
+            configuration, _ = self._apply(bound)
         except UserError:
             return None
+        # Runs without a loss would not clear a risk that only the weakest values have.
+        if not safest and _list_open_risks(configuration) - _list_open_risks(self.configuration):
+            return None
+        return self.list_failures(bound)
 
     def list_limits(self, change: Change) -> Sequence[LimitTest]:
         configuration, cluster = self._apply(change)
@@ -245,7 +250,7 @@ class CassandraSubject(Subject):
             configuration = build_configuration(self._files, change, self._table)
             cluster = build_cluster(configuration)
             accepted = self._files.options.accepted
-            found = find_risks(configuration, cluster, self._files, self._table)
+            found = find_risks(configuration, cluster, self._files, self._table, change)
             risks = (replace(risk, accepted=risk.name in accepted) for risk in found)
             conditions = (
                 *configuration.conditions,
@@ -254,6 +259,10 @@ class CassandraSubject(Subject):
             )
             self._known[key] = replace(configuration, risks=tuple(risks), conditions=conditions), cluster
         return self._known[key]
+
+
+def _list_open_risks(configuration: Configuration) -> set[RiskName]:
+    return {risk.name for risk in configuration.risks if not (risk.accepted or risk.advisory)}
 
 
 def _check_assumptions(assumed: Mapping[str, str]) -> None:

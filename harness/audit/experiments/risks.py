@@ -14,6 +14,8 @@ class RiskKind(NamedTuple):
 
     of_group: bool = False
     """True if it concerns single topics or tables, so that it appears in their results."""
+    has_own_steps: bool = False
+    """True if the steps for one group do not help another, so that the result lists the risk for each."""
     is_general: bool = False
     """True if every deployment of a version has it. Risks that are specific to the inputs come first."""
     can_be_harmless: bool = False

@@ -68,7 +68,7 @@ class DataCenter(msgspec.Struct, frozen=True, kw_only=True):
     down: int = 0
     """The nodes that `nodetool status` shows as down."""
     earlier_replicas: int | None = None
-    """The replication factor before the last `ALTER KEYSPACE` of the files that changed it."""
+    """The lowest factor that an `ALTER KEYSPACE` has replaced if that was lower, or else the highest."""
     has_hints: bool = True
     """False if some node's file excludes this data center from hints."""
 

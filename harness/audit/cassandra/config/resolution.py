@@ -14,6 +14,7 @@ from ...quantities import format_duration
 from .document import EVERYWHERE, Ambiguity, Document, Entry, suggest_options
 from .files import LABELS, Files, parse_change
 from .formats.levels import LOCAL_DATA_CENTER
+from .replication_history import find_extreme, trace_factors
 from .rules import (
     LEVELS,
     LONGEST_MS,
@@ -162,10 +163,8 @@ class Resolution:
                 raise UserError(
                     f"{entry.origin}: {entry.name} is above the limit of {MAX_NODES:,}: correct it"
                 )
-        earlier = expand_factors(self.keyspace.earlier_factors, [*self.factors]) if self.keyspace else {}
-        self.topology = place_replicas(
-            self.factors, earlier, nodes, next(iter(locals_), None), size, locals_[1:]
-        )
+        self.topology = place_replicas(self.factors, nodes, next(iter(locals_), None), size, locals_[1:])
+        self._add_earlier_replicas()
         first = self.topology.data_centers[0]
         self.values[REPLICATION] = self.factors[first.name]
         origin = nodes[0].origin if nodes else Origin(source="assumed")
@@ -173,6 +172,14 @@ class Resolution:
             size or Entry("cluster", "nodes", "", Origin(origin.file, None, origin.source)),
             value=str(first.nodes),
         )
+
+    def _add_earlier_replicas(self) -> None:
+        sites = self.topology.data_centers
+        earlier = [each for each in self.keyspace.earlier if each.factors] if self.keyspace else []
+        counts = trace_factors(earlier, self.factors, sites)
+        sites[:] = [
+            msgspec.structs.replace(site, earlier_replicas=find_extreme(counts[site.name])) for site in sites
+        ]
 
     def _apply_hint_lists(self) -> None:
         """Mark the data centers for which a node stores no hints. For the local one, that disables them."""

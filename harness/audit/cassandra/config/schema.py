@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from ....api.errors import UserError, make_unknown_name_error
 from ...model import Origin
@@ -16,6 +17,14 @@ _DESCRIBE = "pass the output of DESCRIBE KEYSPACE"
 _NUMBER = f"number the files, as in V1__create.cql, or {_DESCRIBE}"
 
 
+class Replication(NamedTuple):
+    """The replication of a keyspace between two statements."""
+
+    factors: dict[str, Entry]
+    """Empty if no input shows them."""
+    is_simple: bool
+
+
 @dataclass
 class Definition:
     """A keyspace or a table, after all statements."""
@@ -26,9 +35,8 @@ class Definition:
     """False if the files only alter it or refer to it."""
     entries: dict[str, Entry] = field(default_factory=dict)
     factors: dict[str, Entry] = field(default_factory=dict)
-    earlier_factors: dict[str, Entry] = field(default_factory=dict)
-    has_new_strategy: bool = False
-    """True if the statement that replaced `earlier_factors` also changed the strategy."""
+    earlier: list[Replication] = field(default_factory=list)
+    """Each replication that an `ALTER KEYSPACE` has replaced, the oldest first."""
     ambiguities: list[Ambiguity] = field(default_factory=list)
     tables: dict[str, Definition] = field(default_factory=dict)
     altered: dict[str, Entry] = field(default_factory=dict)
@@ -156,6 +164,9 @@ def _create(target: Definition, statement: Statement) -> None:
         # Files that depend on each other have no right order, so one may have altered it already.
         target.entries = entries | target.entries
         target.factors = target.factors or statement.factors or {}
+        if target.earlier and statement.factors:
+            is_simple = STRATEGY in entries and entries[STRATEGY].value == "SimpleStrategy"
+            target.earlier[0] = Replication(statement.factors, is_simple)
         target.origin, target.is_created = statement.origin, True
         target.ambiguities += statement.ambiguities
         if statement.factors == {}:
@@ -181,13 +192,13 @@ def _alter(target: Definition, statement: Statement) -> None:
     target.entries |= entries
     target.ambiguities += statement.ambiguities
     if statement.factors is not None:
-        earlier_factors, target.factors = target.factors, _merge_factors(target, statement, was_simple)
-        is_switched = bool(earlier_factors) and was_simple != (target.get_value(STRATEGY) == "SimpleStrategy")
-        # A statement that repeats the replication must not hide the change before it. The short form can
-        # add a data center without naming it.
-        is_short = EVERYWHERE in target.factors and not (was_simple or target.earlier_factors)
-        if is_switched or is_short or _freeze(earlier_factors) != _freeze(target.factors):
-            target.earlier_factors, target.has_new_strategy = earlier_factors, is_switched
+        before = Replication(target.factors, was_simple)
+        target.factors = _merge_factors(target, statement, was_simple)
+        is_switched = was_simple != (target.get_value(STRATEGY) == "SimpleStrategy")
+        # The short form can add a data center without naming it.
+        is_short = EVERYWHERE in target.factors and not was_simple
+        if is_switched or is_short or _freeze(before.factors) != _freeze(target.factors):
+            target.earlier.append(before)
         if target.factors:
             weakest = min(target.factors.values(), key=lambda entry: int(entry.value))
             entries[REPLICATION] = replace(weakest, origin=statement.origin)
@@ -292,8 +303,7 @@ def _list_differences(member: Member) -> tuple[object, ...]:
     entries = [*keyspace.factors.values(), *keyspace.entries.values(), *table.entries.values()]
     return (
         _freeze(keyspace.factors),
-        _freeze(keyspace.earlier_factors),
-        keyspace.has_new_strategy,
+        tuple((_freeze(each.factors), each.is_simple) for each in keyspace.earlier),
         *map(keyspace.get_value, list_names("keyspace")),
         *map(table.get_value, list_names("table")),
         "tablets" in keyspace.entries and keyspace.entries["tablets"].value,

@@ -43,7 +43,6 @@ def override_factors(factors: Mapping[str, Entry], given: Entry) -> dict[str, En
 
 def place_replicas(
     factors: Mapping[str, Entry],
-    earlier: Mapping[str, Entry],
     nodes: Sequence[Node],
     local: Entry | None,
     size: Entry | None,
@@ -101,7 +100,6 @@ def place_replicas(
             )
             replicas = count
         count = max(count, replicas)
-        before = int(earlier[name].value) if name in earlier else 0
         topology.data_centers.append(
             DataCenter(
                 name=name,
@@ -109,7 +107,6 @@ def place_replicas(
                 replicas=replicas,
                 racks=_spread(racks[name], count),
                 down=sum(node.is_down for node in own),
-                earlier_replicas=before if earlier and before != replicas else None,
             )
         )
     return topology

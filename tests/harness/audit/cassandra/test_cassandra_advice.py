@@ -1,14 +1,20 @@
 """The steps and the flaws that an audit of Cassandra names, and those that it must not."""
 
+import itertools
+import json
 import re
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from chaos_harness.harness.audit.cassandra.advice import ADVICE
 from chaos_harness.harness.audit.cassandra.flaws import FLAWS
 from chaos_harness.harness.audit.experiments.observation import Observation
+from tests.command_line import invoke
 from tests.harness.audit.cassandra.test_cassandra_properties import in_directory, write_keyspace, write_status
 from tests.harness.audit.cassandra.test_cassandra_properties import load as load_subject
+from tests.seeds import examples
 
 pytestmark = pytest.mark.usefixtures("all_commands")
 QUORUMS = {"read_consistency": "LOCAL_QUORUM", "write_consistency": "LOCAL_QUORUM"}
@@ -161,6 +167,21 @@ SHORT_FORM = write_keyspace("CREATE", [("replication_factor", 3)])
         (KEYSPACE + alter(east=3), "", None),
         (SHORT_FORM + alter(east=3, west=3), "", ["read", "repair"]),
         (SHORT_FORM + alter(east=3), "", None),
+        (KEYSPACE + alter(east=1) + alter(east=3), "", ["complete", "read", "repair"]),
+        (KEYSPACE + alter(east=4) + alter(east=5), "aaa", None),
+        (KEYSPACE + alter(east=3, west=3) + alter(west=3), "", ["make"]),
+        (
+            KEYSPACE + alter(east=3, lab=3) + alter(east=3, lab=3, west=3),
+            "",
+            ["rebuild", "rebuild", "repair"],
+        ),
+        (KEYSPACE + alter(east=5) + alter(east=5, west=3), "", ["read", "repair"]),
+        (SHORT_FORM + alter(east=3) + alter(east=3, west=3), "", ["rebuild", "repair"]),
+        (SHORT_FORM + alter(east=3, lab=3) + alter(east=3, lab=3, west=3), "", ["read", "repair"]),
+        (SIMPLE + alter(east=2) + alter(east=2, west=2), "", ["stop", "rebuild", "repair"]),
+        (SIMPLE + alter(east=2, lab=2) + alter(east=2, lab=2, west=2), "", ["stop", "read", "repair"]),
+        (alter(east=3, lab=3) + alter(east=3, lab=3, west=3), "", ["audit"]),
+        (alter(east=3), "", ["audit"]),
     ],
 )
 def test_a_statement_is_a_risk_if_rows_can_get_other_replicas(schema, racks, expected):
@@ -171,6 +192,93 @@ def test_a_statement_is_a_risk_if_rows_can_get_other_replicas(schema, racks, exp
 @pytest.mark.parametrize(("statement", "can_clear"), [(alter(east=4), True), (alter(east=4, west=4), False)])
 def test_a_run_clears_only_a_change_of_the_local_factor(statement, can_clear):
     assert load(KEYSPACE + statement).risk_kinds["replication-change"].can_be_harmless is can_clear
+
+
+def draw_factors():
+    return st.dictionaries(st.sampled_from(["east", "lab", "west"]), st.integers(1, 3), min_size=1)
+
+
+@examples(400)
+@given(draw_factors(), st.lists(draw_factors(), min_size=1, max_size=3), st.booleans())
+def test_the_steps_follow_the_data_through_any_sequence_of_statements(first, later, keeps_first):
+    later = [each | first if keeps_first else each for each in later]
+    subject = load(write_keyspace("CREATE", first.items()) + "".join(alter(**each) for each in later))
+    # A replica has all writes only if no statement has ever left it out.
+    states = [{(name, n) for name, count in each.items() for n in range(count)} for each in (first, *later)]
+    complete = set.intersection(*states)
+    incomplete = {name for name, _ in states[-1] - complete}
+    risk = find_risk(subject, "replication-change")
+    assert bool(risk) == any(each != complete for each in states)
+    if not risk:
+        return
+    words = outline(risk.full_advice)
+    assert (words == ["make"]) == (not complete)
+    for step in risk.full_advice.steps:
+        if "rebuild" in step.command:
+            readable = re.search("level in (.*) until", step.only_if[0].text)[1].split(" or ")
+            assert {step.command.split()[-1], *readable} <= later[-1].keys() - incomplete
+    if complete:
+        drops_replicas = any(old - new for old, new in itertools.pairwise(states))
+        assert ("complete" in words) == drops_replicas
+        assert not (drops_replicas and subject.risk_kinds["replication-change"].can_be_harmless)
+        assert words[-1] == "repair" or not incomplete
+
+
+def audit(schema, *options):
+    settings = (f"--set={name}={value}" for name, value in (QUORUMS | {"auto_bootstrap": "true"}).items())
+    with in_directory({"schema.cql": schema}):
+        done = invoke(
+            "audit", "schema.cql", *settings, *options, "--seeds=1", "--jobs=1", "--no-fixes", "--json"
+        )
+    return json.loads(done.stdout)
+
+
+@pytest.mark.long
+def test_a_factor_that_is_raised_in_two_steps_loses_data():
+    schema = write_keyspace("CREATE", [("east", 1)]) + alter(east=2) + alter(east=3)
+    assert audit(schema, "--only=replication-raised")["verdict"] == "invalid"
+
+
+@pytest.mark.long
+def test_each_altered_keyspace_gets_its_own_steps():
+    other = (KEYSPACE + alter(east=3, lab=3)).replace(" k ", " other ")
+    result = audit(KEYSPACE + alter(east=3, west=3) + other, "--only=node-crash")
+    risks = [each for each in result["risks"] if each["name"] == "replication-change"]
+    commands = [each["full_advice"]["steps"][0]["command"] for each in risks]
+    assert commands == [f"nodetool rebuild -ks {name} -- east" for name in ("k", "other")]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("value", "options", "verdict"),
+    [
+        ("false", [], "unknown"),
+        ("${DURABLE}", [], "unknown"),
+        ("false", ["--accept=non-durable-writes"], "valid"),
+    ],
+)
+def test_a_keyspace_without_a_commit_log_must_be_accepted(value, options, verdict):
+    schema = write_keyspace("CREATE", [("east", 3)], f" AND durable_writes = {value}")
+    assert audit(schema, "--only=node-crash", *options)["verdict"] == verdict
+
+
+@pytest.mark.parametrize(
+    ("inputs", "change"),
+    [
+        ({"durable_writes": "false"}, {"durable_writes": "true"}),
+        ({"yaml": "commitlog_sync_period: 1h"}, {"commitlog_sync_period": "10s"}),
+        ({"yaml": "commitlog_sync_period: 60s"}, None),
+    ],
+)
+def test_a_weak_commit_log_is_a_risk(inputs, change):
+    risk = find_risk(load(KEYSPACE, **inputs), "non-durable-writes")
+    assert (risk and risk.change) == change
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_scylla_without_a_commit_log_is_never_safe(is_enabled):
+    subject = load(KEYSPACE, yaml=f"enable_commitlog: {is_enabled}", system="scylla")
+    assert any(each.is_unread for each in subject.configuration.unresolved) is not is_enabled
 
 
 def test_a_rebuild_avoids_a_source_with_empty_replicas():

@@ -253,8 +253,7 @@ def test_a_fix_applies_is_legal_and_gives_the_configuration_that_was_verified(de
     assert product == "cassandra" or not any(step.command for step in advice.steps)
     assert change.get("tombstone_gc", "repair") == "repair"
     assert found.unresolved == ()
-    impossible = {failure.name: ({}, []) for failure in before.list_failures({})}
-    assert impossible | list_runs(after.list_failures({})) == list_runs(before.list_failures(change))
+    assert list_runs(after.list_failures({})) == list_runs(before.list_failures(change))
     if days * DAY_MS <= LONGEST_WINDOW_MS[product]:
         limits = [test.limit for test in after.list_limits({})]
         assert [each for each in limits if falls_short(each, find_need(each, needs, accepted)[0])] == []

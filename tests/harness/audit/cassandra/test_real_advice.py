@@ -150,3 +150,45 @@ def test_new_data_center(tmp_path):
         assert all(read_alone(node, "shop.orders", kept) == kept for node in new)
         paths = describe(ring, "shop")
     assert audit(paths, "rolling-restart") == "valid"
+
+
+def test_two_new_data_centers(tmp_path):
+    """The script of `logs` does not name its first data center, so a repair replaces the rebuilds."""
+    names = ["east", "central", "west"]
+    define = "{} KEYSPACE {} WITH replication = {{'class': 'NetworkTopologyStrategy', {}}};".format
+    factors = ["'east': 1, 'central': 1", "'east': 1, 'central': 1, 'west': 1"]
+
+    def advise(keyspace, first):
+        script = [define("CREATE", keyspace, first), *(define("ALTER", keyspace, each) for each in factors)]
+        (tmp_path / "script.cql").write_text("\n".join(script))
+        risks = load(["script.cql"]).configuration.risks
+        (advice,) = (risk.full_advice for risk in risks if risk.name == "replication-change")
+        return advice
+
+    *rebuilds, repair = advise("shop", "'east': 1").steps
+    without_source = advise("logs", "'replication_factor': 1")
+    with Ring(tmp_path, names) as ring:
+        east, central, west = ring
+        for keyspace in ("shop", "logs", "control"):
+            ring.create(f"{keyspace}.orders", {"east": 1}, "WITH read_repair = 'NONE'")
+            east.insert(f"{keyspace}.orders", KEYS)
+        with east.under_load("shop.orders", kept := set(KEYS)):
+            for each in factors:
+                ring.define(*(define("ALTER", keyspace, each) for keyspace in ("shop", "logs", "control")))
+            for step, name, node in zip(rebuilds, names[1:], ring[1:], strict=True):
+                assert step.text.startswith(f"on every node in {name},")
+                assert "a local level in east until" in step.only_if[0].text
+                assert read_alone(node, "shop.orders", KEYS) == set()
+                node.shell(step.command)
+                assert read_alone(node, "shop.orders", KEYS) == set(KEYS)
+            for node in ring:
+                node.shell(repair.command)
+        assert all(read_alone(node, "shop.orders", kept) == kept for node in ring)
+
+        west.shell("nodetool rebuild -ks control -- central")
+        assert read_alone(west, "control.orders", KEYS) == set()
+
+        assert west.read("logs.orders", "ALL") == set(KEYS)
+        assert read_alone(central, "logs.orders", KEYS) == set()
+        ring.follow(without_source)
+        assert all(read_alone(node, "logs.orders", KEYS) == set(KEYS) for node in ring)

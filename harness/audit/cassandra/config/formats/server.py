@@ -40,8 +40,8 @@ def read_server(source: Source, product: Product, variables: Mapping[str, str]) 
     for key, tree in root.list_key_value_pairs():
         entry = _read_entry(key, tree, root, document, product, variables)
         document.entries.append(entry)
-        if product == "cassandra" and not entry.ignored:
-            document.ambiguities += find_unsafe_option(entry, variables)
+        if not entry.ignored:
+            document.ambiguities += find_unsafe_option(entry, variables, product)
         if entry.name not in RULES or entry.ignored:
             continue
         entry.resolve(variables)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from ....files.placeholders import expand_placeholders
 from ..document import Ambiguity, Entry
+from ..model import Product
 
 _OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
     # `CommitLog.handleCommitError`
@@ -29,14 +30,21 @@ _OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
     ),
 }
 """The safe values of each key or system property, and the effect of any other."""
+_SCYLLA_OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
+    # `db/config.cc`
+    "enable_commitlog": (("true", "1"), "a node that crashes can forget all writes since its last flush"),
+}
 
 
-def find_unsafe_option(entry: Entry, variables: Mapping[str, str]) -> Iterator[Ambiguity]:
+def find_unsafe_option(
+    entry: Entry, variables: Mapping[str, str], product: Product = "cassandra"
+) -> Iterator[Ambiguity]:
     """Yield the doubt about `entry` if it is such an option, and its value is not known to be safe."""
     name = entry.spelling.removeprefix("cassandra.settings.")
-    if name not in _OPTIONS:
+    options = _SCYLLA_OPTIONS if product == "scylla" else _OPTIONS
+    if name not in options:
         return
-    safe, effect = _OPTIONS[name]
+    safe, effect = options[name]
     value, defaulted = expand_placeholders(entry.value, variables)
     if defaulted or value.strip().lower() not in safe:
         problem = f"chaos does not model {name}, with which {effect}"
