@@ -24,7 +24,7 @@ from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from chaos_harness.harness.api.capabilities import DefiniteFailure
 from chaos_harness.harness.api.node import Address
 from chaos_harness.systems.apache_kafka import share_client
-from chaos_harness.systems.broker.protocol.messages import build_request
+from chaos_harness.systems.clients.kafka.wire.messages import build_request
 
 LIMIT, TEAM, TURNS, RECORDS, BROKER = 2, 4, 130, 300, 1
 UP = (

@@ -8,7 +8,7 @@ from typing import Any
 
 from ...harness.api.cluster import Cluster, Evidence
 from ..broker.leadership import POLL_S
-from ..broker.protocol.messages import build_request
+from ..clients.kafka.wire.messages import build_request
 from .admin import TIMEOUT, Admin, Partition, Rejected
 from .membership import list_broker_ids, take_replicas
 from .versions import read_kafka_version

@@ -11,8 +11,8 @@ from aiokafka import errors
 
 from ...harness.api.cluster import Cluster
 from ..broker.leadership import HOST, METADATA, POLL_S, build_reassignment_request
-from ..broker.protocol.channel import Channel
-from ..broker.protocol.messages import build_request, to_kio_duration
+from ..clients.kafka.wire.channel import Channel
+from ..clients.kafka.wire.messages import build_request, to_kio_duration
 
 LIST_REASSIGNMENTS = 46
 TIMEOUT_MS = 3_000

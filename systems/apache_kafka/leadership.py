@@ -15,7 +15,7 @@ from ..broker.leadership import (
     build_leader_election_request,
     build_reassignment_request,
 )
-from ..broker.protocol.channel import Channel
+from ..clients.kafka.wire.channel import Channel
 
 
 async def move_leadership_away(cluster: Cluster, node: str) -> Evidence:

@@ -9,7 +9,7 @@ from ...harness.api.node import Address
 from ...harness.nodes.external import POLL_TIMEOUT_S
 from ...harness.nodes.external_base import ServerNode
 from ..broker.leadership import METADATA
-from ..broker.protocol.channel import Channel
+from ..clients.kafka.wire.channel import Channel
 
 
 class LeaderMonitor:

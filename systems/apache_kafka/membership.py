@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 
 from ...harness.api.cluster import Cluster, Evidence
 from ..broker.leadership import POLL_S
-from ..broker.protocol.messages import build_request
+from ..clients.kafka.wire.messages import build_request
 from .admin import Admin, Partition, Rejected
 
 UNREGISTER_BROKER = 64

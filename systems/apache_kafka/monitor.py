@@ -13,8 +13,8 @@ from ...harness.nodes.external_base import ServerNode
 from ..broker.coordination.coordinator_log import OFFSETS, TRANSACTIONS
 from ..broker.leadership import METADATA
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
-from ..broker.protocol.channel import Channel
-from ..broker.protocol.messages import build_request, to_kio_duration
+from ..clients.kafka.wire.channel import Channel
+from ..clients.kafka.wire.messages import build_request, to_kio_duration
 from .compaction import LogHead, iter_intact_batches, read_log_head
 from .events import (
     Aborted,

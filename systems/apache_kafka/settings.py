@@ -10,9 +10,9 @@ from ...harness.api.settings import Scope
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import Jars
 from ..broker.releases import RELEASES
-from ..broker.request_faults import LATE_REQUEST, LATE_SENDER
 from ..broker.settings import AS_KAFKA, BROKER
 from ..broker.timeouts import SETTINGS as TIMEOUT_SETTINGS
+from ..clients.kafka.request_faults import LATE_REQUEST, LATE_SENDER
 from ..clients.kafka.settings import CLIENT_SETTINGS
 
 PARTS = [f"org.apache.kafka:{part}:{{}}" for part in ("kafka_2.13", "kafka-server", "kafka-tools")]

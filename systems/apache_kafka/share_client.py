@@ -21,9 +21,9 @@ from ...harness.api.cluster import Cluster
 from ...harness.api.node import Address
 from ...harness.api.topology import CLIENT_HOST_PREFIX
 from ..broker.leadership import METADATA
-from ..broker.protocol.channel import Channel
-from ..broker.protocol.messages import build_request, to_kio_duration
 from ..clients.kafka.outcomes import ClientBroken
+from ..clients.kafka.wire.channel import Channel
+from ..clients.kafka.wire.messages import build_request, to_kio_duration
 from .admin import Admin
 
 FIND_COORDINATOR, ALTER_CONFIGS = 10, 44

@@ -30,8 +30,8 @@ from ...harness.nodes.end_with_parent import (
 )
 from ...harness.nodes.stray_processes import kill_descendants
 from ..broker.observation.client_reports import SETTING as TOLD
-from ..broker.protocol.channel import Channel
 from ..clients.kafka.login import read_login_settings
+from ..clients.kafka.wire.channel import Channel
 from .config_template import remove_rendered_config, write_rendered_config
 from .containers.launcher import build_launcher_command
 from .events import AppExited, AppStarted

@@ -14,7 +14,7 @@ from kio.schema.leave_group.v3.request import LeaveGroupRequest, MemberIdentity
 from kio.schema.types import GroupId
 
 from ...harness.api.cluster import Cluster
-from ..broker.protocol.channel import Channel
+from ..clients.kafka.wire.channel import Channel
 
 PROBE_HOST = "health-probe"
 TIMEOUT_MS = 1_000

@@ -16,16 +16,16 @@ from ...harness.api.settings import Value
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
 from ...harness.api.variations import Variation
+from ..clients.kafka.request_faults import choose_request_defaults, validate_request_types
+from ..clients.kafka.wire.error_injection import KafkaErrorInjector
+from ..clients.kafka.wire.request_matching import REQUEST_MATCHERS
 from .catalogue import HAZARDS
 from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
 from .observation.view import BrokerView, list_logs, list_voters
 from .permitted_anomalies import list_losses_without_elr, list_permitted_anomalies
 from .profiles import PROFILES
-from .protocol.error_injection import KafkaErrorInjector
-from .protocol.request_matching import REQUEST_MATCHERS
 from .releases import RELEASES
-from .request_faults import choose_request_defaults, validate_request_types
 from .settings import AS_KAFKA
 from .timeouts import choose_pace, choose_timeouts
 from .variations import list_variations

@@ -10,8 +10,8 @@ from typing import Any
 from kio.schema.metadata.v12.request import MetadataRequest
 
 from ...harness.api.cluster import Cluster
-from .protocol.channel import Channel
-from .protocol.messages import build_request, to_kio_duration
+from ..clients.kafka.wire.channel import Channel
+from ..clients.kafka.wire.messages import build_request, to_kio_duration
 
 REASSIGN, ELECT, PREFERRED = 45, 43, 0
 HOST = "operator"

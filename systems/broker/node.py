@@ -10,6 +10,7 @@ from typing import Any
 
 from ...harness.api.abstract_state import expose_state
 from ...harness.api.node import NodeEnvironment
+from ..clients.kafka.wire.channel import Channel, create_peer_channel
 from ..log_dir import with_failure_reports
 from .control_plane.lifecycle import Lifecycle
 from .control_plane.log_reports import LogReports
@@ -21,7 +22,6 @@ from .interfaces import Handler, RequestContext, Service
 from .observation.client_reports import ClientReports
 from .observation.events import BrokerStarted, InternalError, LogDirFailed
 from .observation.request_reports import report_requests
-from .protocol.channel import Channel, create_peer_channel
 from .protocol.server import Server, serve
 from .quotas.throttling import Quotas
 from .releases import serves_old_versions

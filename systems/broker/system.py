@@ -18,7 +18,9 @@ from ...harness.api.results import Anomaly
 from ...harness.api.settings import Setting, Value
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.api.versions import Version
+from ..clients.kafka.request_faults import LATE_REQUEST, LATE_SENDER
 from ..clients.kafka.settings import DETECT_TRUNCATION
+from ..clients.kafka.wire.message_kinds import REQUESTS, RESPONSES
 from .catalogue import CATALOGUE
 from .differences import is_switched_off
 from .kafka_system import KafkaSystem
@@ -35,7 +37,6 @@ from .observation.situations import (
     list_excluded_situations,
 )
 from .observation.steps import STEPS
-from .protocol.message_kinds import REQUESTS, RESPONSES
 from .releases import (
     RELEASES,
     describe_model,
@@ -44,7 +45,6 @@ from .releases import (
     validate_fixed_settings,
 )
 from .releases import SETTINGS as RELEASE_SETTINGS
-from .request_faults import LATE_REQUEST, LATE_SENDER
 from .settings import SETTINGS
 from .timeouts import SETTINGS as TIMEOUT_SETTINGS
 

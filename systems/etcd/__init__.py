@@ -1,7 +1,7 @@
 """etcd as a system under test: one Raft group, accessed through gRPC and the JSON gateway on its client port.
 
-`system` is the harness adapter, `node` runs one member, `client` implements the workloads' operations, and
-`administration` has the operator's tasks.
+`system` is the harness adapter, `node` runs one member, and `administration` has the operator's tasks. The
+clients are in `systems/clients/etcd/`.
 """
 
 from ...harness.api.settings import Scope

@@ -15,9 +15,9 @@ from ...harness.adapters.external_system import POLL_S
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.storage_checks import ReplicaDigest
+from ..clients.etcd.gateway import ErrorResponse, Gateway, encode_base64
+from ..clients.etcd.kv_service import KvService
 from . import PEER, format_http_url
-from .gateway import ErrorResponse, Gateway, encode_base64
-from .kv_service import KvService
 from .system import ANSWER_S, HOST, MAX_LAG, MOVE_S
 
 REQUEST_ERRORS = (DefiniteFailure, OSError)

@@ -20,7 +20,7 @@ import msgspec
 
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.node import Address
-from .gateway import Gateway
+from ..clients.etcd.gateway import Gateway
 
 POLL_S = 0.2
 TIMEOUT_S = 1.0

@@ -12,10 +12,10 @@ from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.api.versions import parse_numbers
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
+from ..clients.etcd.gateway import Gateway, encode_base64
 from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, format_http_url, join
 from .distribution import ETCD
 from .events import State
-from .gateway import Gateway, encode_base64
 
 
 class EtcdMember:

@@ -74,7 +74,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     client_module = "httptools"
     module = "chaos_harness.systems.etcd"
     other_client_modules = ("hpack", "google.protobuf")
-    clients = "chaos_harness.systems.etcd.client"
+    clients = "chaos_harness.systems.clients.etcd.client"
     description = "etcd: one Raft group, linearizable by default (cannot be simulated)"
     capabilities = frozenset(
         {"key-value", "compare-and-set", "counters", "sets", "locks", "fencing", "watches", "watch-deletes"}
@@ -158,7 +158,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
 
     async def read_wall_clock(self, cluster: Cluster, node: str) -> float:
         """Return the node's wall clock time, with a resolution of one second."""
-        from .gateway import Gateway
+        from ..clients.etcd.gateway import Gateway
 
         gateway = Gateway(cluster.address(node, client=HOST), ANSWER_S)
         try:

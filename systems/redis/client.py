@@ -14,8 +14,8 @@ from msgspec import json
 from ...harness.api.capabilities import DefiniteFailure, Read
 from ...harness.api.cluster import Cluster
 from ...harness.nodes.external import STARTED
+from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
 from . import SENTINEL, SERVER, SERVICE
-from .connection import RedisConnection, run_command_on_new_connection
 
 COMPARE_AND_SET = """
 local held = redis.call('GET', KEYS[1])

@@ -16,8 +16,8 @@ from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
+from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
 from . import SENTINEL, SERVER, SERVICE
-from .connection import RedisConnection, run_command_on_new_connection
 from .distribution import REDIS
 from .events import State
 

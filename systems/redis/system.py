@@ -231,7 +231,7 @@ class RedisSystem(ExternalSystem):
 
 
 async def _query_node(cluster: Cluster, node: str, *words: str) -> Any:
-    from .connection import run_command_on_new_connection
+    from ..clients.redis.connection import run_command_on_new_connection
 
     address = cluster.address(node, client=HOST)
     return await run_command_on_new_connection(

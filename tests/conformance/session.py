@@ -17,8 +17,8 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.broker.protocol.channel import Channel
-from chaos_harness.systems.broker.protocol.messages import build_request
+from chaos_harness.systems.clients.kafka.wire.channel import Channel
+from chaos_harness.systems.clients.kafka.wire.messages import build_request
 
 from . import batches
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.node import NodeEnvironment
-from ..protocol.channel import create_peer_channel
+from ...clients.kafka.wire.channel import create_peer_channel
 
 _ATTEMPT_MS: Final = 1500
 _BACKOFF_S: Final = 0.1

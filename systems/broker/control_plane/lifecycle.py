@@ -17,10 +17,10 @@ import msgspec
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.node import NodeEnvironment
+from ...clients.kafka.wire import messages
 from ...raft.messages import ObserveReply, ObserveRequest, Snapshot, codec
 from ...raft.observers import MAX_ENTRIES
 from ...rpc import create_rpc_link_to_peer
-from ..protocol import messages
 from .controller_client import ControllerClient
 from .lease import Lease
 from .metadata import (

@@ -9,8 +9,8 @@ import asyncio
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, KafkaError
-from ..protocol import messages
 
 ALLOCATE_PRODUCER_IDS = 67
 _TIMEOUT_MS = 3000

@@ -13,9 +13,9 @@ from kio.schema.errors import ErrorCode
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
 from ....harness.api.node import NodeEnvironment
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionState, Record
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .elections import ElectionRules, build_isr_change_record
 from .events import get_broker_name
 from .metadata_log import MetadataLog

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import DEFAULT_ENTITY, QuotaChange, QuotaEntity
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from ..quotas.entities import CLIENT_ID, CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, USER
 from .metadata_log import MetadataLog
 

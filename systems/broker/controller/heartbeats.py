@@ -12,9 +12,9 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import BrokerState, Record
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .elections import ElectionRules, build_records_to_fence_broker, build_records_to_unfence_broker
 from .metadata_log import MetadataLog
 

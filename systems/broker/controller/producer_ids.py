@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import ProducerIds as ProducerIdsRecord
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .metadata_log import MetadataLog
 
 BLOCK: Final = 1000

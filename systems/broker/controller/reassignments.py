@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import PartitionChange
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .metadata_log import MetadataLog
 
 

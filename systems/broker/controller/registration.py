@@ -10,10 +10,10 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import ELR_FEATURE, BrokerState, Record, RegisterBroker
 from ..differences import list_active
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .elections import ElectionRules, make_unelectable
 from .events import get_broker_name, report_last_replica
 from .heartbeats import Heartbeats

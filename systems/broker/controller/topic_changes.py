@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import (
     NO_LEADER,
     MetadataImage,
@@ -21,7 +22,6 @@ from ..control_plane.metadata import (
 )
 from ..control_plane.topic_config import BROKER_KEYS, check_topic_config
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .metadata_log import MetadataLog
 
 TOPIC: Final = 2

@@ -9,10 +9,10 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionChange, PartitionState, Record, Topic, TopicState
 from ..control_plane.topic_config import check_topic_config, is_legal_topic_name
 from ..interfaces import KafkaError, RequestContext
-from ..protocol import messages
 from .metadata_log import MetadataLog
 
 _BY_DEFAULT = -1

@@ -7,8 +7,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from .coordinator_log import OFFSETS, TRANSACTIONS, compute_coordinator_partition
 from .internal_topics import InternalTopics
 

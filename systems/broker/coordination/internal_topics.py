@@ -6,8 +6,8 @@ import asyncio
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, KafkaError
-from ..protocol import messages
 from .coordinator_log import OFFSETS, TRANSACTIONS
 
 CREATE_TOPICS = 19

@@ -12,11 +12,11 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
+from ...clients.kafka.wire import messages
 from ..coordination.coordinator_log import CoordinatorLog, Producer
 from ..differences import report_violation
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
 from ..observation.events import CommitFenced, FlawActed
-from ..protocol import messages
 from ..transactions.verification import verify_with_coordinator
 from . import codec
 from .consumer_protocol import fencing

@@ -11,9 +11,9 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..coordination.coordinator_log import OFFSETS, CoordinatorLog, Entry, Marker
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
-from ..protocol import messages
 from . import codec
 from .commits import OffsetCommits
 from .consumer_protocol.coordinator import ConsumerProtocol

@@ -10,11 +10,11 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage
 from ..coordination.coordinator_log import CoordinatorLog
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
 from ..observation.events import FlawActed, GroupOffsetsExpired
-from ..protocol import messages
 from . import codec
 from .consumer_protocol.state import ConsumerGroup
 from .expiry import MS_PER_MINUTE, find_expired_offsets, is_group_subscribed_to_topic

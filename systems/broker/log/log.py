@@ -12,12 +12,12 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ....harness.api.node import Disk
+from ...clients.kafka.wire.file_records import Records, StoredRecords, is_backed_by_real_files
 from ..replication.producer_state import ProducerStates, Snapshot
 from .aborted_index import take_aborted_index, write_aborted_index
 from .batch import BatchHeader, iter_complete_batches, parse_transaction_marker
 from .checksummed import read_checksummed_file, write_checksummed_file
 from .cleaner_state import CleanerFile, CleanerState
-from .file_records import Records, StoredRecords, is_backed_by_real_files
 from .leader_epochs import LeaderEpochs
 from .recovery_point import RecoveryPoint
 from .retention import RetentionCutoff, RetentionLimits, compute_retention_start

@@ -15,12 +15,12 @@ from msgspec import UNSET, UnsetType
 from ....harness.api import client_steps
 from ....harness.api.app_input import INPUT_ID_PREFIX
 from ....harness.api.client_activity import HARNESS
+from ...clients.kafka.wire.messages import to_milliseconds
 from ..groups.assignment_codec import decode_assignment, decode_owned_partitions
 from ..interfaces import Broker, Handler, RequestContext
 from ..log.batch import BatchHeader, CorruptBatch, parse_batch_header
 from ..log.compression import BadCompression
 from ..log.records import BadRecords, iter_records
-from ..protocol.messages import to_milliseconds
 from ..protocol.server import Throttled, UnsupportedRequest
 from ..requests.fetch import READ_COMMITTED
 from .events import (

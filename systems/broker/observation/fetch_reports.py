@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ....harness.api.client_activity import HARNESS
 from ....harness.api.node import NodeEnvironment
+from ...clients.kafka.wire.file_records import Records
 from ..interfaces import RequestContext
 from ..log.batch import iter_complete_batches
-from ..log.file_records import Records
 from .events import ClientFetched
 
 

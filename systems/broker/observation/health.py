@@ -8,7 +8,7 @@ import msgspec
 from kio.schema.metadata.v12.request import MetadataRequest
 
 from ....harness.api.cluster import Cluster
-from ..protocol.channel import Channel
+from ...clients.kafka.wire.channel import Channel
 
 PROBE_HOST = "health-probe"
 TIMEOUT_MS = 1000

@@ -1,1 +1,1 @@
-"""The Kafka wire protocol: framing, encoding, the server and outgoing connections."""
+"""The server side of the Kafka protocol."""

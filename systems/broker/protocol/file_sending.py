@@ -12,7 +12,7 @@ import os
 from collections.abc import Iterable
 from contextlib import ExitStack
 
-from ..log.file_records import Records, StoredRecords
+from ...clients.kafka.wire.file_records import Records, StoredRecords
 
 
 class FileSender:

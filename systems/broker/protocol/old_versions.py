@@ -12,7 +12,7 @@ import struct
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple, TypeVar
 
-from .wire import Encoded, WireError, encode_response
+from ...clients.kafka.wire.frames import Encoded, WireError, encode_response
 
 T = TypeVar("T")
 LIST_OFFSETS, OFFSET_COMMIT, CREATE_TOPICS, DELETE_TOPICS, DESCRIBE_CONFIGS = 2, 8, 19, 20, 32

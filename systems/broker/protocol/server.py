@@ -12,12 +12,7 @@ from typing import Any, Final, NamedTuple, cast
 from kio.index import load_request_schema
 
 from ....harness.api.node import Address
-from ..interfaces import Handler, RequestContext
-from ..replication.fetch_decoding import FETCH, FOLLOWER_VERSION, FollowerFetch, decode_follower_fetch
-from .file_sending import FileSender
-from .messages import copy_response_with_throttle_time
-from .old_versions import OLD_VERSIONS, downgrade_response, extend_versions, upgrade_request
-from .wire import (
+from ...clients.kafka.wire.frames import (
     FrameSplitter,
     Request,
     Streamed,
@@ -27,6 +22,11 @@ from .wire import (
     encode_response,
     encode_response_in_parts,
 )
+from ...clients.kafka.wire.messages import copy_response_with_throttle_time
+from ..interfaces import Handler, RequestContext
+from ..replication.fetch_decoding import FETCH, FOLLOWER_VERSION, FollowerFetch, decode_follower_fetch
+from .file_sending import FileSender
+from .old_versions import OLD_VERSIONS, downgrade_response, extend_versions, upgrade_request
 
 log = logging.getLogger(__name__)
 

@@ -12,8 +12,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker
-from ..protocol import messages
 from .in_sync import InSync
 from .isr import Isr
 

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ...clients.kafka.wire.array_lengths import read_unsigned_varint
 from ..log.leader_epochs import EpochEnd
-from ..protocol.array_lengths import read_unsigned_varint
 
 FETCH: Final = 1
 FOLLOWER_VERSION: Final = 16

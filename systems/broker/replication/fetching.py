@@ -12,8 +12,8 @@ from typing import NamedTuple
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
+from ...clients.kafka.wire.file_records import Records
 from ..interfaces import KafkaError
-from ..log.file_records import Records
 from ..log.leader_epochs import UNKNOWN_EPOCH, EpochEnd
 from ..observation.events import FlawActed
 from .in_sync import InSync

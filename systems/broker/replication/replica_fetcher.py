@@ -10,9 +10,9 @@ from typing import Any, NamedTuple
 import msgspec
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker
 from ..log.batch import CorruptBatch
-from ..protocol import messages
 from ..requests import fetch_encoding
 from .fetch_decoding import FollowerFetchResponse, Key, PartitionResponse
 from .follower import FetchPosition, Follower

@@ -8,9 +8,9 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import ELR_FEATURE, TRANSACTION_FEATURE
 from ..interfaces import Broker, Handler, RequestContext, Service
-from ..protocol import messages
 from ..protocol.old_versions import extend_versions
 from ..releases import serves_old_versions
 from .produce import PRODUCE

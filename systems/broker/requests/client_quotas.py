@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import DEFAULT_ENTITY, QuotaEntity
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from ..quotas.entities import CLIENT_ID, USER
 
 DESCRIBE_CLIENT_QUOTAS: Final = 48

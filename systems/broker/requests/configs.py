@@ -8,9 +8,9 @@ from typing import Any, Final
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.settings import Setting
+from ...clients.kafka.wire import messages
 from ..control_plane.topic_config import BROKER_KEYS, SETTINGS, is_legal_topic_name
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from ..settings import BROKER as BROKER_SETTINGS
 
 DESCRIBE_CONFIGS: Final = 32

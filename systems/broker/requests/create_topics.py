@@ -7,8 +7,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, RequestContext, Service
-from ..protocol import messages
 
 CREATE_TOPICS = 19
 FORWARDED_VERSION = 7

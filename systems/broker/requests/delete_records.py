@@ -8,8 +8,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
 

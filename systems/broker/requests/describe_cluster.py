@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.topic_config import is_legal_topic_name
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from ..replication.producer_state import ProducerEntry
 from ..replication.replicas import ReplicaManager
 from .metadata import CLUSTER_ID

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Handler, RequestContext, Service
-from ..protocol import messages
 
 SASL_HANDSHAKE: Final = 17
 DESCRIBE_ACLS = 29

@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 from kio.schema.errors import ErrorCode
 
 from ....harness.api import client_steps
+from ...clients.kafka.wire import messages
+from ...clients.kafka.wire.frames import Encoded, Streamed
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..observation.fetch_reports import FetchReports
-from ..protocol import messages
 from ..protocol.server import Throttled
-from ..protocol.wire import Encoded, Streamed
 from ..quotas.throttling import Quotas
 from ..replication.fetch_decoding import FETCH, FollowerFetch, PartitionFetch
 from ..replication.fetching import FetchResult

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-from ..log.file_records import Records, StoredRecords
-from ..protocol.fast_encoding import encode_unsigned_varint
-from ..protocol.wire import Encoded, Streamed
+from ...clients.kafka.wire.fast_encoding import encode_unsigned_varint
+from ...clients.kafka.wire.file_records import Records, StoredRecords
+from ...clients.kafka.wire.frames import Encoded, Streamed
 from ..replication import fetch_decoding
 from ..replication.fetch_decoding import FETCH, FOLLOWER_VERSION
 from ..replication.fetching import FetchResult

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, RequestContext, Service
-from ..protocol import messages
 
 DELETE_TOPICS: Final = 20
 ALTER_CONFIGS: Final = 33

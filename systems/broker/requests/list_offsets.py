@@ -11,10 +11,10 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..log.batch import parse_batch_header
 from ..log.records import find_record_by_time
-from ..protocol import messages
 from ..replication.replicas import ReplicaManager
 
 LIST_OFFSETS = 2

@@ -8,10 +8,10 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionState, TopicState
 from ..coordination.coordinator_log import OFFSETS, TRANSACTIONS
 from ..interfaces import Broker, Handler, RequestContext, Service
-from ..protocol import messages
 from .create_topics import create_topic
 
 METADATA = 3

@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import AppendResult, Broker, Handler, KafkaError, RequestContext, Service
 from ..log.batch import CorruptBatch, parse_batch_header
 from ..observation.events import ProducerFenced
-from ..protocol import messages
 from ..protocol.server import CloseConnection, Throttled
 from ..quotas.throttling import Quotas
 from ..replication.leader import Leader

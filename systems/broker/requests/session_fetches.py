@@ -9,8 +9,8 @@ from typing import Protocol
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire.frames import Encoded, Streamed
 from ..interfaces import KafkaError
-from ..protocol.wire import Encoded, Streamed
 from ..replication.fetch_decoding import FollowerFetch, Key
 from ..replication.fetching import FetchResult
 from ..replication.leader import Leader

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, RequestContext, Service
-from ..protocol import messages
 from .metadata import describe_partition, describe_topic, describe_unknown_topic
 
 DESCRIBE_TOPIC_PARTITIONS: Final = 75

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..protocol import messages
 from .coordinator import TransactionCoordinator
 from .state import State, Transaction
 

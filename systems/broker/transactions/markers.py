@@ -15,10 +15,10 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
+from ...clients.kafka.wire import messages
 from ..coordination.coordinator_log import OFFSETS
 from ..interfaces import AppendResult, Broker, Handler, KafkaError, LeaderPartition, RequestContext, Service
 from ..observation.events import FlawActed
-from ..protocol import messages
 from .late_requests import LateRequests
 from .state import Partition, Transaction
 

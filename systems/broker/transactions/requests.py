@@ -9,8 +9,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
-from ..protocol import messages
 from .coordinator import TransactionCoordinator
 from .late_requests import LateRequests
 from .state import Partition, State

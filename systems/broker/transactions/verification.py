@@ -9,9 +9,9 @@ from collections.abc import Sequence
 
 from kio.schema.errors import ErrorCode
 
+from ...clients.kafka.wire import messages
 from ..coordination.coordinator_log import TRANSACTIONS, compute_coordinator_partition
 from ..interfaces import Broker, KafkaError
-from ..protocol import messages
 from ..timeouts import get_request_timeout_ms
 from .state import Partition
 

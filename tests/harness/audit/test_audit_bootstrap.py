@@ -14,7 +14,7 @@ from kio.schema.errors import ErrorCode
 from kio.serial import entity_reader, entity_writer
 
 from chaos_harness.harness.cli.group import chaos
-from chaos_harness.systems.broker.protocol.messages import build_response
+from chaos_harness.systems.clients.kafka.wire.messages import build_response
 
 METADATA, API_VERSIONS, DESCRIBE_CONFIGS, DESCRIBE_QUORUM = 3, 18, 32, 55
 OK = ErrorCode.none

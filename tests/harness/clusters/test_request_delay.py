@@ -14,7 +14,7 @@ from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_r
 from chaos_harness.harness.clusters.links import Links
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.systems.broker.protocol.request_matching import API_KEYS, REQUEST_MATCHERS
+from chaos_harness.systems.clients.kafka.wire.request_matching import API_KEYS, REQUEST_MATCHERS
 
 
 def encode_request(name, number):

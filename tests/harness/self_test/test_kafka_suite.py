@@ -17,7 +17,7 @@ from chaos_harness.harness.self_test.kafka_suite import (
     choose_second_run,
     extend_recovery,
 )
-from chaos_harness.systems.broker.protocol.error_injection import KafkaErrorInjector
+from chaos_harness.systems.clients.kafka.wire.error_injection import KafkaErrorInjector
 
 
 def run_with(anomaly, guarantee, settings=None):

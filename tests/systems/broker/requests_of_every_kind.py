@@ -14,7 +14,6 @@ from kio.index import load_request_schema
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.systems.broker.coordination.coordinators import create_coordinator_services
-from chaos_harness.systems.broker.protocol.wire import encode_request
 from chaos_harness.systems.broker.requests import (
     api_versions,
     client_quotas,
@@ -31,6 +30,7 @@ from chaos_harness.systems.broker.requests import (
     produce,
     topic_partitions,
 )
+from chaos_harness.systems.clients.kafka.wire.frames import encode_request
 from tests.systems.broker.coordination.fake_broker import FakeBroker
 
 NAMES = ("", "t", "input", "__consumer_offsets", "no such topic", "x" * 300)

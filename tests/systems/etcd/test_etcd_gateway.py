@@ -15,8 +15,8 @@ import pytest
 from chaos_harness.harness.api.capabilities import Compacted, DefiniteFailure, Progress, WatchEvent
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.clusters.client_tasks import ClientLoop, TaskHost
-from chaos_harness.systems.etcd.client import EtcdWatches, parse_watch_response
-from chaos_harness.systems.etcd.gateway import Gateway, encode_base64
+from chaos_harness.systems.clients.etcd.client import EtcdWatches, parse_watch_response
+from chaos_harness.systems.clients.etcd.gateway import Gateway, encode_base64
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 

@@ -12,9 +12,9 @@ import pytest
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.etcd import grpc_connection as http2
-from chaos_harness.systems.etcd.grpc_connection import GrpcConnection, encode_frame
-from chaos_harness.systems.etcd.kv_service import COMPARE_VERSION, MESSAGES, KvService
+from chaos_harness.systems.clients.etcd import grpc_connection as http2
+from chaos_harness.systems.clients.etcd.grpc_connection import GrpcConnection, encode_frame
+from chaos_harness.systems.clients.etcd.kv_service import COMPARE_VERSION, MESSAGES, KvService
 
 REVISION_7 = b"\x0a\x02\x18\x07"
 GOING_AWAY = encode_frame(http2.GOAWAY, 0, 0, bytes(8))

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.etcd.gateway import Gateway
+from chaos_harness.systems.clients.etcd.gateway import Gateway
 from chaos_harness.systems.etcd.system import EtcdSystem
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.redis.connection import RedisConnection
+from chaos_harness.systems.clients.redis.connection import RedisConnection
 
 HANG_UP, SILENCE = b"hang up", b""
 

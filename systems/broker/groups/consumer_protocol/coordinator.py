@@ -13,10 +13,10 @@ from typing import Any
 import msgspec
 from kio.schema.errors import ErrorCode
 
+from ....clients.kafka.wire import messages
 from ...coordination.coordinator_log import CoordinatorLog
 from ...interfaces import Broker, Handler, KafkaError, RequestContext
 from ...observation.events import GroupGeneration, GroupMemberExpired, GroupMemberReconciled
-from ...protocol import messages
 from .. import codec
 from ..shard import Groups, GroupShard
 from ..state import State

@@ -9,8 +9,8 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ....clients.kafka.wire import messages
 from ...interfaces import KafkaError, RequestContext
-from ...protocol import messages
 from .members import Heartbeat
 from .state import JOINS, LEFT_FOR_A_WHILE, ConsumerMember, Partition
 

@@ -15,8 +15,8 @@ from chaos_harness.systems.broker.control_plane.lease import Lease
 from chaos_harness.systems.broker.control_plane.metadata import MetadataImage
 from chaos_harness.systems.broker.controller import heartbeats
 from chaos_harness.systems.broker.controller.metadata_log import MetadataLog
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.channel import Channel
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.channel import Channel
 from tests.seeds import seeds
 from tests.systems.broker.controller.quorum import (
     ControlPlane,

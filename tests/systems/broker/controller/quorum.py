@@ -15,7 +15,7 @@ from chaos_harness.systems.broker.control_plane.log_reports import LogReports
 from chaos_harness.systems.broker.control_plane.metadata import MetadataImage
 from chaos_harness.systems.broker.controller.node import run_controller
 from chaos_harness.systems.broker.log.leader_epochs import LeaderEpochs
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 
 T = TypeVar("T")
 

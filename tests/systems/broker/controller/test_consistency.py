@@ -12,7 +12,7 @@ from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.clusters.sim import SimCluster
 from chaos_harness.systems.broker.control_plane.metadata import MetadataImage, encode_metadata_image
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 from tests.seeds import seeds
 from tests.systems.broker.controller.quorum import (
     ControlPlane,

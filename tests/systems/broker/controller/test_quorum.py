@@ -9,7 +9,7 @@ import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.clusters.sim import SimCluster
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 from tests.systems.broker.controller.quorum import (
     ControlPlane,
     active_controller,

@@ -30,8 +30,8 @@ from chaos_harness.systems.broker.log.batch import (
     parse_batch_header,
     with_offset_and_epoch,
 )
-from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.system import BrokerSystem
+from chaos_harness.systems.clients.kafka.wire import messages
 
 ALLOCATE_PRODUCER_IDS = 67
 

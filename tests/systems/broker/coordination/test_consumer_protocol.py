@@ -13,7 +13,7 @@ import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.systems.broker.coordination.coordinator_log import OFFSETS
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 
 from .fake_broker import FakeBroker
 from .test_forgetting import SOON, delete_group, delete_offset

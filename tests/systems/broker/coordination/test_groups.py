@@ -10,7 +10,7 @@ import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.systems.broker.coordination.coordinator_log import OFFSETS, compute_coordinator_partition
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 
 from .fake_broker import FakeBroker, virtually
 

@@ -13,8 +13,8 @@ from chaos_harness.systems.broker.coordination.coordinator_log import (
 )
 from chaos_harness.systems.broker.differences import list_active
 from chaos_harness.systems.broker.interfaces import KafkaError
-from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.transactions.verification import verify_with_coordinator
+from chaos_harness.systems.clients.kafka.wire import messages
 
 from .fake_broker import FakeBroker
 from .test_transactions import HOME, INIT, add, init, markers, run

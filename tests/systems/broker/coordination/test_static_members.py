@@ -7,7 +7,7 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.systems.broker.coordination.coordinator_log import OFFSETS
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 
 from .fake_broker import FakeBroker
 from .test_groups import HOME, run

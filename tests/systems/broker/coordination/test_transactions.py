@@ -15,7 +15,7 @@ from chaos_harness.systems.broker.coordination.coordinator_log import (
     compute_coordinator_partition,
 )
 from chaos_harness.systems.broker.interfaces import KafkaError
-from chaos_harness.systems.broker.protocol import messages
+from chaos_harness.systems.clients.kafka.wire import messages
 
 from .fake_broker import FakeBroker, virtually
 

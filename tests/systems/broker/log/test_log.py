@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.nodes.directory_disk import DirectoryDisk
-from chaos_harness.systems.broker.log.file_records import StoredRecords
 from chaos_harness.systems.broker.log.log import Log
 from chaos_harness.systems.broker.replication.producer_state import ProducerStates
+from chaos_harness.systems.clients.kafka.wire.file_records import StoredRecords
 from tests.seeds import examples
 from tests.systems.broker.batches import at, batch
 from tests.systems.broker.memory_environment import MemoryDisk

@@ -8,9 +8,10 @@ from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.error_response import ErrorOrder
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.systems.broker.protocol import error_injection, wire
-from chaos_harness.systems.broker.protocol.error_injection import ERRORS, KafkaErrorInjector
-from chaos_harness.systems.broker.protocol.request_matching import API_KEYS
+from chaos_harness.systems.clients.kafka.wire import error_injection
+from chaos_harness.systems.clients.kafka.wire import frames as wire
+from chaos_harness.systems.clients.kafka.wire.error_injection import ERRORS, KafkaErrorInjector
+from chaos_harness.systems.clients.kafka.wire.request_matching import API_KEYS
 
 SERVER_RESPONSE = b"\0\0\0\6\0\0\0\7\0\0"
 

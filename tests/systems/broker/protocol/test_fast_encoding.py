@@ -16,8 +16,8 @@ from kio.index import load_request_schema, load_response_schema
 from kio.schema.errors import ErrorCode
 from kio.serial import entity_writer
 
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.fast_encoding import get_payload_writer
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.fast_encoding import get_payload_writer
 from tests.seeds import examples
 
 SPOKEN = {

@@ -17,10 +17,10 @@ from kio.schema.errors import ErrorCode
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.nodes.directory_disk import DirectoryDisk
 from chaos_harness.systems.broker.interfaces import RequestContext
-from chaos_harness.systems.broker.log.file_records import StoredRecords
-from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.protocol.server import Server, serve
-from chaos_harness.systems.broker.protocol.wire import Streamed, encode_request
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.file_records import StoredRecords
+from chaos_harness.systems.clients.kafka.wire.frames import Streamed, encode_request
 
 HEARTBEAT = 12
 MEGABYTE = 1 << 20

@@ -17,7 +17,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos_harness.systems.broker.protocol.wire import (
+from chaos_harness.systems.clients.kafka.wire.frames import (
     Request,
     WireError,
     decode_header,

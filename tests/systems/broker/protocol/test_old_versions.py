@@ -11,7 +11,7 @@ from aiokafka.protocol import admin, commit, coordination, offset
 
 from chaos_harness.harness.api.cluster import Cluster
 from chaos_harness.systems.broker.protocol.old_versions import upgrade_request
-from chaos_harness.systems.broker.protocol.wire import WireError
+from chaos_harness.systems.clients.kafka.wire.frames import WireError
 from tests.conformance.simulated_broker import CLIENTS, simulated
 
 COMMIT = commit.OffsetCommitRequest_v1("g", -1, "", [("a", [(0, 7, 1_000, "note")])])

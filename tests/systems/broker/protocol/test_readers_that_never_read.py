@@ -11,9 +11,9 @@ from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.node import Address
 from chaos_harness.systems.broker.interfaces import RequestContext
-from chaos_harness.systems.broker.protocol import messages
 from chaos_harness.systems.broker.protocol.server import MAX_WAITING_FRAMES, serve
-from chaos_harness.systems.broker.protocol.wire import encode_request
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.frames import encode_request
 
 SYNC_GROUP = 14
 ASKED = 3_000

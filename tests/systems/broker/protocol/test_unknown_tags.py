@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 from kio.index import load_request_schema
 
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.array_lengths import (
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.array_lengths import (
     Step,
     build_struct_skipper,
     read_unsigned_varint,
 )
-from chaos_harness.systems.broker.protocol.wire import (
+from chaos_harness.systems.clients.kafka.wire.frames import (
     WireError,
     decode_header,
     decode_request,

@@ -13,10 +13,10 @@ from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.node import Address
 from chaos_harness.systems.broker.interfaces import RequestContext
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.channel import Channel
 from chaos_harness.systems.broker.protocol.server import CloseConnection, Server, serve
-from chaos_harness.systems.broker.protocol.wire import (
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.channel import Channel
+from chaos_harness.systems.clients.kafka.wire.frames import (
     FrameSplitter,
     WireError,
     decode_request,

@@ -11,18 +11,18 @@ from hypothesis import strategies as st
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.systems.broker.log.leader_epochs import EpochEnd
-from chaos_harness.systems.broker.protocol.wire import (
+from chaos_harness.systems.broker.replication import fetch_decoding
+from chaos_harness.systems.broker.replication.fetch_decoding import FETCH, FOLLOWER_VERSION, PartitionFetch
+from chaos_harness.systems.broker.replication.fetching import FetchResult
+from chaos_harness.systems.broker.replication.follower import FetchPosition
+from chaos_harness.systems.broker.requests import fetch_encoding
+from chaos_harness.systems.clients.kafka.wire.frames import (
     decode_header,
     decode_request,
     decode_response,
     encode_request,
     encode_response,
 )
-from chaos_harness.systems.broker.replication import fetch_decoding
-from chaos_harness.systems.broker.replication.fetch_decoding import FETCH, FOLLOWER_VERSION, PartitionFetch
-from chaos_harness.systems.broker.replication.fetching import FetchResult
-from chaos_harness.systems.broker.replication.follower import FetchPosition
-from chaos_harness.systems.broker.requests import fetch_encoding
 
 INT32 = st.integers(-(1 << 31), (1 << 31) - 1)
 NATURAL = st.integers(0, (1 << 31) - 1)

@@ -13,12 +13,12 @@ from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.node import Address
 from chaos_harness.systems.broker.interfaces import RequestContext
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.channel import Channel
 from chaos_harness.systems.broker.protocol.server import serve
-from chaos_harness.systems.broker.protocol.wire import Encoded
 from chaos_harness.systems.broker.replication.fetch_decoding import FollowerFetch
 from chaos_harness.systems.broker.requests import fetch_encoding
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.channel import Channel
+from chaos_harness.systems.clients.kafka.wire.frames import Encoded
 from tests.systems.broker.coordination.fake_broker import virtually
 
 HEARTBEAT = 12

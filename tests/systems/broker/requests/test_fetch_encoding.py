@@ -15,21 +15,21 @@ from kio.serial import entity_writer
 from kio.static.constants import EntityType
 
 from chaos_harness.harness.nodes.directory_disk import DirectoryDisk
-from chaos_harness.systems.broker.log.file_records import StoredRecords
 from chaos_harness.systems.broker.log.leader_epochs import EpochEnd
-from chaos_harness.systems.broker.protocol import messages
-from chaos_harness.systems.broker.protocol.wire import (
+from chaos_harness.systems.broker.replication.fetching import FetchResult
+from chaos_harness.systems.broker.replication.follower import FetchPosition
+from chaos_harness.systems.broker.replication.producer_state import AbortedTransaction
+from chaos_harness.systems.broker.requests import fetch_encoding
+from chaos_harness.systems.broker.requests.fetch_encoding import Answer
+from chaos_harness.systems.clients.kafka.wire import messages
+from chaos_harness.systems.clients.kafka.wire.file_records import StoredRecords
+from chaos_harness.systems.clients.kafka.wire.frames import (
     Streamed,
     decode_request,
     decode_response,
     encode_request,
     encode_response,
 )
-from chaos_harness.systems.broker.replication.fetching import FetchResult
-from chaos_harness.systems.broker.replication.follower import FetchPosition
-from chaos_harness.systems.broker.replication.producer_state import AbortedTransaction
-from chaos_harness.systems.broker.requests import fetch_encoding
-from chaos_harness.systems.broker.requests.fetch_encoding import Answer
 
 INT32 = st.integers(-(1 << 31), (1 << 31) - 1)
 INT64 = st.integers(-(1 << 63), (1 << 63) - 1)

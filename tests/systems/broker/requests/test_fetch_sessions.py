@@ -16,12 +16,6 @@ from kio.schema.errors import ErrorCode
 from chaos_harness.systems.broker.control_plane.metadata import BrokerState, PartitionState
 from chaos_harness.systems.broker.control_plane.topic_config import TopicConfig
 from chaos_harness.systems.broker.interfaces import KafkaError, RequestContext
-from chaos_harness.systems.broker.protocol.wire import (
-    decode_request,
-    decode_response,
-    encode_request,
-    encode_response,
-)
 from chaos_harness.systems.broker.replication.follower import FetchPosition
 from chaos_harness.systems.broker.replication.in_sync import InSync
 from chaos_harness.systems.broker.replication.isr import Isr
@@ -29,6 +23,12 @@ from chaos_harness.systems.broker.replication.leader import Leader
 from chaos_harness.systems.broker.replication.partition import Partition
 from chaos_harness.systems.broker.requests import fetch_encoding
 from chaos_harness.systems.broker.requests.fetch import Fetch
+from chaos_harness.systems.clients.kafka.wire.frames import (
+    decode_request,
+    decode_response,
+    encode_request,
+    encode_response,
+)
 from tests.seeds import seeds
 from tests.systems.broker.batches import batch
 from tests.systems.broker.memory_environment import MemoryEnvironment

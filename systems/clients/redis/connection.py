@@ -11,8 +11,8 @@ from typing import Any, cast
 
 import hiredis
 
-from ...harness.api.capabilities import DefiniteFailure
-from ...harness.api.node import Address
+from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.node import Address
 
 DEFINITE_ERRORS = ("LOADING", "MASTERDOWN", "OOM", "READONLY")
 """The codes of error replies that mean that the command was not executed because of the server's state."""

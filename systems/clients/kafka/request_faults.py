@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from ...harness.api import request_delay
-from ...harness.api.errors import make_unknown_name_error
-from ...harness.api.settings import Scope
-from .protocol.request_matching import API_KEYS, NODE_API_KEYS
+from ....harness.api import request_delay
+from ....harness.api.errors import make_unknown_name_error
+from ....harness.api.settings import Scope
+from .wire.request_matching import API_KEYS, NODE_API_KEYS
 
 LATE_REQUEST = Scope("harness")(
     request_delay.LATE_REQUEST,

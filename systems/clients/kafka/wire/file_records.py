@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Protocol, TypeAlias, TypeGuard
 
-from ....harness.api.node import Disk
+from .....harness.api.node import Disk
 
 
 class FileDisk(Disk, Protocol):

@@ -10,8 +10,8 @@ from typing import Any
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 
-from ...harness.api.capabilities import DefiniteFailure
-from ...harness.api.node import Address
+from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.node import Address
 from .gateway import DEFINITE_ERRORS, translate_errors
 from .grpc_connection import GrpcConnection, GrpcError
 

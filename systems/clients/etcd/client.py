@@ -14,9 +14,9 @@ import math
 from collections.abc import AsyncGenerator, Awaitable, Mapping
 from typing import Any
 
-from ...harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
-from ...harness.api.cluster import Cluster
-from ...harness.api.node import Address
+from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
+from ....harness.api.cluster import Cluster
+from ....harness.api.node import Address
 from .gateway import Gateway, decode_base64, encode_base64, get_prefix_range_end
 from .kv_service import COMPARE_VALUE, COMPARE_VERSION, KvService
 

@@ -1,8 +1,7 @@
 """Kafka protocol framing, headers, and payload encoding and decoding with kio.
 
-`server.py` handles requests and `channel.py` sends them. A frame consists of a 32-bit length, a header and a
-kio payload. A request header holds the API key, version, correlation id and client id; a response header
-holds only the correlation id.
+A frame consists of a 32-bit length, a header and a kio payload. A request header holds the API key, version,
+correlation id and client id; a response header holds only the correlation id.
 """
 
 from __future__ import annotations
@@ -15,9 +14,9 @@ from typing import Any, NamedTuple, cast
 from kio.index import KioIndexError, load_request_schema, load_response_schema
 from kio.serial import entity_reader
 
-from ..log.file_records import Records, StoredRecords
 from .array_lengths import Step, build_array_length_validator, read_unsigned_varint
 from .fast_encoding import Writer, get_payload_writer
+from .file_records import Records, StoredRecords
 from .null_arrays import Check, build_null_finder
 from .unknown_tags import build_unknown_tag_filter
 

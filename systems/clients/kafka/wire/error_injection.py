@@ -17,10 +17,17 @@ from typing import Any
 from kio.index import load_response_schema
 from kio.schema.errors import ErrorCode
 
-from ....harness.api.error_response import ANY, ErrorOrder, Interceptor
-from ....harness.api.errors import UserError, make_unknown_name_error
+from .....harness.api.error_response import ANY, ErrorOrder, Interceptor
+from .....harness.api.errors import UserError, make_unknown_name_error
+from .frames import (
+    MAX_FRAME_BYTES,
+    WireError,
+    decode_header,
+    decode_request,
+    decode_response,
+    encode_response,
+)
 from .request_matching import API_KEYS
-from .wire import MAX_FRAME_BYTES, WireError, decode_header, decode_request, decode_response, encode_response
 
 LOADING = "COORDINATOR_LOAD_IN_PROGRESS"
 MOVED = ("COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR")

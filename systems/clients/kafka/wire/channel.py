@@ -9,10 +9,10 @@ from typing import Any, NamedTuple, cast
 
 import msgspec
 
-from ....harness.api.node import Address, NodeEnvironment
-from ...delayed_messages import DelayedMessages
+from .....harness.api.node import Address, NodeEnvironment
+from ....delayed_messages import DelayedMessages
+from .frames import Encoded, FrameSplitter, WireError, decode_response, encode_request
 from .message_kinds import REQUESTS, RESPONSES
-from .wire import Encoded, FrameSplitter, WireError, decode_response, encode_request
 
 DIAL_TIMEOUT_S = 1.0
 RECONNECT_BACKOFF_S = 0.05

@@ -11,7 +11,7 @@ from typing import Self
 
 import httptools
 
-from ...harness.api.node import Address
+from ....harness.api.node import Address
 
 READ_BYTES = 1 << 16
 

@@ -21,14 +21,20 @@ from typing import Any
 from kio.index import load_request_schema, load_response_schema
 from kio.static.primitive import i32Timedelta
 
-from ..interfaces import RequestContext
-from .wire import Encoded
+from .frames import Encoded
 
 _INT32 = struct.Struct(">i")
 _NO_THROTTLE: dict[str, Any] = {"throttle_time": i32Timedelta.parse(datetime.timedelta(0))}
 
 
-def build_response(context: RequestContext, /, **fields: Any) -> Any:
+class RequestHeader(typing.Protocol):
+    @property
+    def api_key(self) -> int: ...
+    @property
+    def version(self) -> int: ...
+
+
+def build_response(context: RequestHeader, /, **fields: Any) -> Any:
     """Build the response payload for a request, in the request's version. Raises TypeError for a missing
     field.
     """

@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
-from ...harness.api.capabilities import DefiniteFailure
-from ...harness.api.node import Address
+from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.node import Address
 from .http_connection import HttpConnection
 
 DEFINITE_ERRORS = ("etcdserver: too many requests", "etcdserver: rpc not supported for learner")

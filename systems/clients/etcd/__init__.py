@@ -1,0 +1,1 @@
+"""The protocol of etcd, over gRPC and over the JSON gateway."""

@@ -1,0 +1,1 @@
+"""Kafka's messages on the wire: framing, encoding, outgoing connections and faults at requests."""
