@@ -53,6 +53,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
 
     At any other field, and at an `ok` with an `error`, the loader must leave the file to the default loader.
     """
+    compiled_only: bool = False
+    """True if a specialized loader should return None instead of falling back to a slower parser."""
     details: Mapping[int, Detail] = msgspec.field(default_factory=dict)
     """The further results and conditions of imported operations, by the index of their invocations."""
     declared_results: frozenset[str] = frozenset()
