@@ -114,10 +114,18 @@ def read_catalogue_file(path: Path) -> CatalogueFile:
         differences = [_resolve_test(each, path) for each in releases.get("differences", [])]
         tables["releases"] = releases | {"differences": differences}
     tables["hazards"] = [_resolve_test(each, path) for each in tables.get("hazards", [])]
+    tables["workarounds"] = [_list_preconditions(each) for each in tables.get("workarounds", [])]
     try:
         return msgspec.convert(tables, CatalogueFile)
     except msgspec.ValidationError as error:
         raise ValueError(f"{path}: {error}") from None
+
+
+def _list_preconditions(step: dict[str, Any]) -> dict[str, Any]:
+    """Convert the single text that a table of release 0.10 has in `only_if`."""
+    if isinstance(text := step.get("only_if"), str):
+        return step | {"only_if": [{"text": text}] if text else []}
+    return step
 
 
 @cache

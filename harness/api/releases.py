@@ -12,7 +12,8 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from .advice import Advice, Precondition, Step
+from .advice import Advice, Step
+from .advice_rows import StepRow
 from .anomalies import get_anomaly_definition
 from .catalogue import DirectedTest
 from .errors import UserError, make_unknown_name_error
@@ -36,25 +37,18 @@ def matches_any(alternatives: Sequence[Mapping[str, Any]], values: Mapping[str, 
     )
 
 
-class Workaround(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One step that avoids some known flaws. The fields that `Step` has too mean the same."""
+class Workaround(StepRow, frozen=True, kw_only=True):
+    """A step, and the known flaws that it avoids. A run with the settings in `change` already follows it."""
 
     flaws: tuple[str, ...]
-    text: str
     source: str
     """The part of the product's code or manual that shows why it works."""
     before: str = ""
     """If set, only the releases before this one need the step."""
-    change: dict[str, Any] = {}
-    """A run that has these settings already follows the step."""
     of_client: bool = False
     """True if `change` configures the client, so that it says nothing about a user's application."""
-    only_if: str = ""
     impossible_if: tuple[dict[str, Any], ...] = ()
     """Alternative combinations of settings under which `only_if` is false."""
-    wait_until: str = ""
-    cost: str = ""
-    irreversible: bool = False
 
     def is_needed(self, release: Version, config: Mapping[str, Any]) -> bool:
         is_applied = bool(self.change) and matches_any([self.change], config)
@@ -62,14 +56,7 @@ class Workaround(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 
     def build_step(self, config: Mapping[str, Any]) -> Step:
         holds = False if self.impossible_if and matches_any(self.impossible_if, config) else None
-        return Step(
-            text=self.text,
-            change=self.change,
-            only_if=(Precondition(text=self.only_if, holds=holds),) if self.only_if else (),
-            wait_until=self.wait_until,
-            cost=self.cost,
-            irreversible=self.irreversible,
-        )
+        return self.build(holds={each.name: holds for each in self.only_if})
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -16,7 +16,8 @@ from types import MappingProxyType
 import msgspec
 from msgspec.structs import replace
 
-from ..api.advice import Advice, Basis, Precondition, Step
+from ..api.advice import Advice, Basis, Step
+from ..api.advice_rows import StepRow
 from ..api.formatting import join_names_as_english_list
 from ..api.settings import format_setting_value
 
@@ -48,22 +49,6 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
             raise ValueError("a row needs a source, and either a test or the reason why it has none")
         if self.untested and (self.list_commands() or self.tested_on):
             raise ValueError("a row with a command needs a test")
-
-
-class PreconditionRow(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    text: str
-    check: str = ""
-    name: str = ""
-    """The key under which a caller states whether it holds."""
-
-
-class StepRow(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    text: str
-    command: str = ""
-    only_if: tuple[PreconditionRow, ...] = ()
-    wait_until: str = ""
-    cost: str = ""
-    irreversible: bool = False
 
 
 class AdviceRow(Entry, frozen=True, kw_only=True):
@@ -123,25 +108,9 @@ class AdviceTable(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
         def fill_command(template: str) -> str:
             return _fill(template, values, for_shell=True) if row.tested_on else ""
 
-        steps = [
-            Step(
-                text=_fill(step.text, values),
-                change=dict(change) if step is row.steps[-1] else {},
-                command=fill_command(step.command),
-                only_if=tuple(
-                    Precondition(
-                        text=_fill(each.text, values),
-                        check=fill_command(each.check),
-                        holds=holds.get(each.name),
-                    )
-                    for each in step.only_if
-                ),
-                wait_until=_fill(step.wait_until, values),
-                cost=_fill(step.cost, values),
-                irreversible=step.irreversible,
-            )
-            for step in row.steps
-        ]
+        steps = [step.build(lambda text: _fill(text, values), fill_command, holds) for step in row.steps]
+        if steps:
+            steps[-1] = replace(steps[-1], change={**steps[-1].change, **change})
         is_followed = row.tested_on and all(step.command for step in steps)
         advice = Advice(
             name=name,

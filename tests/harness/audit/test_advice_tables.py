@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from chaos_harness.harness.api.catalogue_files import read_catalogue_file
 from chaos_harness.harness.audit.advice_table import AdviceTable, Verbatim
 
 ROOT = Path(__file__).parents[3]
@@ -68,3 +69,18 @@ def test_combined_advice_names_only_the_releases_that_ran_every_command():
     table = load(old={**ROW, "steps": [STEP]}, new={**ROW, "tested_on": ["2.0"], "steps": [STEP]})
     parts = [table.build(name, names="a", raw="") for name in ("old", "new")]
     assert table.combine(parts).verified == "each command on Tool 2.0"
+
+
+@pytest.mark.parametrize("typo", [{"costs": "an outage"}, {"only_if": [{"text": "a", "chek": "b"}]}])
+def test_a_misspelled_warning_is_rejected(typo):
+    with pytest.raises(msgspec.ValidationError, match="unknown field"):
+        load(drop={**ROW, "steps": [STEP | typo]})
+
+
+@pytest.mark.parametrize("only_if", ['[{ text = "a copy exists" }]', '"a copy exists"'])
+def test_a_workaround_is_written_like_any_step_or_as_in_release_0_10(tmp_path, only_if):
+    path = tmp_path / "workarounds.toml"
+    path.write_text(f'[[workarounds]]\nflaws = ["a"]\nsource = "b"\ntext = "drop it"\nonly_if = {only_if}')
+    (workaround,) = read_catalogue_file(path).workarounds
+    table = load(drop={**ROW, "steps": [{"text": "drop it", "only_if": [{"text": "a copy exists"}]}]})
+    assert (workaround.build_step({}),) == table.build("drop").steps
