@@ -17,9 +17,9 @@ from ..harness.api.formatting import format_value as in_quotes
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
-from ..harness.api.results import NO_FINAL_READ, Result, TimelineEntry, Verdict
+from ..harness.api.results import NO_FINAL_READ, Result, StepKind, TimelineEntry, Verdict
 from ..harness.histories.fault_intervals import find_fault_intervals
-from ..harness.histories.timeline import RankedEntry
+from ..harness.histories.timeline import RankedEntry, mark_violation
 from .findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 
 
@@ -109,16 +109,24 @@ def operation_events(operation: Operation) -> list[Op]:
 
 def _explain_violation(violation: Violation) -> Explanation:
     operations = violation.operations
+    steps = [RankedEntry(describe_operation(operation)) for operation in operations]
+    # The history is consistent until the last of these results arrives.
+    last = max(
+        range(len(steps)),
+        key=lambda n: (operations[n].outcome == "ok", operation_events(operations[n])[-1].index),
+    )
+    others = [step for step in steps if step != steps[last]]
+    steps[last : last + 1] = mark_violation([steps[last]], violation.sentence, others)
     return Explanation(
         summary=f"{violation.where}: {violation.sentence}",
-        beats=[RankedEntry(describe_operation(operation)) for operation in operations],
+        beats=steps,
         start=min(o.start for o in operations),
         end=max(operation_events(o)[-1].time for o in operations),
     )
 
 
 def describe_operation(operation: Operation) -> TimelineEntry:
-    """Describe `operation` as a timeline step at its start time, such as `process 3 read x → 4: ok at
+    """Describe `operation` as a timeline step at its start time, such as `process 3 calls read → 4: ok at
     0.400 s`.
     """
     asked = "" if operation.invoke.value is None else f" {quote_value(operation.invoke.value)}"
@@ -139,10 +147,13 @@ def describe_operation(operation: Operation) -> TimelineEntry:
     is_timed = operation.end is not None and operation.end >= 1_000_000
     at = f" at {format_seconds(operation.end or 0)}" if is_timed else ""
     text = (
-        f"process {operation.process} {operation.f}{asked}{answered}: "
+        f"process {operation.process} calls {operation.f}{asked}{answered}: "
         f"{outcome}{at}{_format_offset_commits(operation)}"
     )
-    return TimelineEntry(operation.start, text, op=operation.invoke.index)
+    key = "" if operation.invoke.key is None else f" {operation.invoke.key}"
+    label = f"{operation.f}{key}{asked}{answered}" + ("" if operation.outcome == "ok" else f": {outcome}")
+    label += _format_offset_commits(operation)
+    return TimelineEntry(operation.start, text, op=operation.invoke.index, label=label, kind=StepKind.REQUEST)
 
 
 def _format_value_abbreviated(value: Any) -> str:

@@ -70,7 +70,7 @@ def build_timeline_bars_for_faults(faults: Iterable[Op], end_us: int) -> list[Fa
             active[key] = band
         elif key in active:
             active[key].events.append(op.index)
-            _apply_fault_result(active[key], op, value, time)
+            _apply_fault_result(active[key], op, value)
             if op.type == "fail":
                 active.pop(key).end = time
     return _assign_rows(found)
@@ -95,7 +95,7 @@ def _start_timeline_bar_for_fault(
     return band
 
 
-def _apply_fault_result(band: FaultBand, op: Op, value: dict[str, Any], time: int) -> None:
+def _apply_fault_result(band: FaultBand, op: Op, value: dict[str, Any]) -> None:
     targets, links = value.get("targets"), value.get("links")
     band.targets = [str(t) for t in targets] if isinstance(targets, list) else []
     band.links = (
@@ -107,7 +107,6 @@ def _apply_fault_result(band: FaultBand, op: Op, value: dict[str, Any], time: in
     band.verified = verified if isinstance(verified, bool) else None
     band.detail = truncate_text(str(op.error or value.get("detail") or ""), 240)
     band.outcome = op.type
-    band.start = time if op.type == "ok" else band.start
     band.label = _format_fault_label(band, value)
 
 

@@ -14,6 +14,7 @@ import msgspec
 from ..harness.api.advice import Advice
 from ..harness.api.anomalies import severity_sort_key
 from ..harness.api.history.ops import Operation
+from ..harness.api.results import StepKind, StepRole
 from ..harness.run.checking.advice import read_advice
 from .anomaly_tables import (
     InputTable,
@@ -35,7 +36,7 @@ from .operations import (
     operations_by_index,
     truncate_text,
 )
-from .space_time import Diagram, build_space_time_diagram
+from .space_time import NARROW, Diagram, build_space_time_diagram
 
 SHOWN_IN_FULL = 12
 """The number of anomalies per name that are shown in full. The rest show only their summary."""
@@ -64,6 +65,17 @@ class TimelineStep(msgspec.Struct, frozen=True):
     decisive: bool = False
     arrives: bool = False
     """For a message between a process and a node, whether the process is the receiver."""
+    label: str = ""
+    kind: str = ""
+    role: str = ""
+    note: str = ""
+    conflicts: tuple[int, ...] = ()
+    fault: FaultBand | None = None
+    """The fault that this step begins or ends."""
+
+    @property
+    def is_marked(self) -> bool:
+        return self.decisive or self.role == StepRole.VIOLATION
 
 
 class WitnessOp(msgspec.Struct, frozen=True):
@@ -112,6 +124,9 @@ class Witness(msgspec.Struct, frozen=True):
     cycle: CyclePicture | None
     data: str | None
     advice: list[Advice] = []
+    narrow_diagram: Diagram | None = None
+    has_safe_setting: bool = False
+    """True if the blame names a setting and its safe value."""
 
 
 class Group(msgspec.Struct, frozen=True):
@@ -208,8 +223,15 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         for o in proving
         if o.invoke.index in in_timeline or (o.completion and o.completion.index in in_timeline)
     ]
+    drawn = list(
+        {
+            id(o): o for s in story if s.op is not None and s.process and (o := shown.operations.get(s.op))
+        }.values()
+    )
+    faults = _select_drawn_faults(story, active)
     start, end = choose_zoom_range_for_anomaly([s.time for s in story] or [0])
     where = None if anomaly.get("where") is None else str(anomaly["where"])
+    setting = anomaly.get("permitted_by")
     return Witness(
         number=number,
         name=str(anomaly.get("name", "?")),
@@ -219,6 +241,9 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         decisive="" if anomaly.get("proof") else next((step.text for step in story if step.decisive), ""),
         remedy=str(anomaly.get("remedy") or ""),
         advice=read_advice(anomaly),
+        has_safe_setting=anomaly.get("blame") != "server"
+        and isinstance(setting, Mapping)
+        and setting.get("safe") is not None,
         where=where,
         affected=_int_or_none(anomaly.get("affected")) or 1,
         out_of=_int_or_none(anomaly.get("out_of")),
@@ -230,7 +255,8 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         more_ops=max(0, len(proving) - MAX_OPS),
         start=start,
         end=end,
-        diagram=build_space_time_diagram(story, spoken_of, active),
+        diagram=build_space_time_diagram(story, drawn, faults),
+        narrow_diagram=build_space_time_diagram(story, drawn, faults, NARROW),
         strip=build_offset_table(
             proving,
             shown.sweeps,
@@ -246,6 +272,12 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         if data
         else None,
     )
+
+
+def _select_drawn_faults(story: Sequence[TimelineStep], active: Sequence[FaultBand]) -> Sequence[FaultBand]:
+    """Return the faults that are steps. If the steps name neither a fault nor a cause, return `active`."""
+    named = list({id(step.fault): step.fault for step in story if step.fault is not None}.values())
+    return named if named or any(step.decisive for step in story) else active
 
 
 def _list_output_positions(data: Any) -> list[tuple[str, int]]:
@@ -321,9 +353,13 @@ def _build_anomaly_timeline_steps(
     steps = [_parse_timeline_step(m, shown) for m in moments if isinstance(m, Mapping)]
     if not any(s.op is not None for s in steps):
         steps += [_operation_step(operation) for operation in proving[: MAX_STEPS // 2]]
-    ordered = sorted(steps, key=lambda s: s.time)[:MAX_STEPS]
+    ordered = [
+        step for n, step in enumerate(sorted(steps, key=lambda s: s.time)) if n < MAX_STEPS or step.is_marked
+    ]
+    if any(step.decisive for step in ordered):
+        decisive = None
     return [
-        msgspec.structs.replace(step, number=n, decisive=(step.time, step.text) == decisive)
+        msgspec.structs.replace(step, number=n, decisive=step.decisive or (step.time, step.text) == decisive)
         for n, step in enumerate(ordered, start=1)
     ]
 
@@ -334,6 +370,10 @@ def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Timeline
     band = shown.bands.get(index) if index is not None else None
     node = None if moment.get("node") is None else str(moment["node"])
     text = str(moment.get("text", ""))
+    label, kind, role, note = (str(moment.get(name) or "") for name in ("label", "kind", "role", "note"))
+    if node is None and kind == StepKind.REQUEST and operation is not None:
+        node = _get_contacted_node(operation)
+    conflicts = moment.get("conflicts")
     nodes: tuple[str, ...] = (node,) if node is not None else ()
     if node is None and band is not None and len(band.targets) <= MAX_MARKED_TARGETS:
         nodes = tuple(band.targets)
@@ -342,12 +382,26 @@ def _parse_timeline_step(moment: Mapping[str, Any], shown: Evidence) -> Timeline
         time=(_int_or_none(moment.get("time")) or 0) // 1_000,
         text=text,
         op=index if operation is not None else None,
-        process=None if operation is None else str(operation.process),
+        process=None if operation is None or kind == StepKind.APPLY else str(operation.process),
         node=node,
         nodes=nodes,
         named=node is not None and operation is None and node not in text,
         arrives=bool(operation and operation.completion and operation.completion.index == index),
+        decisive=role == StepRole.DECISIVE,
+        label=label,
+        kind=kind,
+        role=role,
+        note=note,
+        conflicts=tuple(op for op in conflicts if isinstance(op, int))
+        if isinstance(conflicts, list | tuple)
+        else (),
+        fault=band,
     )
+
+
+def _get_contacted_node(operation: Operation) -> str | None:
+    node = (operation.completion or operation.invoke).extra.get("node")
+    return node if isinstance(node, str) else None
 
 
 def _operation_step(operation: Operation) -> TimelineStep:

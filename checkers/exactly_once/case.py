@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op, Operation
-from ...harness.api.results import MISSING_OUTPUTS
+from ...harness.api.results import MISSING_OUTPUTS, StepKind
 from ...harness.histories.timeline import TELLING, RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable
@@ -114,10 +115,15 @@ def build_transaction_timeline_steps(
     if not doing and inputs:
         doing = f", which consumes {inputs} input{'' if inputs == 1 else 's'}"
     plan = invoke.extra.get("plan")
-    made_to = f" (the workload makes it {plan})" if plan in PLANS else ""
+    made_to = f" (the workload makes it {plan})" if plan in PLANS and plan != "crash" else ""
+    label = f"begin transaction {name}{doing}"
+    if any(to_hashable(value) == case.finding.value for _, _, value in transaction.inputs):
+        label = f"begin transaction {name}, which consumes {format_value(case.finding.value)}"
     events = coordinator_events(case.place.said, case.place.seen, operation)
     beats = [
-        completion_step(Operation(invoke, None), f"{who} begins transaction {name}{doing}{made_to}"),
+        completion_step(Operation(invoke, None), f"{who} begins transaction {name}{doing}{made_to}").annotate(
+            label=label + made_to, kind=StepKind.BEGIN
+        ),
         *build_coordinator_timeline_steps(events),
     ]
     why = "" if completion is None or completion.error is None else f" ({completion.error})"
@@ -129,8 +135,28 @@ def build_transaction_timeline_steps(
     }
     if completion is not None:
         node = find_coordinator_node(events) if transaction.fate in ("committed", "aborted") else None
-        beats.append(completion_step(operation, words[transaction.fate], node))
+        label = f"transaction {name}: {FATES[transaction.fate]}{why}"
+        beats.append(
+            completion_step(operation, words[transaction.fate], node).annotate(label=label, kind=StepKind.END)
+        )
+        if "crashed" in completion.extra:
+            when = f"after transaction {name} is committed"
+            if has_crashed_before_offsets(case, transaction):
+                when = f"after committing the outputs of {name}, but before committing its input offsets"
+            beats.append(completion_step(operation, f"{who} crashes {when}").annotate(kind=StepKind.CRASH))
     return beats
+
+
+def has_crashed_before_offsets(case: FindingContext, transaction: Transaction) -> bool:
+    """Return True if the process crashed between committing its outputs and its separate offsets."""
+    completion = case.get_operation_of_transaction(transaction).completion
+    config = case.place.context.config
+    is_separate = config.get("eos.offsets") == "separate" or config.get("eos.producer") == "idempotent"
+    return is_separate and completion is not None and "crashed" in completion.extra
+
+
+def select_outcome_steps(steps: Iterable[RankedEntry]) -> list[RankedEntry]:
+    return [step for step in steps if step.moment.kind == StepKind.END]
 
 
 def build_anomaly_explanation(
@@ -140,16 +166,17 @@ def build_anomaly_explanation(
     *,
     partitions: Sequence[str] = (),
     data: Mapping[str, Any] | None = None,
+    needs_faults: bool = True,
 ) -> Explanation:
     """Build an anomaly's explanation from the timeline steps `beats`, adding the concurrent faults and the
-    node events for `partitions`.
+    node events for `partitions`. `needs_faults` is false if the steps already contain the whole cause.
     """
     start = min(op.time for op in case.ops)
     ends = [beat.moment.time for beat in beats if not _is_step_from_final_reads(case, beat)]
     end = max(ends or [op.time for op in case.ops])
     beats = [
         *beats,
-        *fault_entries(case.place.faults, start, end),
+        *fault_entries(case.place.select_faults(beats) if needs_faults else (), start, end),
         *(
             RankedEntry(beat.moment, max(beat.weight, TELLING))
             for name in partitions

@@ -9,6 +9,8 @@ from typing import Any
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Operation
+from ...harness.api.results import StepRole
+from ...harness.histories.timeline import COLOUR, RankedEntry, mark_violation
 from ..findings import Explanation
 from ..log.expired import explain_expired_record
 from ..log.timeline import (
@@ -23,7 +25,9 @@ from .case import (
     collect_missing_outputs,
     describe_transaction_outcome,
     format_partition_and_offset,
+    has_crashed_before_offsets,
     input_steps,
+    select_outcome_steps,
 )
 from .transfers import Input, Transaction
 
@@ -52,21 +56,41 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
             f"{finding.partition}, fetched after {format_seconds(operation.start)}"
         )
     beats = input_steps(case)
-    for txn in dict.fromkeys(txn for _, _, txn in copies):
-        transaction = case.transfers.transactions.get(txn)
-        if transaction is not None:
-            beats += build_transaction_timeline_steps(case, transaction)
     if resumed is not None:
         operation, start = resumed
         text = f"process {operation.process} starts from the committed offset of {finding.partition}, {start}"
         beats.append(completion_step(Operation(operation.invoke, None), text))
+    is_explained = False
+    for txn in dict.fromkeys(txn for _, _, txn in copies):
+        if (transaction := case.transfers.transactions.get(txn)) is None:
+            continue
+        beats += build_transaction_timeline_steps(case, transaction)
+        if not aborted and _has_crash_caused_repeat(case, transaction, again):
+            beats[-1] = beats[-1].annotate(role=StepRole.DECISIVE)
+            is_explained = len(copies) == 2
+    if is_explained:
+        beats = [step for step in beats if step.weight != COLOUR]
+    reads: list[RankedEntry] = []
     for partition in dict.fromkeys(partition for partition, _, _ in copies):
         here = [(offset, txn) for name, offset, txn in copies if name == partition]
         shown_as = join_names_as_english_list([f"{offset} (transaction {txn})" for offset, txn in here])
-        beats += final_read_step(
+        reads += final_read_step(
             case.place, partition, here[0][0], f"has an output of it at offset {shown_as}"
         )
-    return build_anomaly_explanation(case, summary, beats, data=_diagram_data(case))
+    reads.sort(key=lambda step: step.moment.time)
+    note = f"the input {format_value(finding.value)} has {len(copies)} outputs"
+    beats += mark_violation(reads, note, select_outcome_steps(beats))
+    return build_anomaly_explanation(
+        case, summary, beats, data=_diagram_data(case), needs_faults=not is_explained
+    )
+
+
+def _has_crash_caused_repeat(case: FindingContext, first: Transaction, again: Transaction | None) -> bool:
+    """Return True if `first` crashed without committing its offsets, before `again` began."""
+    if again is None or not has_crashed_before_offsets(case, first):
+        return False
+    crash = case.get_operation_of_transaction(first).completion
+    return crash is not None and crash.index < case.get_operation_of_transaction(again).invoke.index
 
 
 def _was_transaction_aborted(case: FindingContext, txn: str) -> bool:
@@ -115,6 +139,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
         for t in taken
     ]
     beats = input_steps(case)
+    acknowledgement = beats[-1:]
     if tries:
         who = f"was consumed by {join_names_as_english_list(tries)}"
     elif replaced := _find_replaced_input(case):
@@ -144,16 +169,24 @@ def explain_lost_input(case: FindingContext) -> Explanation:
             f"; transaction {passed.name} of process {operation.process} continued from offset {first} and "
             f"committed at {format_completion_time(operation)}, advancing the group's offset"
         )
-        beats += build_transaction_timeline_steps(
+        begin, *rest = build_transaction_timeline_steps(
             case, passed, f", which continues from {finding.partition} offset {first}"
         )
+        # If a reader may have committed, its output may be lost instead, and continuing was right.
+        if taken and all(each.fate == "aborted" for each in taken):
+            begin = begin.annotate(role=StepRole.DECISIVE)
+        beats += [begin, *rest]
     fetch = case.place.find_operation_by_history_index(case.ops[-1].index)
     if fetch is not None:
         text = (
             f"the group's committed offset of {finding.partition} is {committed}: "
             f"offset {finding.offset} counts as processed, but has no committed output"
         )
-        beats.append(completion_step(fetch, text))
+        note = f"the input {format_value(finding.value)} counts as processed, but has no output"
+        step = completion_step(fetch, text).annotate(
+            label=f"committed offset of {finding.partition} → {committed}"
+        )
+        beats += mark_violation([step], note, acknowledgement)
     source = Input(int(finding.partition.rpartition("/")[2]), finding.offset, str(finding.value))
     gone = collect_missing_outputs(case, taken, lambda output: output.source == source)
     return build_anomaly_explanation(case, summary, beats, data=_diagram_data(case) | gone)

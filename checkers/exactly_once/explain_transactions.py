@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Operation
-from ...harness.histories.timeline import RankedEntry
+from ...harness.histories.timeline import RankedEntry, mark_violation
 from ..findings import Explanation
 from ..log.timeline import (
     completion_step,
@@ -21,6 +21,7 @@ from .case import (
     collect_missing_outputs,
     describe_transaction_outcome,
     format_partition_and_offset,
+    select_outcome_steps,
 )
 from .coordination import build_coordinator_timeline_steps, coordinator_events
 from .transfers import Transaction
@@ -44,8 +45,10 @@ def explain_torn_transaction(case: FindingContext) -> Explanation:
         text = f"has output {output.part} of {output.of} of transaction {finding.value} at offset {offset}"
         beats += final_read_step(case.place, partition, offset, text)
     seen_in = {partition for partition, _ in detail["places"]}
-    for partition in _get_output_partitions(case, transaction) - seen_in:
+    for partition in sorted(_get_output_partitions(case, transaction) - seen_in):
         beats += final_read_step(case.place, partition, None, f"has no output of transaction {finding.value}")
+    note = f"only {len(shown_parts)} of its {detail['of']} outputs can be read"
+    beats = mark_violation(beats, note, select_outcome_steps(beats))
     gone = collect_missing_outputs(case, [transaction], lambda output: output.part not in detail["shown"])
     return build_anomaly_explanation(
         case, summary, beats, partitions=sorted(_get_output_partitions(case, transaction)), data=gone
@@ -66,12 +69,10 @@ def explain_aborted_read(case: FindingContext) -> Explanation:
         f"{last.process} by {format_seconds(last.time)}, although transaction {txn} was aborted and the "
         f"abort was acknowledged to process {case.ops[1].process} at {format_seconds(case.ops[1].time)}"
     )
-    return build_anomaly_explanation(
-        case,
-        summary,
-        build_transaction_timeline_steps(case, case.transfers.transactions[txn])
-        + _build_timeline_step_for_read(case),
-    )
+    beats = build_transaction_timeline_steps(case, case.transfers.transactions[txn])
+    note = f"this is an output of the aborted transaction {txn}"
+    beats += mark_violation(_build_timeline_step_for_read(case), note, select_outcome_steps(beats))
+    return build_anomaly_explanation(case, summary, beats)
 
 
 def explain_phantom_read(case: FindingContext) -> Explanation:
@@ -83,7 +84,8 @@ def explain_phantom_read(case: FindingContext) -> Explanation:
     )
     transaction = case.transfers.transactions.get(str(finding.detail["txn"]))
     beats = [] if transaction is None else build_transaction_timeline_steps(case, transaction)
-    return build_anomaly_explanation(case, summary, beats + _build_timeline_step_for_read(case))
+    beats += mark_violation(_build_timeline_step_for_read(case), str(finding.detail["why"]))
+    return build_anomaly_explanation(case, summary, beats)
 
 
 def _build_timeline_step_for_read(case: FindingContext) -> list[RankedEntry]:
@@ -123,7 +125,11 @@ def explain_offset_regression(case: FindingContext) -> Explanation:
             Operation(fetch.invoke, None),
             f"process {fetch.process} starts and fetches the committed offset",
         ),
-        completion_step(fetch, given),
+        *mark_violation(
+            [completion_step(fetch, given)],
+            "the committed offset has decreased",
+            [completion_step(commit, text)],
+        ),
     ]
     beats += build_coordinator_timeline_steps(coordinator_events(case.place.said, case.place.seen, commit))
     return build_anomaly_explanation(case, summary, beats)

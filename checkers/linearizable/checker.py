@@ -531,7 +531,7 @@ def _build_anomalies(
         proven_at.append(first.end)
         judged = "register" if kind.name in REGISTERS else kind.name.removesuffix(".py").replace("-", " ")
         where = f"the {judged}" if first.key is None else f"key {first.key}"
-        more = "" if len(group) == 1 else f" (and {len(group) - 1} more keys)"
+        more = "" if len(group) == 1 else f" (and {len(group) - 1} more key{'s' if len(group) > 2 else ''})"
         if decided.broken_keys > len(decided.broken):
             more += (
                 f" ({len(decided.broken)} of {decided.broken_keys} non-linearizable "

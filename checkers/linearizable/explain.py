@@ -14,8 +14,8 @@ from ...harness.api.formatting import format_seconds
 from ...harness.api.formatting import format_value as in_quotes
 from ...harness.api.history.columns import FAIL, INFO, OK, Columns
 from ...harness.api.history.pairs import restore_from_hashable
-from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import RankedEntry, build_short_timeline
+from ...harness.api.results import StepKind, TimelineEntry
+from ...harness.histories.timeline import RankedEntry, build_short_timeline, mark_violation
 from .counterexamples import ABORTED, LOST, PHANTOM, STALE, UPDATE, Counterexample
 from .models import Call
 from .partition import Calls
@@ -85,7 +85,7 @@ class OperationFormatter:
                 found.append(int(self.columns.complete_index[row]))
         return tuple(sorted(found))
 
-    def build_timeline_entry(self, row: int, what: str) -> TimelineEntry:
+    def build_timeline_entry(self, row: int, what: str, label: str = "") -> TimelineEntry:
         ended = self.get_end_time(row)
         outcome = (
             "outcome unknown"
@@ -98,6 +98,8 @@ class OperationFormatter:
             self.get_start_time(row),
             f"process {self.get_process_id_of_operation(row)} {what}: {outcome}",
             op=int(self.columns.invoke_index[row]),
+            label=(label or what) + ("" if self.columns.outcome[row] == OK else f": {outcome}"),
+            kind=StepKind.REQUEST,
         )
 
 
@@ -118,6 +120,12 @@ class RegisterFormatter:
             return self.calls.values[self.calls.answered[n]]
         asked = self.calls.values[self.calls.asked[n]]
         return asked[1] if self.get_operation_name(row) == "cas" else asked
+
+    def label_operation(self, row: int) -> str:
+        name, value = self.get_operation_name(row), quote_value(self.get_value_read_or_written(row))
+        if name == "cas":
+            return f"compare-and-set {quote_value(_get_cas_expected_value(self, row))} to {value}"
+        return f"read → {value}" if name == "read" else f"write {value}"
 
     def describe_operation(self, row: int) -> str:
         if self.get_operation_name(row) == "read":
@@ -202,9 +210,18 @@ def explain_register_violation(
     formatter = OperationFormatter(columns)
     register = RegisterFormatter(calls)
     rows = sorted(proof.rows, key=formatter.get_start_time)
-    story = build_short_timeline(
-        RankedEntry(formatter.build_timeline_entry(row, register.describe_operation(row))) for row in rows
-    )
+    steps = {
+        row: RankedEntry(
+            formatter.build_timeline_entry(
+                row, register.describe_operation(row), register.label_operation(row)
+            )
+        )
+        for row in (*rows, proof.culprit)
+    }
+    contradicted = [steps[row] for row in (proof.newer, proof.seen) if row is not None and row in steps]
+    note = _describe_contradiction(proof, register)
+    (steps[proof.culprit],) = mark_violation([steps[proof.culprit]], note, contradicted)
+    story = build_short_timeline(steps.values())
     ends = [ended for row in rows if (ended := formatter.get_end_time(row)) is not None]
     return KeyViolation(
         name=proof.label if proof.label in (PHANTOM, ABORTED) else "nonlinearizable",
@@ -222,6 +239,19 @@ def explain_register_violation(
             "culprit": int(columns.invoke_index[proof.culprit]),
         },
     )
+
+
+def _describe_contradiction(proof: Counterexample, register: RegisterFormatter) -> str:
+    if proof.label == ABORTED:
+        return "the write of this value failed"
+    if proof.label == PHANTOM:
+        return "the value that it saw had not been written"
+    if proof.label == UPDATE:
+        return "both operations replaced the same value"
+    if proof.newer is None or proof.newer < 0:
+        return "no order of the operations allows this result"
+    newer = quote_value(register.get_value_read_or_written(proof.newer))
+    return f"it misses the newer value {newer}"
 
 
 def _summarize_counterexample(
@@ -315,6 +345,16 @@ def explain_search_violation(
     rows = sorted({culprit.row, *(c.row for c in open_calls)}, key=formatter.get_start_time)
     by_row = {c.row: c for c in (culprit, *open_calls)}
     possible = ", ".join(quote_value(_sorted_set_state(state)) for state in states)
+    calls = {row: _format_call(by_row[row]) for row in rows}
+    steps = {
+        row: RankedEntry(formatter.build_timeline_entry(row, f"calls {call}", call))
+        for row, call in calls.items()
+    }
+    legal = list(_describe_legal_prefix(order, formatter))
+    note = "no order of the operations allows this result" + (
+        f"; last reachable state: {possible}" if possible else ""
+    )
+    (steps[culprit.row],) = mark_violation([steps[culprit.row]], note, legal)
     return KeyViolation(
         name="nonlinearizable",
         label=label,
@@ -326,15 +366,7 @@ def explain_search_violation(
             + (f"; last reachable state: {possible}" if possible else "")
         ),
         ops=formatter.operation_indices(rows),
-        story=build_short_timeline(
-            (
-                *(
-                    RankedEntry(formatter.build_timeline_entry(row, _format_call(by_row[row])))
-                    for row in rows
-                ),
-                *_describe_legal_prefix(order, formatter),
-            )
-        ),
+        story=build_short_timeline((*steps.values(), *legal)),
         start=min(formatter.get_start_time(row) for row in rows),
         end=formatter.get_end_time(culprit.row) or formatter.get_start_time(culprit.row),
         data={

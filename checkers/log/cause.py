@@ -37,7 +37,7 @@ def _find_triggering_fault(
         f
         for f in faults
         if f.makes_targets_unresponsive
-        and f.overlaps(since, loss.takeover.time)
+        and f.may_overlap(since, loss.takeover.time)
         and (loss.holder in f.targets or f.find_unreachable_peers(loss.holder, peers))
     ]
     return max(hit, key=lambda f: f.start, default=None)
@@ -92,7 +92,7 @@ def describe_unavailable_replicas(
             continue
         for fault in faults:
             hit = node in fault.targets and loss.holder not in fault.targets
-            if fault.makes_targets_unresponsive and hit and fault.is_active_at(at):
+            if fault.makes_targets_unresponsive and hit and fault.is_certain_at(at):
                 states.setdefault(fault.fault_kind_definition.state, []).append(node)
                 break
     parts = [

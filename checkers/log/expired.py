@@ -9,7 +9,7 @@ from __future__ import annotations
 from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op
 from ...harness.api.wall_time import find_absences
-from ...harness.histories.timeline import fault_entries
+from ...harness.histories.timeline import fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from .observations import Observations
 from .retention import Retention
@@ -74,6 +74,9 @@ def explain_expired_record(place: ExplanationContext, finding: AnomalyInstance, 
     beats = [
         *build_timeline_steps_for_send(place, name, value, sent, None),
         *fault_entries(place.faults, ops[0].time, ops[-1].time),
-        *final_read_step(place, name, start, f"starts at offset {start}"),
+        *mark_violation(
+            final_read_step(place, name, start, f"starts at offset {start}"),
+            f"{format_value(value)} was removed before it was processed",
+        ),
     ]
     return Explanation(summary=summary, beats=beats, start=ops[0].time, end=ops[-1].time)

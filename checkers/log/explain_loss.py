@@ -6,7 +6,7 @@ from typing import Any
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
-from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.histories.timeline import RankedEntry, fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas
@@ -78,7 +78,8 @@ def explain_lost_write(place: ExplanationContext, finding: AnomalyInstance, ops:
             f"{_format_partition_and_offset(finding)}: {format_value(value)}, {acknowledged}, {only}: "
             f"{describe_cause_of_record_loss(loss, replicas, place.faults, writing.start)}"
         )
-    beats = [*build_timeline_steps_for_send(place, name, value, writing, loss), *proof]
+    beats = build_timeline_steps_for_send(place, name, value, writing, loss)
+    beats += mark_violation(proof, f"{format_value(value)} is lost", beats[-1:])
     beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(
         place, finding, summary, beats, writing.start, loss, _get_operation_end_time(writing)
@@ -139,7 +140,8 @@ def explain_vanished_read(place: ExplanationContext, finding: AnomalyInstance, o
     beats.append(
         completion_step(reading, f"process {reading.process} reads {format_value(value)} at offset {offset}")
     )
-    beats += final_read_step(place, name, offset, f"shows that {now}")
+    proof = final_read_step(place, name, offset, f"shows that {now}")
+    beats += mark_violation(proof, f"{format_value(value)} was read, and is gone", beats[-1:])
     beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(place, finding, summary, beats, start, loss, min(stood, known))
 
@@ -167,6 +169,7 @@ def explain_inconsistent_offsets(
     gone = next((v for v in values if v != stayed), values[0])
     seen_as: list[str] = []
     beats: list[RankedEntry] = []
+    sightings: list[RankedEntry] = []
     first = writings.get(gone)
     start = min([w.start for w in writings.values()] or [op.time for op in ops])
     shown = None
@@ -189,6 +192,7 @@ def explain_inconsistent_offsets(
         if writing is not None:
             beats += build_timeline_steps_for_send(place, name, value, writing, own)
         if writing is not None and acknowledged:
+            sightings.append(beats.pop())
             node = find_responding_leader(place.get_replica_history(name), writing, own)
             by = f" by {node}" if node is not None else ""
             seen_as.append(
@@ -204,7 +208,9 @@ def explain_inconsistent_offsets(
             f"{format_value(value)} (read by process {reading.process} at {format_completion_time(reading)})"
         )
         text = f"process {reading.process} reads {format_value(value)} at offset {offset}"
-        beats.append(completion_step(reading, text))
+        sightings.append(completion_step(reading, text))
+    sightings.sort(key=lambda step: step.moment.time)
+    beats += mark_violation(sightings, f"offset {offset} already held another record", sightings[:-1])
     tail = (
         ""
         if loss is None
@@ -262,7 +268,7 @@ def explain_poll_that_went_backwards(
         f"process {back.process} polls from {expected} and receives "
         f"{format_value(finding.value)} at {finding.offset}"
     )
-    beats.append(completion_step(back, text))
+    beats += mark_violation([completion_step(back, text)], "the consumer goes backwards", beats)
     return _build_explanation(
         place,
         finding,
@@ -301,6 +307,7 @@ def explain_end_offset_regression(
         operation = place.find_operation_by_history_index(op.index)
         if operation is not None:
             beats.append(completion_step(operation, text))
+    beats = mark_violation(beats, "the end offset has decreased", beats[:-1])
     return _build_explanation(place, finding, summary, beats, asked.time, loss, asked.time, offset=before - 1)
 
 
@@ -375,7 +382,11 @@ def _overwrite_steps(
             if node is None
             else f"{node} acknowledges another record, {other}, at offset {offset} {to}"
         )
-        beats.append(completion_step(writing, text, node))
+        beats.append(
+            completion_step(writing, text, node).annotate(
+                label=f"another record, {other}, acknowledged at offset {offset}"
+            )
+        )
     return beats
 
 
@@ -402,11 +413,16 @@ def _build_explanation(
     until = loss.end_time if loss is not None else last if end is None else end
     concerned = replicas.nodes
     decisive = [] if loss is None else [loss.holder, loss.takeover.node]
-    beats = [
-        *beats,
-        *fault_entries(place.faults, start, until, concerned=concerned, decisive=decisive),
-        *partition_steps(place, finding.partition, start, until, loss=loss, offset=offset),
-    ]
+    events = partition_steps(place, finding.partition, start, until, loss=loss, offset=offset)
+    faults = place.faults
+    if loss is not None:
+        # The new leader sealed the record's fate. If the loss is not understood, any fault may matter.
+        faults = [
+            f
+            for f in place.select_faults(events, finding.partition)
+            if f.earliest_start <= loss.takeover.time
+        ]
+    beats = [*beats, *fault_entries(faults, start, until, concerned=concerned, decisive=decisive), *events]
     data: dict[str, Any] = {}
     if replicas.nodes and offset is not None:
         data["replicas"] = {

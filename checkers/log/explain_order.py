@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op
-from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.api.results import StepKind, StepRole, TimelineEntry
+from ...harness.histories.timeline import RankedEntry, fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from .hung_transactions import describe_open_transactions
 from .timeline import (
@@ -45,9 +45,12 @@ def explain_duplicate_record(
         if writing is None
         else build_timeline_steps_for_send(place, finding.partition, value, writing, None)
     )
-    beats += _duplicate_read_steps(place, finding, offsets)
-    beats += [beat for offset in offsets[1:] for beat in _duplicate_append_step(place, finding, offset)]
-    return _build_explanation(place, finding, summary, beats, ops)
+    note = f"{format_value(value)} is duplicated"
+    beats += mark_violation(_duplicate_read_steps(place, finding, offsets), note, beats[:1])
+    appends = [beat for offset in offsets[1:] for beat in _duplicate_append_step(place, finding, offset)]
+    # Later events cannot have caused the duplicate.
+    until = appends[-1].moment.time if appends and len(appends) == len(offsets) - 1 else None
+    return _build_explanation(place, finding, summary, beats + appends, ops, until)
 
 
 def _duplicate_read_steps(
@@ -121,7 +124,15 @@ def _duplicate_append_step(
     )
     return [
         RankedEntry(
-            TimelineEntry(until, f"{text} (after {format_seconds(after)})", op=known_by, node=leader.node)
+            TimelineEntry(
+                until,
+                f"{text} (after {format_seconds(after)})",
+                op=known_by,
+                node=leader.node,
+                label=f"appends {format_value(finding.value)} again, at offset {offset}",
+                kind=StepKind.APPLY,
+                role=StepRole.DECISIVE,
+            )
         )
     ]
 
@@ -138,16 +149,19 @@ def explain_reordering(place: ExplanationContext, finding: AnomalyInstance, ops:
         f"before {format_value(before)} at {finding.detail['before_offset']}"
     )
     beats: list[RankedEntry] = []
+    outcomes: list[RankedEntry] = []
     for one in (before, value):
         writing = place.find_operation_that_wrote_value(finding.partition, one)
         if writing is not None:
             beats += build_timeline_steps_for_send(place, finding.partition, one, writing, None)
+            outcomes.append(beats[-1])
     beats += final_read_step(
         place,
         finding.partition,
         finding.offset,
         f"has {format_value(value)} at offset {finding.offset} and {format_value(before)} after it",
     )
+    beats = mark_violation(beats, f"{format_value(before)} was sent first", outcomes[:1])
     return _build_explanation(place, finding, summary, beats, ops)
 
 
@@ -180,7 +194,7 @@ def explain_poll_skip(place: ExplanationContext, finding: AnomalyInstance, ops: 
             f"process {process} receives {format_value(finding.value)} at offset {finding.offset}, "
             f"skipping {missed}"
         )
-        beats.append(completion_step(poll, text))
+        beats += mark_violation([completion_step(poll, text)], "the consumer skips a record", beats[-1:])
     return _build_explanation(place, finding, summary, beats, ops)
 
 
@@ -193,15 +207,16 @@ def explain_aborted_read(place: ExplanationContext, finding: AnomalyInstance, op
         f"was read by process {ops[-1].process} by {format_seconds(ops[-1].time)}, "
         f"although its send had definitely failed ({why})"
     )
-    return _explain_send_and_read(place, finding, summary, ops)
+    return _explain_send_and_read(place, finding, summary, ops, "the send had failed")
 
 
 def _explain_send_and_read(
-    place: ExplanationContext, finding: AnomalyInstance, summary: str, ops: list[Op]
+    place: ExplanationContext, finding: AnomalyInstance, summary: str, ops: list[Op], note: str
 ) -> Explanation:
-    beats = _build_timeline_step_for_read(place, finding, ops)
+    beats = []
     if (writing := place.find_operation_that_wrote_value(finding.partition, finding.value)) is not None:
-        beats = build_timeline_steps_for_send(place, finding.partition, finding.value, writing, None) + beats
+        beats = build_timeline_steps_for_send(place, finding.partition, finding.value, writing, None)
+    beats += mark_violation(_build_timeline_step_for_read(place, finding, ops), note, beats[-1:])
     return _build_explanation(place, finding, summary, beats, ops)
 
 
@@ -211,7 +226,7 @@ def explain_phantom_read(place: ExplanationContext, finding: AnomalyInstance, op
         f"{finding.partition} offset {finding.offset}: process {ops[-1].process} read "
         f"{format_value(finding.value)} by {format_seconds(ops[-1].time)}, {why}"
     )
-    return _explain_send_and_read(place, finding, summary, ops)
+    return _explain_send_and_read(place, finding, summary, ops, f"it is read {why}")
 
 
 def _build_timeline_step_for_read(
@@ -233,20 +248,26 @@ def explain_stuck_last_stable_offset(
     )
     reading = place.find_operation_by_history_index(ops[-1].index)
     text = f"the final read ends at offset {finding.offset}, but the log continues to offset {high_watermark}"
-    beats = [] if reading is None else [completion_step(reading, text)]
+    beats = (
+        []
+        if reading is None
+        else mark_violation([completion_step(reading, text)], "a transaction never ends")
+    )
     return _build_explanation(place, finding, summary, beats, ops)
 
 
 def _build_explanation(
-    place: ExplanationContext, finding: AnomalyInstance, summary: str, beats: list[RankedEntry], ops: list[Op]
+    place: ExplanationContext,
+    finding: AnomalyInstance,
+    summary: str,
+    beats: list[RankedEntry],
+    ops: list[Op],
+    until: int | None = None,
 ) -> Explanation:
     start = min([op.time for op in ops] + [beat.moment.time for beat in beats])
     end = max(op.time for op in ops)
-    beats = [
-        *beats,
-        *fault_entries(
-            place.faults, start, end, concerned=place.get_replica_history(finding.partition).nodes
-        ),
-        *partition_steps(place, finding.partition, start, end, offset=finding.offset),
-    ]
+    until = end if until is None else until
+    events = partition_steps(place, finding.partition, start, until, offset=finding.offset)
+    replicas = place.get_replica_history(finding.partition).nodes
+    beats = [*beats, *fault_entries(place.select_faults(events), start, until, concerned=replicas), *events]
     return Explanation(summary=summary, beats=beats, start=start, end=end)

@@ -5,15 +5,16 @@ The steps describe clients' requests and responses and, if it is known, the node
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.events import DescribedEvent, Follows, Holds, Ignores, Truncates, describe_events
 from ...harness.api.formatting import format_seconds, format_value
 from ...harness.api.history.ops import Operation
-from ...harness.api.results import TimelineEntry
+from ...harness.api.results import StepKind, StepRole, TimelineEntry
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
-from ...harness.histories.timeline import COLOUR, ESSENTIAL, TELLING, RankedEntry
+from ...harness.histories.timeline import COLOUR, ESSENTIAL, TELLING, RankedEntry, drop_unrelated_faults
 from .observations import Observations, Partition, Value
 from .replicas import Loss, ReplicaHistory, build_replica_history
 
@@ -33,6 +34,26 @@ class ExplanationContext:
             found = build_replica_history(self.said, partition, self.faults, trusted=not self.context.bugs)
             self._replicas[partition] = found
         return found
+
+    def select_faults(self, steps: Iterable[RankedEntry], partition: str | None = None) -> list[Outage]:
+        """Return the faults that touched a client, a node of `steps`, or a replica of the partition.
+
+        Without a partition, the replicas of all partitions count, which include the coordinators.
+        """
+        replicas = {
+            node
+            for each in self.said
+            if isinstance(each.meaning, Holds)
+            and each.meaning.role == "leader"
+            and partition in (None, each.subject)
+            for node in each.meaning.replicas
+        }
+        if not replicas:
+            return self.faults
+        involved = replicas | {step.moment.node for step in steps if step.moment.node}
+        # A program under test reports events too, but it is a client.
+        servers = {each.node for each in self.said if isinstance(each.meaning, Holds | Follows)}
+        return drop_unrelated_faults(self.faults, involved, servers)
 
     def find_operation_that_wrote_value(self, partition: str, value: Value) -> Operation | None:
         """Return the first operation that wrote `value` to `partition`, preferring an acknowledged one."""
@@ -89,6 +110,8 @@ def build_timeline_steps_for_send(
                 f"process {operation.process} {by} {what} to {partition}",
                 op=invoke.index,
                 node=node,
+                label=f"send {format_value(value)} to {partition}",
+                kind=StepKind.REQUEST,
             )
         )
     ]
@@ -114,8 +137,10 @@ def build_timeline_steps_for_send(
                 f"process {operation.process} never learns whether {format_value(value)} was "
                 f"written{_format_error_suffix(completion.error)}"
             )
-    beats.append(RankedEntry(TimelineEntry(completion.time, text, op=completion.index, node=node)))
-    return beats
+    step = completion_step(operation, text, node)
+    if completion.type == "ok":
+        step = step.annotate(label=f"{format_value(value)} acknowledged{at}")
+    return [*beats, step]
 
 
 def _format_error_suffix(error: object) -> str:
@@ -153,7 +178,7 @@ def final_read_step(
     return [
         completion_step(
             operation, f"the final read of {partition} ({describe_final_read_size(found)}) {text}"
-        )
+        ).annotate(label=f"final read of {partition} {text}")
     ]
 
 
@@ -191,12 +216,28 @@ def partition_steps(
             # The ISR shrank to one replica, which is how most losses begin.
             weight = TELLING
         if weight is not None and not _repeats_leader_change(each, decided):
-            beats.append(
-                RankedEntry(
-                    TimelineEntry(each.time, _describe_node_event(each, loss, offset), node=each.node), weight
-                )
-            )
+            step = TimelineEntry(each.time, _describe_node_event(each, loss, offset), node=each.node)
+            beats.append(_label_node_event(RankedEntry(step, weight), each, loss, offset))
     return beats
+
+
+def _label_node_event(
+    step: RankedEntry, described: DescribedEvent, loss: Loss | None, offset: int | None
+) -> RankedEntry:
+    """Add the label and the kind to the step of an election or a truncation."""
+    match described.meaning:
+        case Holds(elected=True, holder=str(holder), role="leader") as held:
+            how = " (unclean election)" if held.unclean else ""
+            if holder != described.node:
+                return step.annotate(label=f"makes {holder} leader of {held.subject}{how}")
+            label = f"becomes leader of {held.subject}{how}"
+            if loss is not None and (holder, held.epoch) == (loss.takeover.node, loss.takeover.epoch):
+                label += f" without the record at offset {loss.offset}"
+                step = step.annotate(role=StepRole.DECISIVE)
+            return step.annotate(label=label, kind=StepKind.ELECTION)
+        case Truncates(was, end) if offset is not None and end <= offset < was:
+            return step.annotate(label=f"truncates its log, removing offset {offset}", kind=StepKind.DISCARD)
+    return step
 
 
 def _repeats_leader_change(described: DescribedEvent, decided: set[int]) -> bool:

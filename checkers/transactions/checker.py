@@ -479,7 +479,7 @@ def _build_anomalies(
                 affected=inference.directs.counts[name],
                 out_of=len(txns),
                 faults=find_active_faults(faults, *teller.get_time_span_of_transactions(first.txns)),
-                story=teller.build_timeline(first.txns),
+                story=teller.build_direct_timeline(first.txns, first.txns[0], first.sentence),
                 allowed=name not in bad,
                 data={
                     **teller.serialize_non_cycle_anomaly(first),
@@ -497,7 +497,7 @@ def _build_anomalies(
                 ops=teller.transaction_indices([step.source for cycle in shortest for step in cycle])[:60],
                 affected=len(shortest),
                 faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
-                story=teller.build_timeline(rows),
+                story=teller.build_cycle_timeline(rows, explanations[0][1]["cycle"]),
                 allowed=name not in bad,
                 data={
                     **explanations[0][1],
@@ -529,7 +529,7 @@ def _unavoidable_anomalies(
             ops=teller.transaction_indices(rows)[:60],
             affected=1,
             faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
-            story=teller.build_timeline(rows),
+            story=teller.build_cycle_timeline(rows, explanation[0][1]["cycle"]),
             allowed=name not in bad,
             data={
                 **explanation[0][1],

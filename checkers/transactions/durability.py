@@ -49,7 +49,7 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
         faults=find_active_faults(
             find_fault_intervals(history), *explainer.get_time_span_of_transactions(first.txns)
         ),
-        story=explainer.build_timeline(first.txns),
+        story=explainer.build_direct_timeline(first.txns, first.txns[-1], first.sentence),
         cause=Cause.GONE,
         data={
             **explainer.serialize_non_cycle_anomaly(first),

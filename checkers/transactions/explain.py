@@ -8,10 +8,11 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Any
 
+import msgspec
 import numpy as np
 
 from ...harness.api.history.integers import stable_argsort
-from ...harness.api.results import TimelineEntry
+from ...harness.api.results import StepKind, StepRole, TimelineEntry
 from .anomalies.cycles import Cycle
 from .anomalies.direct_anomalies import DirectAnomaly, Inference
 from .graph import NAMES, RW, WW
@@ -306,7 +307,10 @@ class AnomalyExplainer:
             if len(operations) > MAX_MICRO_OPERATIONS_SHOWN:
                 what += f", … {len(operations) - MAX_MICRO_OPERATIONS_SHOWN} more"
             began = TimelineEntry(
-                int(t.invoke_time[row]), f"{t.format_transaction_name(row)} begins", int(t.invoke_index[row])
+                int(t.invoke_time[row]),
+                f"{t.format_transaction_name(row)} begins",
+                int(t.invoke_index[row]),
+                kind=StepKind.BEGIN,
             )
             beats.append((int(t.invoked[row]), began))
             if t.complete_index[row] >= 0:
@@ -315,9 +319,45 @@ class AnomalyExplainer:
                     int(t.complete_time[row]),
                     f"{t.format_transaction_name(row)} {outcome}: {what}",
                     int(t.complete_index[row]),
+                    kind=StepKind.END,
                 )
                 beats.append((int(t.completed[row]), end))
         return tuple(moment for _, moment in sorted(beats, key=lambda b: (b[1].time, b[1].op or 0)))
+
+    def build_direct_timeline(
+        self, rows: Sequence[int], culprit: int, note: str
+    ) -> tuple[TimelineEntry, ...]:
+        """Return the timeline of an anomaly in which the transaction `culprit` contradicts the others."""
+        others = tuple(self._get_last_index(row) for row in dict.fromkeys(rows) if row != culprit)
+        return tuple(
+            msgspec.structs.replace(step, role=StepRole.VIOLATION, note=note, conflicts=others)
+            if step.op == self._get_last_index(culprit)
+            else step
+            for step in self.build_timeline(rows)
+        )
+
+    def build_cycle_timeline(
+        self, rows: Sequence[int], edges: Sequence[dict[str, Any]]
+    ) -> tuple[TimelineEntry, ...]:
+        """Return the timeline of a cycle, in which each transaction points to the one that it must precede.
+
+        The transaction that ends last closes the cycle.
+        """
+        ends = {self._txns.format_transaction_name(row): self._get_last_index(row) for row in rows}
+        leaving = {ends[edge["from"]]: edge for edge in edges}
+        steps = []
+        for step in self.build_timeline(rows):
+            if step.op in leaving:
+                edge = leaving[step.op]
+                step = msgspec.structs.replace(step, note=edge["why"], conflicts=(ends[edge["to"]],))
+                if step.op == max(leaving):
+                    note = f"{edge['why']}. This closes a cycle"
+                    step = msgspec.structs.replace(step, role=StepRole.VIOLATION, note=note)
+            steps.append(step)
+        return tuple(steps)
+
+    def _get_last_index(self, row: int) -> int:
+        return self.transaction_indices([row])[-1]
 
     def transaction_indices(self, rows: Sequence[int]) -> tuple[int, ...]:
         t = self._txns

@@ -22,7 +22,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Result, Verdict
+from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
 from ..log.observations import FinalRead, to_hashable
@@ -264,7 +264,12 @@ def _build_anomalies(
     permitted = _ALLOWED_AT_READ_UNCOMMITTED if uncommitted else ()
 
     def build_anomaly(
-        name: str, summary: str, rows: Sequence[int], affected: int, data: dict[str, Any]
+        name: str,
+        summary: str,
+        rows: Sequence[int],
+        affected: int,
+        data: dict[str, Any],
+        story: tuple[TimelineEntry, ...],
     ) -> Anomaly:
         return Anomaly(
             name=name,
@@ -272,7 +277,7 @@ def _build_anomalies(
             ops=teller.transaction_indices(rows)[:60],
             affected=affected,
             faults=find_active_faults(faults, *teller.get_time_span_of_transactions(rows)),
-            story=teller.build_timeline(rows[:4]),
+            story=story,
             allowed=name in permitted or not name.startswith(FORBIDDEN),
             data=data,
         )
@@ -285,12 +290,14 @@ def _build_anomalies(
             "instances": [{"summary": d.sentence} for d in instances],
         }
         rows = [t for direct in instances for t in direct.txns]
-        anomaly = build_anomaly(name, first.sentence, rows, inference.directs.counts[name], data)
+        story = teller.build_direct_timeline(first.txns, int(txns.txn[first.ops[0]]), first.sentence)
+        anomaly = build_anomaly(name, first.sentence, rows, inference.directs.counts[name], data, story)
         where = str(txns.keys[int(txns.key[first.ops[0]])])
         found.append(msgspec.structs.replace(anomaly, where=where, out_of=len(txns)))
     for name, cycles in _find_kafka_cycles(txns, inference).cycles.items():
         explanations = [teller.explain_cycle(shape, cycle) for shape, cycle in cycles]
         rows = [step.source for _, cycle in cycles for step in cycle]
         data = {**explanations[0][1], "instances": [{"summary": text, **d} for text, d in explanations[:20]]}
-        found.append(build_anomaly(name, explanations[0][0], rows, len(cycles), data))
+        story = teller.build_cycle_timeline([step.source for step in cycles[0][1]], data["cycle"])
+        found.append(build_anomaly(name, explanations[0][0], rows, len(cycles), data, story))
     return assign_blame_to_anomalies(sorted(found, key=lambda a: (a.allowed, a.name)), history, context)

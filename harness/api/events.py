@@ -139,7 +139,7 @@ class RequestServed(msgspec.Struct, frozen=True):
     """
 
     client: str
-    """The client's host, if known."""
+    """The client's name, such as `client-2`, or else its address, if known."""
     replicas: Mapping[str, str]
     changed: bool
     by: str = ""

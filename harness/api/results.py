@@ -31,6 +31,37 @@ class Blame(StrEnum):
     """Some service of the user's Compose project."""
 
 
+class StepKind(StrEnum):
+    """What happens in a step of an anomaly's timeline."""
+
+    FAULT = "fault"
+    HEAL = "heal"
+    REQUEST = "request"
+    RETRY = "retry"
+    RESPONSE = "response"
+    """A node responds to the client of the step's operation."""
+    BEGIN = "begin"
+    """A transaction begins."""
+    END = "end"
+    CRASH = "crash"
+    """A client's process crashes."""
+    ELECTION = "election"
+    APPLY = "apply"
+    """A node applies a write."""
+    DISCARD = "discard"
+    """A node removes a record, or does not keep a write."""
+
+
+class StepRole(StrEnum):
+    """The part that a step plays in an anomaly."""
+
+    VIOLATION = "violation"
+    """The result that breaks the guarantee."""
+    DECISIVE = "decisive"
+    """The event that caused the anomaly."""
+    CONTEXT = "context"
+
+
 class TimelineEntry(msgspec.Struct, frozen=True):
     """One step in the timeline that explains an anomaly. `time` is in nanoseconds since the run began."""
 
@@ -38,6 +69,16 @@ class TimelineEntry(msgspec.Struct, frozen=True):
     text: str
     op: int | None = None
     node: str | None = None
+    label: str | msgspec.UnsetType = msgspec.UNSET
+    """A short form of `text` for the diagram, such as `write 232`."""
+    kind: str | msgspec.UnsetType = msgspec.UNSET
+    """A `StepKind`. Later releases may store other kinds and roles."""
+    role: str | msgspec.UnsetType = msgspec.UNSET
+    """A `StepRole`."""
+    conflicts: tuple[int, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The `op` of each step that this one contradicts."""
+    note: str | msgspec.UnsetType = msgspec.UNSET
+    """The contradiction in words."""
 
 
 class UnsafeSetting(msgspec.Struct, frozen=True):

@@ -27,7 +27,8 @@ from ..campaign.shrink.failure_rate import FailureRate
 from ..campaign.shrink.nondeterministic import RepeatedSearch
 from ..campaign.shrink.pytest_export import get_test_file_name, render_test_file
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search, ShrinkResult
-from ..histories.fault_intervals import describe_fault_end, describe_fault_start, find_fault_intervals
+from ..histories.fault_intervals import find_fault_intervals
+from ..histories.timeline import build_fault_steps
 from ..run.execution.run_secrets import expand_environment_references
 from ..run.planning.plan import get_chaos_version, pin_former_defaults
 from ..run.stored import store
@@ -235,9 +236,7 @@ def _load_timeline(folder: Path, anomaly: str) -> list[TimelineEntry]:
     story = next(timelines, ())
     faults: list[TimelineEntry] = []
     for outage in find_fault_intervals(store.read_run_history(folder)):
-        faults.append(TimelineEntry(outage.start, describe_fault_start(outage), op=outage.index))
-        if outage.end is not None:
-            faults.append(TimelineEntry(outage.end, describe_fault_end(outage), op=outage.undone))
+        faults += build_fault_steps(outage)
     spoken_of = {moment.op for moment in story}
     return sorted([*story, *(f for f in faults if f.op not in spoken_of)], key=lambda moment: moment.time)
 

@@ -16,15 +16,16 @@ from ..api.events import (
     ValueStored,
 )
 from ..api.history.ops import Operation
-from ..api.results import TimelineEntry
+from ..api.results import StepKind, StepRole, TimelineEntry
 from ..histories.timeline import RankedEntry
+from .replica_states import build_response_step
 
 MISSING = "counter-under"
 TOO_MANY = "counter-over"
 UNDONE = "lost-update"
 
 ClientAddressMatcher = Callable[[Operation, str], bool]
-"""A predicate that returns True if the address belongs to the host of the operation's client."""
+"""A predicate that returns True if a name or an address is that of the operation's client."""
 
 
 def explain_counter_anomaly(
@@ -59,8 +60,8 @@ class _ReadModifyWrite(NamedTuple):
 
     def to_timeline_steps(self) -> list[RankedEntry]:
         return [
-            _event_entry(self.read),
-            _event_entry(self.write),
+            build_response_step(self.read, self.by),
+            build_response_step(self.write, self.by),
         ]
 
 
@@ -109,7 +110,7 @@ def _explain_lost_increment(
         return [
             *before.to_timeline_steps(),
             *one.to_timeline_steps(),
-            RankedEntry(TimelineEntry(end, text, op=lost.by.invoke.index)),
+            RankedEntry(TimelineEntry(end, text, op=lost.by.invoke.index, role=StepRole.DECISIVE)),
         ]
     return []
 
@@ -141,7 +142,11 @@ def explain_lost_update(
                 return [
                     *own.to_timeline_steps(),
                     *other.to_timeline_steps(),
-                    RankedEntry(TimelineEntry(max(end, other.write.time), text, op=lost.invoke.index)),
+                    RankedEntry(
+                        TimelineEntry(
+                            max(end, other.write.time), text, op=lost.invoke.index, role=StepRole.DECISIVE
+                        )
+                    ),
                 ]
     return []
 
@@ -192,18 +197,42 @@ def _explain_retry(
                 s not in asked and request.time <= s.time <= own.time and _is_applied_increment(own, s)
                 for s in forwarded
             ):
-                found.append(own)
                 beats += [
-                    _event_entry(request),
-                    _event_entry(own),
+                    _build_attempt_step(addition, request, len(found)),
+                    _event_entry(own).annotate(kind=StepKind.APPLY),
                 ]
+                found.append(own)
         if len(found) > 1:
             text = (
                 f"an increment of {addition.value} by process {addition.process} was counted {len(found)} "
                 "times: its client got no response and retried"
             )
-            return [*beats, RankedEntry(TimelineEntry(found[-1].time, text, op=addition.invoke.index))]
+            return [
+                *beats,
+                RankedEntry(
+                    TimelineEntry(
+                        found[-1].time,
+                        text,
+                        op=addition.invoke.index,
+                        label=f"its increment is counted {len(found)} times",
+                    )
+                ),
+            ]
     return []
+
+
+def _build_attempt_step(addition: Operation, request: DescribedEvent, applied: int) -> RankedEntry:
+    """Return the step in which a node receives an increment that was already applied `applied` times."""
+    label = f"add {addition.value} to {request.subject}"
+    step = _event_entry(request).annotate(op=addition.invoke.index, label=label, kind=StepKind.REQUEST)
+    if not applied:
+        return step
+    step = step.annotate(
+        text=f"process {addition.process} has no acknowledgement and retries: {request.text}",
+        label=f"no acknowledgement, so retry: {label}",
+        kind=StepKind.RETRY,
+    )
+    return step.annotate(role=StepRole.DECISIVE) if applied == 1 else step
 
 
 def _is_applied_increment(counted: DescribedEvent, request: DescribedEvent) -> bool:

@@ -77,7 +77,14 @@ def _select_reactions(
     """Yield the most relevant node events between each start or end of a fault and the next."""
     counts = Counter(each.text for each in events)
     news = [each for each in _drop_echoes(events) if not each.minor and counts[each.text] < ROUTINE_COUNT]
-    changes = sorted({time for f in faults for time in (f.start, f.end) if time is not None and time <= end})
+    changes = sorted(
+        {
+            time
+            for f in faults
+            for time in (f.earliest_start, f.earliest_end)
+            if time is not None and time <= end
+        }
+    )
 
     def rank(event: DescribedEvent) -> tuple[bool, bool, int]:
         is_election = isinstance(event.meaning, Holds) and event.meaning.role != "leader"

@@ -9,7 +9,8 @@ import msgspec
 
 from ..api.events import DescribedEvent, MissedWriteSent, RequestServed, StateReloaded, ValueStored
 from ..api.formatting import join_names_as_english_list
-from ..api.results import TimelineEntry
+from ..api.history.ops import Operation
+from ..api.results import StepKind, StepRole, TimelineEntry
 from ..histories.timeline import REPEAT_WINDOW_NS, TELLING, RankedEntry
 
 
@@ -103,6 +104,62 @@ def _describe_holders(served: RequestServed, other: Mapping[str, str]) -> str:
     if served.silent:
         clauses.append(f"no response yet from {join_names_as_english_list(served.silent)}")
     return f": {'; '.join(clauses)}"
+
+
+def build_response_step(served: DescribedEvent, operation: Operation) -> RankedEntry:
+    """Return the step in which a node responds to the client of `operation`."""
+    assert isinstance(served.meaning, RequestServed)
+    step = RankedEntry(
+        TimelineEntry(
+            served.time, served.text, op=operation.invoke.index, node=served.node, kind=StepKind.RESPONSE
+        )
+    )
+    holders: dict[str, list[str]] = {}
+    for node, value in served.meaning.replicas.items():
+        holders.setdefault(value or "nothing", []).append(node)
+    if served.meaning.by or not holders:
+        return step
+    verb = "acknowledged by" if served.meaning.changed else "read from"
+    label = "; ".join(
+        f"{value} {verb} {join_names_as_english_list(nodes)}" for value, nodes in holders.items()
+    )
+    return step.annotate(label=label)
+
+
+def explain_discarded_write(
+    said: Sequence[DescribedEvent], reloads: Sequence[DescribedEvent], ack: DescribedEvent, began: int
+) -> list[RankedEntry]:
+    """Return a step if all replicas that acknowledged a write kept an earlier write instead.
+
+    The earlier write must have been acknowledged before this one `began`. A concurrent write may win.
+    """
+    assert isinstance(ack.meaning, RequestServed)
+    replicas = ack.meaning.replicas
+    held = {get_replica_value_at_time(ack.subject, said, reloads, node, ack.time) for node in replicas}
+    if not ack.meaning.changed or ack.meaning.by or len(held) != 1:
+        return []
+    kept, written = held.pop(), next(iter(replicas.values()))
+    versions = {
+        one.meaning.what
+        for one in said
+        if isinstance(one.meaning, ValueStored) and one.meaning.versioned and one.node in replicas
+    }
+    is_earlier = any(
+        isinstance(one.meaning, RequestServed)
+        and one.meaning.changed
+        and kept in one.meaning.replicas.values()
+        for one in said
+        if one.time < began
+    )
+    if not is_earlier or kept not in versions or written in versions:
+        return []
+    nodes = sorted(replicas)
+    s = "s" if len(nodes) == 1 else ""
+    text = f"{join_names_as_english_list(nodes)} discard{s} {written} and keep{s} the earlier write {kept}"
+    node = ack.node if ack.node in nodes else nodes[0]
+    return [
+        RankedEntry(TimelineEntry(ack.time, text, node=node, kind=StepKind.DISCARD, role=StepRole.DECISIVE))
+    ]
 
 
 def did_return_value(said: Iterable[DescribedEvent], node: str, what: str) -> bool:

@@ -35,7 +35,7 @@ from ..api.events import (
 from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
-from ..api.results import Anomaly, Blame, Result, TimelineEntry
+from ..api.results import Anomaly, Blame, Result, StepKind, StepRole, TimelineEntry
 from ..histories.fault_intervals import find_fault_intervals
 from ..histories.timeline import (
     COLOUR,
@@ -43,6 +43,7 @@ from ..histories.timeline import (
     TELLING,
     RankedEntry,
     build_short_timeline,
+    drop_unrelated_faults,
     fault_entries,
 )
 from . import counters, divergence
@@ -55,7 +56,9 @@ from .protocol_violations import (
 )
 from .replica_states import (
     annotate_write_acks,
+    build_response_step,
     did_return_value,
+    explain_discarded_write,
     explain_read_sources,
     get_replica_value_at_time,
     replica_value_table,
@@ -148,6 +151,11 @@ class _TimelineBuilder:
             for event in context.events
             if event.kind == get_event_kind(ClientHost)
         }
+        """Maps what a node knows of a client, which is its address or its name, to the name."""
+        names = [f"client-{slot}" for slot in range(slots)]
+        if any(event.fields.get("client") in names for event in context.events):
+            self._hosts |= {name: name for name in names}
+        self._servers = {event.node for event in context.events}
         wanted = {m.op for a in anomalies for m in a.story if m.op is not None}
         self._operations = {
             op.index: operation
@@ -235,6 +243,8 @@ class _TimelineBuilder:
         """The subjects that the responding nodes led, if their events name one."""
         offsets = list(dict.fromkeys(_iter_record_offsets(operations)))
         faults_from = start
+        contradicted = {op for moment in anomaly.story for op in moment.conflicts or ()}
+        example: list[RankedEntry] = []
         if anomaly.name in divergence.DIVERGENCE_ANOMALIES:
             asked = [str(node) for o in operations if isinstance(o.value, Mapping) for node in o.value]
             for subject in subjects:
@@ -245,19 +255,21 @@ class _TimelineBuilder:
                     beats += parted.beats
         for subject in subjects:
             if anomaly.name in (counters.MISSING, counters.TOO_MANY):
-                example = self._explain_counter_anomaly(anomaly.name, subject, end)
-                faults_from = min([faults_from, *(beat.moment.time for beat in example)])
-                beats += example
+                example += self._explain_counter_anomaly(anomaly.name, subject, end)
             if anomaly.name == counters.UNDONE and operations:
                 beats += self._explain_lost_update(operations[0], subject, end)
             # The subject of an application's anomaly is its input, whose replication explains nothing.
             if not (self._program and anomaly.blame is Blame.WORKLOAD):
                 beats += self._entries_for_location(
-                    subject, start, end, offsets, aside=anomaly.name in GROUP_ANOMALIES
+                    subject, start, end, offsets, aside=anomaly.name in GROUP_ANOMALIES or bool(example)
                 )
             for operation in operations:
                 for served in self._find_server_responses(operation, subject):
-                    beats.append(RankedEntry(TimelineEntry(served.time, served.text, node=served.node)))
+                    if operation.invoke.index in contradicted:
+                        beats += explain_discarded_write(
+                            self._said[subject], self._reloads, served, operation.start
+                        )
+                    beats.append(build_response_step(served, operation))
                     nodes.add(served.node)
                     answers.add(served.text)
                     if isinstance(served.meaning, RequestServed) and not served.meaning.changed:
@@ -308,12 +320,28 @@ class _TimelineBuilder:
             beats = [
                 RankedEntry(beat.moment, COLOUR) if self._is_final_transfer(beat) else beat for beat in beats
             ]
-        beats += fault_entries(self._faults, faults_from, end, concerned=nodes | leaders_read)
+        faults = self._faults
+        if any(beat.moment.kind == StepKind.DISCARD and beat.moment.role for beat in beats):
+            # The cause is known, so a server that took no part in these operations did not contribute.
+            faults = drop_unrelated_faults(
+                faults, nodes | {b.moment.node for b in beats if b.moment.node}, self._servers
+            )
+        if example:
+            # The wrong read may come long after the increment, and only reveals it.
+            times = [beat.moment.time for beat in example]
+            faults_from = min(faults_from, *times)
+            faults = [fault for fault in faults if fault.may_overlap(min(times), max(times))]
+            beats = [
+                *(_link_violation(beat, example[-1]) for beat in beats if beat.weight != COLOUR),
+                *example,
+            ]
+        beats += fault_entries(faults, faults_from, end, concerned=nodes | leaders_read)
         steps = [
             beat.moment
             for beat in beats
             if beat.weight == ESSENTIAL
             and beat.moment not in anomaly.story
+            and beat.moment.role != StepRole.VIOLATION
             and beat.moment.text not in answers
         ]
         if proof is not None:
@@ -325,8 +353,8 @@ class _TimelineBuilder:
         story = build_short_timeline(beats)
         data = dict(anomaly.data)
         if steps:
-            # The last essential step is the decisive one: after it, the anomaly was unavoidable.
-            step = sorted(steps, key=lambda moment: moment.time)[-1]
+            # Unless one is marked, the last essential step is decisive: it made the anomaly unavoidable.
+            step = sorted(steps, key=lambda moment: (moment.role == StepRole.DECISIVE, moment.time))[-1]
             data["decisive"] = {"time": step.time, "text": step.text}
         held = (replica_value_table(s, self._said.get(s, ()), self._reloads, story) for s in subjects)
         if (first := next(filter(None, held), None)) is not None:
@@ -403,7 +431,7 @@ class _TimelineBuilder:
         return found if len(found) == 1 else []
 
     def _is_address_of_operation_client(self, operation: Operation, address: str) -> bool:
-        """Return True if `address` belongs to the host of the operation's client."""
+        """Return True if `address` is the name or the address of the operation's client."""
         process = operation.process
         if not isinstance(process, int) or not self._slots:
             return False
@@ -559,6 +587,13 @@ class _TimelineBuilder:
 
     def _get_replica_value(self, subject: str, node: str, time: int) -> str:
         return get_replica_value_at_time(subject, self._said.get(subject, ()), self._reloads, node, time)
+
+
+def _link_violation(step: RankedEntry, cause: RankedEntry) -> RankedEntry:
+    """Return `step`, connected to the operation of `cause` if it is the violation."""
+    if step.moment.role != StepRole.VIOLATION or cause.moment.op is None:
+        return step
+    return step.annotate(conflicts=(cause.moment.op,))
 
 
 def _convert_event_to_timeline_step(described: DescribedEvent, weight: int) -> RankedEntry:

@@ -14,12 +14,18 @@ from ..api.formatting import describe_node_selector, format_seconds, join_names_
 from ..api.history.history import History
 from ..api.history.ops import Op
 
+NOTABLE_DELAY_NS = 10_000_000
+"""An injection that takes less time than this is described as an instant."""
+
 
 class Outage(msgspec.Struct, frozen=True):
     """The interval during which one fault was active.
 
     `index` and `undone` are the history indices of its start and end events. `end` is None if the history
     ends first. `links` are the (source, target) pairs that a partition cut.
+
+    Injecting and healing take time on a real backend. The fault takes effect between `earliest_start` and
+    `start`, and ceases between `earliest_end` and `end`.
     """
 
     index: int
@@ -30,6 +36,16 @@ class Outage(msgspec.Struct, frozen=True):
     undone: int | None = None
     links: frozenset[tuple[str, str]] = frozenset()
     params: tuple[tuple[str, object], ...] = ()
+    injecting_ns: int = 0
+    healing_ns: int = 0
+
+    @property
+    def earliest_start(self) -> int:
+        return self.start - self.injecting_ns
+
+    @property
+    def earliest_end(self) -> int | None:
+        return None if self.end is None else self.end - self.healing_ns
 
     @property
     def fault_kind_definition(self) -> FaultKind:
@@ -52,6 +68,14 @@ class Outage(msgspec.Struct, frozen=True):
     def overlaps(self, start: int, end: int) -> bool:
         return self.start <= end and (self.end is None or self.end >= start)
 
+    def may_overlap(self, start: int, end: int) -> bool:
+        """Return True if the period overlaps the fault or its injection."""
+        return self.overlaps(start, end + self.injecting_ns)
+
+    def is_certain_at(self, time: int) -> bool:
+        """Return True if the injection was complete at `time`, and the heal had not begun."""
+        return self.is_active_at(time) and self.is_active_at(time + self.healing_ns)
+
     def affects_node(self, node: str) -> bool:
         return node in self.targets or any(node in link for link in self.links)
 
@@ -69,19 +93,24 @@ def find_fault_intervals(history: History) -> list[Outage]:
     found: list[Outage] = []
     active: dict[tuple[object, str], int] = {}
     missed: set[int] = set()
+    invoked: dict[tuple[object, str], int] = {}
     for op in injected:
-        if op.type == "invoke":
-            continue
         fault = op.value.get("fault")
+        if op.type == "invoke":
+            invoked[fault, op.f] = op.time
+            continue
+        took_ns = op.time - invoked.pop((fault, op.f), op.time)
         if op.f in kinds:
             hit = op.value.get("targets") and op.value.get("verified") is not False
             if op.type == "ok" and not kinds[op.f].only_arms and hit:
                 active[fault, op.f] = len(found)
-                found.append(_build_outage_from_fault_event(op))
+                found.append(_build_outage_from_fault_event(op, took_ns))
             continue
         for key in [k for k in active if k[0] == fault and kinds[k[1]].undo == op.f]:
             place = active.pop(key)
-            found[place] = msgspec.structs.replace(found[place], end=op.time, undone=op.index)
+            found[place] = msgspec.structs.replace(
+                found[place], end=op.time, undone=op.index, healing_ns=took_ns
+            )
             if kinds[key[1]].may_miss and op.value.get("felt") is False:
                 missed.add(place)
     return [outage for place, outage in enumerate(found) if place not in missed]
@@ -99,7 +128,7 @@ def get_last_fault_end_time(history: History) -> int | None:
     return max((fault.time for fault in history.faults), default=0)
 
 
-def _build_outage_from_fault_event(op: Op) -> Outage:
+def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> Outage:
     links = op.value.get("links")
     params = op.value.get("params")
     return Outage(
@@ -109,6 +138,7 @@ def _build_outage_from_fault_event(op: Op) -> Outage:
         start=op.time,
         links=frozenset((str(a), str(b)) for a, b in links) if isinstance(links, list) else frozenset(),
         params=tuple(sorted(params.items())) if isinstance(params, dict) else (),
+        injecting_ns=injecting_ns,
     )
 
 
@@ -141,10 +171,10 @@ def describe_fault_effect(
     template = outage.fault_kind_definition.befell or f"{{who}} {{was}} hit by {outage.kind}"
     whom = join_names_as_english_list(lost) if lost else describe_node_selector(str(to)) if to else ""
     from_whom = {"from_whom": f" from {whom}" if whom else ""}
-    return (
-        f"{_fill_fault_description_template(template, [node, *also], from_whom)} at "
-        f"{format_seconds(outage.start)}"
-    )
+    when = f"at {format_seconds(outage.earliest_start)}"
+    if outage.injecting_ns >= NOTABLE_DELAY_NS:
+        when = f"by a fault that began {when}"
+    return f"{_fill_fault_description_template(template, [node, *also], from_whom)} {when}"
 
 
 def _fill_fault_description_template(

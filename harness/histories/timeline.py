@@ -6,13 +6,15 @@ Node events only add context. The verdict and anomalies are the same without the
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any
 
 import msgspec
 
 from ..api.expiry import ADVANCE_TIME
-from ..api.results import TimelineEntry
-from .fault_intervals import Outage, describe_fault_end, describe_fault_start
+from ..api.formatting import format_seconds
+from ..api.results import StepKind, StepRole, TimelineEntry
+from .fault_intervals import NOTABLE_DELAY_NS, Outage, describe_fault_end, describe_fault_start
 
 MOST_MOMENTS = 15
 REPEAT_WINDOW_NS = 100_000_000
@@ -27,6 +29,19 @@ class RankedEntry(msgspec.Struct, frozen=True):
     moment: TimelineEntry
     weight: int = ESSENTIAL
 
+    def annotate(self, **fields: Any) -> RankedEntry:
+        """Return a copy in which these fields of the entry are replaced."""
+        return RankedEntry(msgspec.structs.replace(self.moment, **fields), self.weight)
+
+
+def mark_violation(
+    steps: Sequence[RankedEntry], note: str, contradicted: Iterable[RankedEntry] = ()
+) -> list[RankedEntry]:
+    """Return `steps`, with the last one marked as the result that breaks the guarantee."""
+    conflicts = tuple(each.moment.op for each in contradicted if each.moment.op is not None)
+    marked = (last.annotate(role=StepRole.VIOLATION, note=note, conflicts=conflicts) for last in steps[-1:])
+    return [*steps[:-1], *marked]
+
 
 def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, ...]:
     """Build an anomaly's timeline from candidate entries: sort them by time and keep only the most
@@ -40,12 +55,16 @@ def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, .
     )
     if len(ordered) > MOST_MOMENTS:
         ordered = _collapse_repeats(ordered)
+    ordered = [beat.annotate(role=StepRole.CONTEXT) if _is_context(beat) else beat for beat in ordered]
     if len(ordered) <= MOST_MOMENTS:
         return tuple(beat.moment for beat in ordered)
     proof = [beat.moment.time for beat in ordered if beat.weight == ESSENTIAL]
+    contradicted = {op for beat in ordered for op in beat.moment.conflicts or ()}
 
     def rank_entry_by_importance(place: int) -> tuple[int, int, int]:
         beat = ordered[place]
+        if beat.moment.role in (StepRole.VIOLATION, StepRole.DECISIVE) or beat.moment.op in contradicted:
+            return ESSENTIAL - 1, 0, place
         after = bisect_left(proof, beat.moment.time)
         nearest = proof[max(0, after - 1) : after + 1]
         return beat.weight, min((abs(beat.moment.time - time) for time in nearest), default=0), place
@@ -58,7 +77,9 @@ def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, .
     dropped = [place for place in range(len(ordered)) if place not in kept]
     count = len(dropped)
     left_out = TimelineEntry(
-        ordered[dropped[0]].moment.time, f"… {count} less important events after this point are omitted"
+        ordered[dropped[0]].moment.time,
+        f"… {count} less important events after this point are omitted",
+        role=StepRole.CONTEXT,
     )
     entries = [
         left_out if place == dropped[0] else ordered[place].moment
@@ -66,6 +87,10 @@ def build_short_timeline(beats: Iterable[RankedEntry]) -> tuple[TimelineEntry, .
         if place in kept or place == dropped[0]
     ]
     return tuple(entries)
+
+
+def _is_context(beat: RankedEntry) -> bool:
+    return beat.weight == COLOUR and beat.moment.kind != StepKind.FAULT and not beat.moment.role
 
 
 def _deduplicate_entries(beats: Iterable[RankedEntry]) -> list[RankedEntry]:
@@ -136,7 +161,7 @@ def fault_entries(
     beats: list[RankedEntry] = []
     advances = [fault.start for fault in faults if fault.kind == ADVANCE_TIME]
     for fault in faults:
-        if not fault.overlaps(start, end):
+        if not fault.may_overlap(start, end):
             continue
         hit = frozenset(fault.targets)
         is_long = any(fault.overlaps(time, time) for time in advances)
@@ -144,16 +169,49 @@ def fault_entries(
         weight = TELLING if hit & near or (is_long and not is_pause) else COLOUR
         if hit & crucial and fault.makes_targets_unresponsive:
             weight = ESSENTIAL
-        node = fault.targets[0] if len(fault.targets) == 1 else None
-        beats.append(
-            RankedEntry(
-                TimelineEntry(fault.start, describe_fault_start(fault), op=fault.index, node=node), weight
-            )
-        )
-        if fault.end is not None and fault.end <= end and fault.kind != ADVANCE_TIME and not is_pause:
-            after = TimelineEntry(fault.end, describe_fault_end(fault), op=fault.undone, node=node)
-            beats.append(RankedEntry(after, max(weight, TELLING)))
+        begins, *ends = build_fault_steps(fault)
+        beats.append(RankedEntry(begins, weight))
+        if fault.kind != ADVANCE_TIME and not is_pause:
+            beats += [RankedEntry(each, max(weight, TELLING)) for each in ends if each.time <= end]
     return beats
+
+
+def build_fault_steps(fault: Outage) -> list[TimelineEntry]:
+    """Return the steps for a fault and for its heal, if any. Each has the time at which it began, so that
+    it precedes its effects.
+    """
+    node = fault.targets[0] if len(fault.targets) == 1 else None
+
+    def build_step(kind: StepKind, text: str, done: int, took_ns: int, op: int | None) -> TimelineEntry:
+        if took_ns >= NOTABLE_DELAY_NS:
+            text += f" (takes {format_seconds(took_ns)} to apply)"
+        return TimelineEntry(done - took_ns, text, op=op, node=node, kind=kind)
+
+    steps = [
+        build_step(StepKind.FAULT, describe_fault_start(fault), fault.start, fault.injecting_ns, fault.index)
+    ]
+    if fault.end is not None:
+        steps.append(
+            build_step(StepKind.HEAL, describe_fault_end(fault), fault.end, fault.healing_ns, fault.undone)
+        )
+    return steps
+
+
+def drop_unrelated_faults(
+    faults: Iterable[Outage], involved: Collection[str], servers: Iterable[str]
+) -> list[Outage]:
+    """Return the faults except those that touched only servers that are not `involved` with the record.
+
+    Faults on clients are kept, and so are all faults if no server is known to be involved.
+    """
+    bystanders = set(servers).difference(involved) if involved else set()
+    return [
+        fault
+        for fault in faults
+        if not bystanders.issuperset(fault.targets)
+        or fault.fault_kind_definition.changes_cluster
+        or any(bystanders.isdisjoint(link) for link in fault.links)
+    ]
 
 
 def find_active_faults(faults: Sequence[Outage], start: int, end: int) -> tuple[int, ...]:

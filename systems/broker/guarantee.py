@@ -55,7 +55,8 @@ def _describe_settings(config: Mapping[str, Any], differences: frozenset[str]) -
             "power loss)"
         )
     else:
-        durability = f"no acknowledged record is lost while at most {losses} replica(s) at a time lose power"
+        failing = "1 replica at a time loses" if losses == 1 else f"{losses} replicas at a time lose"
+        durability = f"no acknowledged record is lost while at most {failing} power"
     if not config["enable.idempotence"]:
         return f"{durability}; retries may duplicate and reorder"
     # A leader accepts any sequence number from a producer that it does not know (KAFKA-15591).

@@ -25,18 +25,23 @@ class StoreError(Indeterminate):
 class Connection:
     """A RESP connection with one outstanding request at a time."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, name: str = "") -> None:
         self._reader = reader
         self._writer = writer
+        self._unsent_name = name
 
     async def call(self, *words: str) -> Any:
         """Send a command and return its response.
 
         Raises `DefiniteFailure` or `StoreError` for an error response, and OSError if the connection closes.
         """
-        encoded = [word.encode() for word in words]
-        parts = [b"*%d\r\n" % len(encoded), *(b"$%d\r\n%b\r\n" % (len(w), w) for w in encoded)]
-        self._writer.write(b"".join(parts))
+        name, self._unsent_name = self._unsent_name, ""
+        # The name travels with the first command, so that it costs no round trip.
+        self._writer.write(
+            (_encode_command("CLIENT", "SETNAME", name) if name else b"") + _encode_command(*words)
+        )
+        if name:
+            await self._read_response()
         return await self._read_response()
 
     async def _read_response(self) -> Any:
@@ -66,6 +71,11 @@ class Connection:
         self._writer.close()
 
 
+def _encode_command(*words: str) -> bytes:
+    encoded = [word.encode() for word in words]
+    return b"".join([b"*%d\r\n" % len(encoded), *(b"$%d\r\n%b\r\n" % (len(w), w) for w in encoded)])
+
+
 class StoreClient:
     """Base class of the quorum store's clients. It connects on demand and fails over to the next node."""
 
@@ -73,6 +83,9 @@ class StoreClient:
         local, remote = _split_nodes_by_datacenter(cluster, config)
         self._names = [*local, *remote]
         self._addresses = [cluster.address(name, client=host) for name in self._names]
+        # Behind proxies, all clients have the same address, so the nodes' events need the client's name.
+        is_proxied = self._addresses[0] != cluster.address(self._names[0], client="")
+        self._name = host if is_proxied else ""
         self.node: str | None = None
         """The node that received the last request, which the history records."""
         digits = "".join(c for c in host if c.isdigit())
@@ -97,7 +110,8 @@ class StoreClient:
             address = self._addresses[position]
             try:
                 async with asyncio.timeout(self._timeout_s):
-                    self._connection = Connection(*await asyncio.open_connection(address.host, address.port))
+                    streams = await asyncio.open_connection(address.host, address.port)
+                    self._connection = Connection(*streams, self._name)
             except OSError as error:
                 self._at += 1
                 raise DefiniteFailure(f"{type(error).__name__}: {error}") from None

@@ -21,6 +21,8 @@ def describe_guarantee(config: Mapping[str, Any]) -> str:
     lasting = "" if config["commitlog.sync"] == "batch" else "; a power loss drops unsynced writes"
     if lasting and config["commitlog.buffer.ms"]:
         lasting = "; a crash or a power loss drops a node's latest writes"
+    if config.get("counter.style") == "native":
+        return f"the replicas of a counter merge their increments, and converge{lasting}"
     if config["conflict"] == "raft":
         return (
             "every register is linearizable, compare-and-set included, "

@@ -274,8 +274,8 @@ def test_regression_names_the_commit_and_the_fetch() -> None:
         "process 2's commit of 21 in generation 1 was acknowledged concurrently or later"
     )
     told = [moment.text for moment in anomaly.story]
-    assert any(text.startswith("process 2 consume → offsets 19 to 20 of e/0: ok") for text in told)
-    assert any(text.startswith("process 3 consume → offset 67 of e/0: ok") for text in told)
+    assert any(text.startswith("process 2 calls consume → offsets 19 to 20 of e/0: ok") for text in told)
+    assert any(text.startswith("process 3 calls consume → offset 67 of e/0: ok") for text in told)
 
 
 def test_dead_member_is_shown_with_its_assignment_and_position() -> None:
@@ -285,5 +285,5 @@ def test_dead_member_is_shown_with_its_assignment_and_position() -> None:
     writer.append(4, "info", "consume", value=[["e/0", 13, "a"]], error="crashed: at step processing")
     [operation] = writer.to_history().operations
     assert describe_operation(operation).text == (
-        "process 4 consume → offset 13 of e/0: outcome unknown (crashed: at step processing)"
+        "process 4 calls consume → offset 13 of e/0: outcome unknown (crashed: at step processing)"
     )

@@ -28,7 +28,7 @@ def fault(index: int, time_us: int, type: Any, f: str, position: int = 0, **valu
     return Op(index=index, time=time_us * 1_000, process=NEMESIS, type=type, f=f, value=told)
 
 
-def test_a_band_lasts_from_its_effect_to_its_undoing_and_knows_its_events() -> None:
+def test_a_band_lasts_from_its_injection_to_its_undoing_and_knows_its_events() -> None:
     (band,) = build_timeline_bars_for_faults(
         [
             fault(3, 100, "invoke", "kill"),
@@ -38,7 +38,7 @@ def test_a_band_lasts_from_its_effect_to_its_undoing_and_knows_its_events() -> N
         ],
         9_000,
     )
-    assert (band.start, band.end, band.targets, band.verified) == (110, 500, ["b1"], True)
+    assert (band.start, band.end, band.targets, band.verified) == (100, 500, ["b1"], True)
     assert band.events == [3, 4, 9, 10]
     assert band.label == "kill leader(orders/0) → b1"
 

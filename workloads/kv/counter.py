@@ -68,6 +68,14 @@ class Counter(Workload):
         if config["counter.retry"]:
             yield Cost("counter.retry", True, False, wrong, Blame.WORKLOAD)
 
+    def describe_guarantee(self, config: Mapping[str, Any], of_system: str) -> str:
+        if config["counter.retry"]:
+            return "with counter.retry=true, an increment can be counted more than once"
+        if config["counter.style"] == "rmw":
+            return "with counter.style=rmw, concurrent increments can overwrite each other"
+        own = "each acknowledged increment is counted once, as far as the store keeps its writes"
+        return f"{own}. The store: {of_system}" if of_system else own
+
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {"replicas": tuple(_get_counter_names(config))}
 

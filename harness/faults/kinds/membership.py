@@ -23,8 +23,8 @@ class Join(FaultKind):
     undo = "undo-join"
     aimed_at = "spares"
     changes_cluster = True
-    begins = "{who} {has} joined the cluster"
-    ends = "{who} {has} left the cluster again"
+    begins = "{who} join{s} the cluster"
+    ends = "{who} leave{s} the cluster again"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
         return await _add_nodes_to_cluster(fault, fault.targets)
@@ -38,8 +38,8 @@ class Leave(FaultKind):
     description = "decommission members, then add them back as new machines"
     undo = "undo-leave"
     changes_cluster = True
-    begins = "{who} {has} left the cluster"
-    ends = "{who} {has} rejoined the cluster"
+    begins = "{who} leave{s} the cluster"
+    ends = "{who} rejoin{s} the cluster"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
         return await _remove_nodes_from_cluster(fault, fault.targets)
@@ -62,8 +62,8 @@ class Replace(FaultKind):
         ),
     )
     changes_cluster = True
-    begins = "{who} {is} lost, and {has} been replaced"
-    ends = "{who} {has} come back in place of the spare{plural}"
+    begins = "{who} {is} lost, and {is} replaced"
+    ends = "{who} come{s} back in place of the spare{plural}"
 
     def select_targets(self, fault: ActiveFault) -> tuple[str, ...]:
         """Return the members to replace, limited to the number of available spares."""

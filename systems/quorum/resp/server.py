@@ -57,8 +57,9 @@ class RespConnection(asyncio.Protocol):
 
     async def _process_requests(self) -> None:
         assert self._transport is not None
-        CLIENT.set(str((self._transport.get_extra_info("peername") or ("",))[0]))
+        address = str((self._transport.get_extra_info("peername") or ("",))[0])
         while self._waiting:
+            CLIENT.set(self._session.name or address)
             words = self._waiting.pop(0)
             answer = await self._commands.run(self._session, words)
             # A client that never reads must not fill the memory with answers.
