@@ -50,7 +50,9 @@ def suggest_next_step(
     confirm = result.get("confirm")
     # A finding of a model should be confirmed before its workaround is applied.
     advice = first.advice if first and not (confirm and first.blame == "server") else []
-    if any(each.safe_steps for each in advice) or (first and first.blame == "configuration"):
+    if any(each.safe_steps for each in advice) or (
+        first and (first.blame == "configuration" or first.has_safe_setting)
+    ):
         return "Make the change above, and repeat the command below."
     if any(each.candidates or each.question for each in advice):
         return "The cause is not known. Check the points above, and repeat the command below."

@@ -112,6 +112,7 @@ def test_an_addition_that_was_sent_again_after_it_had_counted() -> None:
     assert told("counter-over", *events, (31, "n2", counted(2, 5))) == [
         "n1 receives a request to add 5 to c and forwards it to n2",
         "n2 adds 5 to c, as addition 1, for a total of 15",
+        "process 0 has no acknowledgement and retries: "
         "n1 receives a request to add 5 to c and forwards it to n2",
         "n2 adds 5 to c, as addition 2, for a total of 15",
         "an increment of 5 by process 0 was counted 2 times: its client got no response and retried",
