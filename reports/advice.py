@@ -42,7 +42,9 @@ def list_lines(advice: Advice) -> list[Line]:
     lines = [Line("measured", fact) for fact in advice.evidence]
     if advice.cause:
         lines.append(Line("guess" if advice.basis == "guess" else "cause", advice.cause))
-    lines += [Line("candidate", f"{each.cause}. To check: {each.test}") for each in advice.candidates]
+    candidates = [Line("candidate", f"{each.cause}. To check: {each.test}") for each in advice.candidates]
+    if not advice.steps:
+        lines += candidates
     if advice.question:
         lines.append(Line("question", advice.question))
     steps = advice.safe_steps
@@ -50,6 +52,8 @@ def list_lines(advice: Advice) -> list[Line]:
         lines += _list_step("change" if len(steps) == 1 else f"step {number}", step)
     if steps and advice.verified:
         lines.append(Line("verified", advice.verified))
+    if advice.steps:  # Below a candidate, a change would seem to be for that guess.
+        lines += candidates
     if advice.link:
         lines.append(Line("see", advice.link))
     if advice.alternative:

@@ -8,7 +8,17 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.results import Result
-from ...harness.app.comparison import CRASH_LOOP, DOUBLED, LOST, PHANTOM, REORDERED, STALLED, TORN, UNEXPECTED
+from ...harness.app.comparison import (
+    CRASH_LOOP,
+    DOUBLED,
+    LOST,
+    PHANTOM,
+    REORDERED,
+    SCATTERED,
+    STALLED,
+    TORN,
+    UNEXPECTED,
+)
 from ...harness.app.settings import CHECK_SETTINGS, RECHECK_CONTRACT
 
 
@@ -18,7 +28,7 @@ class AppChecker(Checker):
         "delivery guarantee requires"
     )
     anomalies = get_anomaly_descriptions(
-        LOST, DOUBLED, TORN, REORDERED, PHANTOM, STALLED, CRASH_LOOP, UNEXPECTED
+        LOST, DOUBLED, TORN, REORDERED, PHANTOM, STALLED, CRASH_LOOP, UNEXPECTED, SCATTERED
     )
     settings = (*CHECK_SETTINGS, RECHECK_CONTRACT)
 

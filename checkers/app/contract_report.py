@@ -10,6 +10,7 @@ import msgspec
 from ...harness.api.advice import Advice
 from ...harness.api.results import Anomaly, add_advice
 from ...harness.api.scenarios import SCENARIOS_KEY, WARM_UP, WARM_UP_FAILURE
+from .causes.diagnosis import POSSIBLE_CAUSES
 from .causes.remarks import ON_PURPOSE
 from .final_reads import Observations
 from .warm_up import PREFIX, WarmUp
@@ -56,7 +57,7 @@ def mark_fault_free(
     anomalies: Sequence[Anomaly], warm_up: WarmUp, known: Observations
 ) -> tuple[Anomaly, ...]:
     """Rewrite each anomaly that occurs in the warm-up, so that it shows an input with its outputs and blames
-    no fault. It keeps a cause that the brokers' events show, unless an undeclared filter would look the same.
+    no fault. It keeps its diagnosis, unless an undeclared filter would look the same.
     """
     early = {each.name for each in warm_up.failures if not each.allowed}
 
@@ -66,11 +67,12 @@ def mark_fault_free(
                 anomaly, data=anomaly.data | {SCENARIOS_KEY: {WARM_UP: anomaly.affected}}
             )
         summary = f"{PREFIX}: {warm_up.examples[anomaly.name]}"
-        if anomaly.cause and anomaly.cause != ON_PURPOSE and known.totals is None:
+        codes = {anomaly.cause} if anomaly.cause else {*anomaly.data.get(POSSIBLE_CAUSES, ())}
+        if codes - {ON_PURPOSE} and known.totals is None:
             return msgspec.structs.replace(anomaly, summary=f"{anomaly.summary}; {summary}", faults=())
         bare = msgspec.structs.replace(anomaly, summary=summary, faults=(), story=(), cause=None)
         facts = anomaly.advice.evidence if anomaly.advice else ()
-        question = FILTER_QUESTION if anomaly.cause == ON_PURPOSE else ""
+        question = FILTER_QUESTION if ON_PURPOSE in codes else ""
         return add_advice(bare, Advice(evidence=facts, question=question) if facts else None)
 
     return tuple(rewrite(each) if each.name in early and not each.allowed else each for each in anomalies)

@@ -12,7 +12,9 @@ from typing import Any
 
 from ...harness.app.comparison import Expectations
 from ...harness.app.settings import ORDER_SCOPE
+from .causes.entries import get_topic
 from .final_reads import Observations
+from .key_partitions import locate_keys
 
 
 def select_ordering_keys(
@@ -21,14 +23,11 @@ def select_ordering_keys(
     """Return the value of `Expectations.keys`: None if all outputs in a partition or file have an order."""
     if not known.is_in_kafka or config.get(ORDER_SCOPE) == "partition" or config.get("app.partitions") == 1:
         return None
-    keys: dict[tuple[str, int], str | None] = {place: record.key for place, record in known.records.items()}
     # A key that appears in several partitions of a topic does not select the partition.
-    homes: dict[tuple[str, str | None], set[str]] = {}
-    for (place, _), key in keys.items():
-        homes.setdefault((place.rpartition("/")[0], key), set()).add(place)
+    settled = {name for name, places in locate_keys(known).items() if len(places) == 1}
     return {
-        (place, offset): key if len(homes[place.rpartition("/")[0], key]) == 1 else None
-        for (place, offset), key in keys.items()
+        (place, offset): record.key if (get_topic(place), record.key) in settled else None
+        for (place, offset), record in known.records.items()
     }
 
 

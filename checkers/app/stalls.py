@@ -8,6 +8,8 @@ is merely slow is never reported.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
 from statistics import median
 from typing import Any
 
@@ -15,7 +17,8 @@ import msgspec
 
 from ...harness.api.advice import Advice, Candidate
 from ...harness.api.checker import CheckContext
-from ...harness.api.formatting import join_names_as_english_list
+from ...harness.api.client_activity import ClientActivity, PartitionsAssigned
+from ...harness.api.formatting import format_seconds, join_names_as_english_list
 from ...harness.api.history.history import History
 from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.node import NodeEvent
@@ -30,6 +33,7 @@ from ...harness.app.comparison import (
     format_record_location,
 )
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from .causes.run import Run
 from .explain.instances import EXITED, find_owner_of_partition
 from .final_reads import Observations
 from .last_activity import describe_exits, describe_last_requests, describe_libraries
@@ -50,6 +54,11 @@ LIBRARY_HANGS = Candidate(
     name="library-hangs",
     cause="a call of the client library never returns",
     test="take a stack dump of the stalled instance, and repeat the test with another version of the library",
+)
+NOT_RESUMED = Candidate(
+    name="not-resumed",
+    cause="a partition that returns to an instance stays paused, or its worker is not started again",
+    test="see whether an assignment undoes everything that the code does when it gives up a partition",
 )
 NEEDS_LONGER = Candidate(
     name="needs-longer",
@@ -224,7 +233,32 @@ def _describe_stalled_partition(
         *describe_libraries(context.events),
         *describe_last_requests(context.events, owner.instances, known.over),
     )
+    if returned := _describe_return(
+        oldest.place, Run(ClientActivity(context.events), context.events), known.over
+    ):
+        return _add_candidates(anomaly, (returned, *facts), NOT_RESUMED, stuck, LIBRARY_HANGS, NEEDS_LONGER)
     return _add_candidates(anomaly, facts, stuck, LIBRARY_HANGS, NEEDS_LONGER)
+
+
+def _describe_return(partition: str, run: Run, until: int) -> str:
+    """Return a fact if a partition has had no commit since it returned to a process that had it before."""
+    owners = [
+        (time, run.get_process(each.instance, time))
+        for time, each in run.activity.iter_events_of_type(PartitionsAssigned)
+        if partition in each.partitions and each.instance and time <= until
+    ]
+    changes = [next(same) for _, same in groupby(owners, key=itemgetter(1))]
+    if not changes:
+        return ""
+    *earlier, (since, process) = changes
+    commits = [each for _, each in run.list_commits(since, until)]
+    if all(owner != process for _, owner in earlier) or any(partition in each.offsets for each in commits):
+        return ""
+    instance = process.partition("#")[0]
+    return (
+        f"{partition} has had no commit since it returned to {instance} at {format_seconds(since)}; "
+        f"{instance} then made {sum(each.instance == instance for each in commits)} other commits"
+    )
 
 
 def _add_candidates(anomaly: Anomaly, facts: tuple[str, ...], *candidates: Candidate) -> Anomaly:

@@ -29,8 +29,8 @@ from ...harness.histories.timeline import RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..violations import operation_events
 from .aggregates.periods import list_takeovers
-from .causes.diagnosis import Diagnoser, Diagnosis
-from .causes.remarks import list_remarks
+from .causes.diagnosis import POSSIBLE_CAUSES, Diagnoser, Diagnosis
+from .causes.remarks import drop_repeated, is_tail_skipped, list_remarks
 from .causes.run import Run
 from .checker import AppChecker
 from .contract_report import build_contract_measures, mark_fault_free
@@ -38,6 +38,7 @@ from .explain.idempotence import count_redelivered_inputs
 from .explain.setup_notes import describe_state_outside_run, warn_about_state_in_anomalies
 from .fault_reach import explain_why_no_fault_reached_app
 from .final_reads import ANY, Observations, collect_inputs_and_outputs
+from .key_partitions import check_key_partitions
 from .latency import measure_input_to_output_latency
 from .order_scope import describe_unordered_outputs, select_ordering_keys
 from .orderly_duplicates import review_duplicates
@@ -78,7 +79,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     found = [each for each in found if each.name not in warm_up.doubted]
     going_on = _explain_partial_read(known)
     stalls = find_stalls(found, known, history, context)
-    found, behind = _drop_provisional(found, known, going_on, expected.promise)
+    found, behind = _drop_provisional(found, diagnoser, going_on, expected.promise)
     duplicates = review_duplicates(found, diagnoser, config)
     found = duplicates.findings
     early = {each.name for each in warm_up.failures if not each.allowed}
@@ -90,6 +91,8 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     anomalies = count_findings_per_scenario(anomalies + stalls, found, known, program, history)
     anomalies = mark_fault_free(anomalies, warm_up, known)
     anomalies = warn_about_state_in_anomalies(anomalies, context.events)
+    scattered = check_key_partitions(known, expected, config)
+    anomalies += scattered.anomalies
     reason = None
     if not any(not anomaly.allowed for anomaly in anomalies):
         reason = _explain_vanished_outputs(known) if not known.unread else None
@@ -108,8 +111,10 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     verdict = Verdict.UNKNOWN if reason else Verdict.VALID
     if any(not anomaly.allowed for anomaly in anomalies):
         verdict = Verdict.INVALID
-    advised = {anomaly.advice.name for anomaly in anomalies if anomaly.advice and anomaly.advice.name}
-    remarks = [each for each in list_remarks(diagnoser, found, doubted) if each.name not in advised]
+    remarks = drop_repeated(
+        list_remarks(diagnoser, found, doubted), [each.advice for each in anomalies if each.advice]
+    )
+    remarks += scattered.remarks
     return Result(
         checker="program",
         verdict=verdict,
@@ -201,11 +206,12 @@ def _explain_vanished_outputs(known: Observations) -> str | None:
 
 
 def _drop_provisional(
-    found: list[InputAnomaly], known: Observations, going_on: str | None, promise: DeliveryGuarantee
+    found: list[InputAnomaly], diagnoser: Diagnoser, going_on: str | None, promise: DeliveryGuarantee
 ) -> tuple[list[InputAnomaly], str | None]:
     """Drop the anomalies that could still disappear if the application wrote more output. Return the
     remaining anomalies, and a message if uncommitted inputs make the run inconclusive.
     """
+    known = diagnoser.known
     # An input that was sent is no phantom, even if it was written after the final read or the cluster lost
     # it.
     found = [each for each in found if each.name != PHANTOM or each.id not in known.sends]
@@ -221,9 +227,9 @@ def _drop_provisional(
     early = [each for each in found if each.name in UNCERTAIN and (each.id in undone or any_of_them)]
     if early:
         return [each for each in found if each not in early], f"{left}: the application is stuck or very slow"
-    if promise is DeliveryGuarantee.AT_LEAST_ONCE or undone == {ANY}:
+    if promise is DeliveryGuarantee.AT_LEAST_ONCE or undone == {ANY} or is_tail_skipped(diagnoser):
         return found, None
-    return found, f"{left}: the next consumer will write their outputs again"
+    return found, f"{left}: a consumer that resumes at the committed offset will write their outputs again"
 
 
 def _warn_if_no_redelivery(
@@ -303,11 +309,12 @@ def _attach_diagnosis(anomaly: Anomaly, diagnosis: Diagnosis) -> Anomaly:
     An allowed anomaly needs no advice.
     """
     places = [[each.place, each.offset] for each in diagnosis.finding.outputs]
+    data = {"outputs": places, POSSIBLE_CAUSES: diagnosis.possible_codes}
     anomaly = msgspec.structs.replace(
         anomaly,
         blame=Blame.WORKLOAD,
-        data={**anomaly.data, **({"outputs": places} if places else {})},
-        cause=diagnosis.cause.code if diagnosis.cause else anomaly.cause,
+        data=anomaly.data | {key: value for key, value in data.items() if value},
+        cause=diagnosis.code or anomaly.cause,
     )
     return anomaly if anomaly.allowed else add_advice(anomaly, diagnosis.advice)
 
@@ -368,9 +375,7 @@ def _build_metrics_and_verdict_notes(
         sentences.append(why)
     never_committed = reads_topics and program.deeds and not program.effective_offset_commits
     if never_committed and not _does_app_write_outside_kafka(context):
-        sentences.append(
-            "the application committed no offsets, so an instance that takes over reads everything again"
-        )
+        sentences.append("the application committed no offsets")
     if known.untold:
         sentences.append(
             f"{len(known.untold)} inputs at the end are in windows that had not closed, and were not checked"

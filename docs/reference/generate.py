@@ -554,10 +554,16 @@ def _render_anomalies() -> str:
 
 def _render_causes() -> str:
     rows = (
-        (f"`{row.name}`", f"`{row.code}`", f"{row.cause[0].upper()}{row.cause[1:]}.", "Yes" * row.needless)
+        (
+            f"`{row.name}`",
+            f"`{row.code}`",
+            "Observed" if row.shown_by else "Possible",
+            f"{row.cause[0].upper()}{row.cause[1:]}.",
+            "Yes" * row.needless,
+        )
         for row in load_table().causes.values()
     )
-    return _format_table(("Name", "Code", "Meaning", "Needless"), rows)
+    return _format_table(("Name", "Code", "Kind", "Meaning", "Needless"), rows)
 
 
 def _render_bug_tables() -> dict[str, str]:

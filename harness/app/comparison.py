@@ -24,6 +24,7 @@ PHANTOM = "phantom-output"
 STALLED = "stalled-partition"
 CRASH_LOOP = "crash-loop"
 UNEXPECTED = "unexpected-output"
+SCATTERED = "scattered-key"
 TABLE = "the table"
 """The location name used for the rows that a database query returns."""
 

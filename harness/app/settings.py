@@ -14,6 +14,7 @@ workload = Scope("workload")
 ADAPTIVE_WAIT = "app.adaptive.wait"
 """The setting that is false in replays of release 0.2, which waited only for silence."""
 ORDER_SCOPE = "app.order.scope"
+KEY_PARTITIONS = "app.key.partitions"
 DUPLICATES, AFTER_CRASH = "app.duplicates", "after-crash"
 CHECK_SETTINGS: tuple[Setting, ...] = (
     workload(
@@ -72,6 +73,13 @@ CHECK_SETTINGS: tuple[Setting, ...] = (
         "Which outputs in a topic with several partitions have an order: those with the same record key, "
         "or all that share a partition",
         choices=("key", "partition"),
+    ),
+    workload(
+        KEY_PARTITIONS,
+        "any",
+        "How many partitions of a topic the outputs with one record key may go to. With one, a key in "
+        "several partitions is a violation instead of a remark",
+        choices=("any", "one"),
     ),
 )
 RECHECK_CONTRACT = workload(

@@ -15,6 +15,7 @@ import pytest
 import chaos_harness
 from chaos_harness.harness.api.scenarios import ScenarioResult
 from chaos_harness.harness.run.checking.verdict import RunResult
+from tests.checkers.app.app_runs import list_codes
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "python"
 SERVICES = Path(__file__).parents[1] / "systems" / "app"
@@ -203,7 +204,7 @@ def test_a_wrong_example_is_caught_with_its_cause_in_nine_of_ten_seeds(
     example: str, options: dict[str, Any], anomaly: str, cause: str
 ) -> None:
     runs = [simulate(f"{example}:main", seed=seed, **options) for seed in range(10)]
-    found = [[(each.name, each.cause) for each in run.anomalies] for run in runs]
+    found = [[(each.name, *list_codes(each)[:1]) for each in run.anomalies] for run in runs]
     caught = sum((anomaly, cause) in each for each in found)
     print(f"{example}: {caught} of 10")
     assert caught >= 9, found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -16,6 +16,7 @@ from .entries import Entry, Paths, Write, Writes
 from .habits import measure_habits
 from .ledger import Commit, Ledger
 from .reads import UNKNOWN_END, Fetch, Start
+from .resumptions import Resumption, list_resumptions, measure_skips
 from .run import Run
 
 
@@ -42,6 +43,12 @@ class Case:
     def add(self, **facts: object) -> None:
         """Add the facts whose values are true. An underscore in a name stands for a hyphen."""
         self.facts.update(name.replace("_", "-") for name, holds in facts.items() if holds)
+
+    def add_origin(self, start: Start, ledger: Ledger) -> None:
+        """Add the facts about the committed offset from which a read should have started."""
+        self.add(misinformed=ledger.is_misinformed(start))
+        if (last := ledger.get_last_commit(start.asked_ns)) is not None:
+            self.add(after_excess=ledger.measure_excess(last), shared_commit=last.is_shared)
 
     def add_step(self, time: int, text: str) -> None:
         self.steps.append(RankedEntry(TimelineEntry(time, text)))
@@ -95,19 +102,26 @@ class Books:
     seen: Mapping[str, int] = field(default_factory=dict)
     """The time at which chaos first saw the output of each input."""
     is_mostly_doubled: bool = False
+    doubled: Set[str] = frozenset()
+    """The ids of the inputs that have duplicates, or the keys whose totals are too high."""
     _habits: dict[str, dict[str, str]] = field(default_factory=dict)
 
     def list_ledgers(self, partition: str) -> Sequence[Ledger]:
         """Return the ledger of each group that may have processed a partition."""
         return self._ledgers.get(partition, ())
 
+    def list_group_ledgers(self, group: str) -> list[Ledger]:
+        return [each for ledgers in self._ledgers.values() for each in ledgers if each.group == group]
+
+    def list_resumptions(self, group: str) -> list[Resumption]:
+        ledgers = self.list_group_ledgers(group)
+        return [each for ledger in ledgers for each in list_resumptions(ledger, self.seen, self.doubled)]
+
     def open_case(self, ledger: Ledger) -> Case:
         """Return a case that has the habits of a ledger's group."""
         if ledger.group not in self._habits:
-            own = [
-                each for ledgers in self._ledgers.values() for each in ledgers if each.group == ledger.group
-            ]
-            self._habits[ledger.group] = measure_habits(own)
+            skips = measure_skips(self.list_resumptions(ledger.group))
+            self._habits[ledger.group] = measure_habits(self.list_group_ledgers(ledger.group)) | skips
         clients = [each.event.client for each in ledger.commits[:1]] + [
             each.client for each in ledger.fetches[:1]
         ]
@@ -141,6 +155,12 @@ class Books:
                 own = found.setdefault(partition, {}).setdefault(commit.group, [])
                 own.append((time, max(offset, own[-1][1]) if own else offset))
         return found
+
+    @cached_property
+    def abandoned_writes(self) -> list[Write]:
+        """The aborted writes of the inputs whose outputs are missing at the end."""
+        lost = (id for id, path in self.paths.by_id.items() if not path[-1].is_complete)
+        return [each for id in lost for each in self.writes.list_attempts(id) if each.visible_ns is None]
 
     @cached_property
     def written_partitions(self) -> set[str]:

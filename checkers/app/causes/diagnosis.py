@@ -16,7 +16,7 @@ from ....harness.app.by_topic import parse_expected_outputs_per_input
 from ....harness.app.comparison import DOUBLED, LOST, REORDERED, TORN, DeliveryGuarantee, InputAnomaly, Output
 from ....harness.app.endpoints import RECORDER, get_output_topics
 from ..aggregates.restarted_lists import RestartedLists
-from ..explain.client_settings import build_advice_terms, detect_client_library
+from ..explain.client_settings import detect_client_library
 from ..final_reads import Observations
 from ..latency import measure_input_to_output_latency
 from . import order
@@ -27,12 +27,24 @@ from .external_totals import ExternalTotals
 from .losses import measure_loss, measure_lost_request
 from .occasions import Occasion, find_occasion
 from .run import Run
-from .selection import Fit, advise, find_example, fit_causes, list_candidates, select_cause
-from .table import Cause
+from .selection import (
+    Fit,
+    add_unexplained,
+    advise,
+    find_common_code,
+    find_example,
+    fit_causes,
+    list_candidates,
+    select_cause,
+    word_steps,
+)
+from .table import Cause, load_table
 from .totals import measure_wrong_total
 
 MOST_EXPLAINED = 500
 """More findings of one anomaly than this are sampled evenly."""
+POSSIBLE_CAUSES = "possible_causes"
+"""The key of `Anomaly.data` that holds `Diagnosis.possible_codes`."""
 NOUNS = {LOST: "losses", TORN: "partial outputs", DOUBLED: "duplicates", REORDERED: "reorderings"}
 
 
@@ -41,7 +53,10 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
     finding: InputAnomaly
     case: Case
-    cause: Cause | None
+    code: str | None
+    """The code of the observed cause, or else the one that all possibilities share."""
+    possible_codes: Sequence[str]
+    """The codes of the causes that are possible but were not observed."""
     advice: Advice | None
 
 
@@ -81,6 +96,7 @@ class Diagnoser:
             usual_ns=int(measure_input_to_output_latency(known).get("late_p50_s", 0) * 1e9),
             seen=known.seen,
             is_mostly_doubled=2 * sum(each.name == DOUBLED for each in self._found) > len(known.inputs),
+            doubled={each.id for each in self._found if each.name == DOUBLED},
         )
 
     def diagnose(self, findings: Sequence[InputAnomaly]) -> Diagnosis:
@@ -90,9 +106,17 @@ class Diagnoser:
         cause = select_cause(fits)
         index = find_example(fits, cause)
         advice = self.advise(fits, cause)
-        if findings[0].name == REORDERED and cause is None:
+        if cause is not None:
+            advice = add_unexplained(advice, fits, cause)
+        elif findings[0].name == REORDERED:
             advice = msgspec.structs.replace(advice, question=order.QUESTION)
-        return Diagnosis(findings[index], fits[index].case, cause, advice if advice != Advice() else None)
+        return Diagnosis(
+            findings[index],
+            fits[index].case,
+            cause.code if cause else find_common_code(fits),
+            list(dict.fromkeys(load_table().causes[each.name].code for each in advice.candidates)),
+            advice if advice != Advice() else None,
+        )
 
     def fit(self, records: Sequence[Sequence[Case]]) -> list[Fit]:
         is_lenient = self._config.get("app.promise") == DeliveryGuarantee.AT_LEAST_ONCE
@@ -104,7 +128,7 @@ class Diagnoser:
             return list_candidates(fits)
         library = detect_client_library(self.run.activity, fits[find_example(fits, cause)].case.client)
         is_http_sink = any(output.place == RECORDER for output in self.known.outputs)
-        return advise(fits, cause, build_advice_terms(library, is_http_sink=is_http_sink))
+        return advise(fits, cause, word_steps(cause, library, is_http_sink=is_http_sink))
 
     def measure(self, finding: InputAnomaly) -> list[Case]:
         """Return the facts about a finding, once for each consumer group that may have processed it."""

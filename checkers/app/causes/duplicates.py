@@ -71,22 +71,42 @@ def _add_writes(case: Case, entry: Entry, ledger: Ledger, books: Books) -> None:
     ):
         highest = [own[-1][1] for own in books.committers.get(input.place, {}).values()]
         case.add(two_groups=sum(offset > input.offset for offset in highest) > 1)
-    if (passes := _find_passes(entry, ledger, books)) is not None:
+    one, other = (
+        {assigned.group for _, assigned in books.run.list_assignments(each.process, input.place)}
+        for each in (first, second)
+    )
+    case.add(own_groups=one and other and one.isdisjoint(other), output_outside=not first.event.transactional)
+    if is_transactional and first.event.producer_id == second.event.producer_id:
+        case.add(same_transaction=first.visible_ns is not None and first.visible_ns == second.visible_ns)
+    passes = _find_passes(entry, ledger, books)
+    is_reread = passes is not None and (two_writers or passes.second.time >= first.time)
+    # If one process fetched a record twice before its first output, it may have discarded the first copy.
+    if passes is not None and (is_reread or "same-transaction" not in case.facts):
+        case.add(reread=is_reread)
         _add_second_pass(case, entry, passes, first.time, ledger, books)
         if is_transactional:
             _add_transactions(case, input, first, second, ledger)
-    elif ledger.has_all_fetches or len(ledger.list_deliveries(input)) < 2:
-        faults = books.run.list_faults(second.event.instance, first.time, second.time)
-        # A fault that holds a request back ends before the request and its retry arrive.
-        for delivery in ledger.list_deliveries(input)[:1] if ledger.has_all_fetches and not faults else ():
-            faults = books.run.list_disturbances(second.event.instance, delivery.time, first.time)
-        case.add(
-            read_once=True,
-            disturbed=faults,
-            undisturbed=ledger.has_all_fetches and not faults,
-            not_idempotent=second.event.producer_id < 0,
-            same_producer=first.event.producer_id == second.event.producer_id >= 0,
-        )
+    if not is_reread and (ledger.has_all_fetches or len(ledger.list_deliveries(input)) < 2):
+        _add_resend(case, entry, ledger)
+
+
+def _add_resend(case: Case, entry: Entry, ledger: Ledger) -> None:
+    """Add the facts about two outputs between which their input was not fetched."""
+    run, (first, second) = ledger.run, _get_writes(entry)
+    faults = run.list_faults(second.event.instance, first.time, second.time)
+    deliveries = ledger.list_deliveries(entry.input)
+    # A fault that holds a request back ends before the request and its retry arrive.
+    if deliveries and ledger.has_all_fetches and not faults:
+        faults = run.list_disturbances(second.event.instance, deliveries[0].time, first.time)
+    is_only_read = "reprocessed" not in case.facts
+    case.add(
+        read_once=True,
+        disturbed=faults,
+        undisturbed=ledger.has_all_fetches and not faults and is_only_read,
+        not_idempotent=second.event.producer_id < 0,
+        same_producer=first.event.producer_id == second.event.producer_id >= 0,
+    )
+    if is_only_read:
         case.faults += faults
         case.clauses.append("the input was not read again, but its output was sent again")
         case.question = "If each input has several outputs on purpose, does --each state their number?"
@@ -148,7 +168,6 @@ def _add_second_pass(
         uncommitted=not is_below and not went_back,
         below_commit=is_below,
         went_back=went_back,
-        misinformed=ledger.is_misinformed(start),
         seek=start.reason == "seek",
         returned=start.is_return and start.offset > 0,
         new_group=groups,
@@ -158,6 +177,7 @@ def _add_second_pass(
         and last.offset == input.offset
         and last.effective_ns >= written_ns,
     )
+    case.add_origin(start, ledger)
     if passes.first.start is not start:
         case.add_delivery(passes.first, input)
     case.add_start(start, input)
@@ -247,12 +267,22 @@ def _add_transactions(case: Case, input: Input, first: Write, second: Write, led
     case.add(
         offset_included=own,
         no_metadata=any(not each.member for each in own),
+        late_commit=_is_replaced(input, first, second, ledger) or _is_replaced(input, second, first, ledger),
         shared_id="two-writers" in case.facts and first.event.producer_id == second.event.producer_id,
     )
     for write in (first, second):
         if write.visible_ns is not None:
             case.add_step(write.visible_ns, f"producer {write.event.producer_id} commits its transaction")
     case.clauses.append("both outputs are in committed transactions")
+
+
+def _is_replaced(input: Input, write: Write, other: Write, ledger: Ledger) -> bool:
+    """Return True if the process of `other` got the partition while that of `write` was working on it."""
+    fetch = ledger.find_delivery(input, write)
+    if fetch is None or write.visible_ns is None or write.process == other.process:
+        return False
+    assignments = ledger.run.list_assignments(other.process, input.place)
+    return any(fetch.start.time < time < write.visible_ns for time, _ in assignments)
 
 
 def _add_repeat_in_record(case: Case, entry: Entry, ledger: Ledger) -> None:
@@ -285,6 +315,7 @@ def _add_external(case: Case, entry: Entry, ledger: Ledger, books: Books) -> Non
     case.add(external=True)
     if (passes := _find_external_passes(input, ledger)) is not None:
         written_ns = books.seen.get(input.id, passes.second.time)
+        case.add(reread=passes.first.process != passes.second.process or written_ns < passes.second.time)
         _add_second_pass(case, entry, passes, written_ns, ledger, books)
         return
     commit = ledger.find_covering_commit(input)
@@ -304,7 +335,12 @@ def measure_aborted_read(entry: Entry, books: Books) -> Case | None:
         for ledger in books.list_ledgers(copy.place)[:1] if write.visible_ns is None else ():
             for fetch in [each for each in ledger.list_deliveries(copy) if not each.is_read_committed][:1]:
                 case = books.open_case(ledger)
-                case.add(read_aborted=True)
+                # A process may have a second consumer that only watches the topic.
+                is_only_reader = not any(
+                    each.is_read_committed for each in ledger.fetches if each.process == fetch.process
+                )
+                is_writer = any(each.process == fetch.process for each in entry.writes)
+                case.add(read_aborted=True, writer_read_aborted=is_only_reader and is_writer)
                 case.add_write(write, f"{copy.id} is written in a transaction that does not commit")
                 case.add_delivery(fetch, copy)
                 for output in entry.writes:

@@ -48,13 +48,13 @@ def _measure_order(commits: Measured) -> Facts:
     early = [
         each
         for ledger, commit, each in seen
-        if each.late and not ledger.is_at_revocation(commit) and not ledger.is_at_shutdown(commit)
+        if each.ahead and not ledger.is_at_revocation(commit) and not ledger.is_at_shutdown(commit)
     ]
     judged = sum(bool(each.written or each.late or each.missing) for _, _, each in commits)
     after = sum(not each.late and not each.missing for _, _, each in seen)
     summary = f"{after} of {judged} commits came after the outputs of all inputs that they cover"
     yield SUMMARY, summary
-    # A record that was skipped and is read again later makes one commit look early.
+    # A write that the application has given up can still arrive, which makes one commit look early.
     if len(seen) >= MIN_ORDERED_COMMITS and 50 * len(early) <= len(seen):
         yield "writes-first", summary
     elif early:
@@ -195,11 +195,10 @@ def _measure_reads(ledgers: Sequence[Ledger]) -> Facts:
     group, activity = ledgers[0].group, ledgers[0].run.activity
     starts = [start for ledger in ledgers for start in ledger.starts if start.reason != "seek"]
     known = [start.offset - start.committed for start in starts if start.committed is not None]
-    ahead, behind = sum(each > 0 for each in known), sum(each < 0 for each in known)
-    if ahead >= FEW:
+    if ahead := sum(each > 0 for each in known):
         yield "starts-ahead", f"{ahead} of {len(known)} reads started after the committed offset"
-    if behind:
-        yield "starts-behind", f"{behind} of {len(known)} reads started before the committed offset"
+    if earlier := sum(each.offset + 1 == each.committed for ledger in ledgers for each in ledger.starts):
+        yield "resumes-earlier", f"{earlier} reads started 1 before the committed offset"
     again = len(starts) - len(ledgers)
     if not group and again > 1 and not any(start.offset for start in starts):
         yield "never-commits", f"no offset was committed, and all {len(starts)} reads started at offset 0"

@@ -15,7 +15,7 @@ import msgspec
 
 from ....harness.api.client_activity import REVOKE_WINDOW_NS, Committed, GotOffsets, PartitionsAssigned
 from ....harness.app.comparison import Input
-from .entries import Entry
+from .entries import Entry, Write
 from .reads import UNKNOWN_END, Fetch, Start, list_fetches
 from .run import Run
 
@@ -40,6 +40,11 @@ class Commit(msgspec.Struct, frozen=True):
         return self.event.producer_id >= 0
 
     @property
+    def is_shared(self) -> bool:
+        """True if its request gave several partitions the same offset."""
+        return sum(offset == self.offset for offset in self.event.offsets.values()) > 1
+
+    @property
     def committer(self) -> str:
         return self.process or self.event.member
 
@@ -51,6 +56,8 @@ class Coverage(msgspec.Struct, frozen=True):
     """The number of those records whose outputs preceded the commit."""
     late: int
     """The number whose outputs followed it."""
+    ahead: int
+    """The number of late ones that the committing process held, and wrote without fetching them again."""
     missing: int
     is_last_written: bool
     is_behind: bool
@@ -153,13 +160,43 @@ class Ledger:
         def is_written(entry: Entry) -> bool:
             return entry.done_ns is not None and entry.done_ns <= commit.effective_ns
 
+        def is_held(entry: Entry) -> bool:
+            write = entry.writes[0]
+            fetches = self.list_deliveries(entry.input, commit.process)
+            is_refetched = any(commit.effective_ns < each.time < write.time for each in fetches)
+            return write.process == commit.process and not is_refetched
+
+        late = [entry for entry in covered if entry.done_ns is not None and not is_written(entry)]
         return Coverage(
             written=sum(map(is_written, covered)),
-            late=sum(entry.done_ns is not None and not is_written(entry) for entry in covered),
+            late=len(late),
+            ahead=sum(map(is_held, late)),
             missing=sum(not entry.is_complete for entry in covered),
             is_last_written=any(map(is_written, covered[-1:])),
             is_behind=any(map(is_written, self.list_entries(commit.offset, commit.offset + 1))),
         )
+
+    @cached_property
+    def early_committers(self) -> set[str]:
+        """The instances that committed a record while they were still working on it."""
+        return {each.event.instance for each in self.commits if self.measure_coverage(each).ahead}
+
+    @cached_property
+    def max_overtaken_ns(self) -> int:
+        """The longest time by which an output followed that of a later record of the same read."""
+        earliest: dict[Start, int] = {}
+        delays = []
+        for entry in reversed(self.entries):
+            for write in entry.writes[:1]:
+                if (fetch := self.find_delivery(entry.input, write)) is not None:
+                    earliest[fetch.start] = min(write.time, earliest.get(fetch.start, write.time))
+                    delays.append(write.time - earliest[fetch.start])
+        return max(delays, default=0)
+
+    def find_delivery(self, input: Input, write: Write) -> Fetch | None:
+        """Return the last fetch of an input by the process of a write, before that write."""
+        fetches = reversed(self.list_deliveries(input, write.process))
+        return next((each for each in fetches if each.time < write.time), None)
 
     def measure_excess(self, commit: Commit) -> int:
         """Return by how many offsets a commit is at least beyond the end of the log, or 0."""

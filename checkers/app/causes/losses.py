@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from ....harness.api.client_activity import SentWithoutAcks, SequenceReused, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.api.history.ops import Operation
@@ -70,6 +72,13 @@ def measure_commit(
         covered=True,
         carried_on=carried_on,
         interrupted=not carried_on,
+        pending=not carried_on and not _has_got_past(input, commit, ledger, books),
+        commits_ahead=any(
+            instance in each.early_committers for each in books.list_group_ledgers(ledger.group)
+        ),
+        last_covered=commit.offset == input.offset + 1,
+        shared_commit=commit.is_shared,
+        abandoned=aborted is not None and _has_abandoned_outputs(since, commit, books),
         at_shutdown=at_shutdown,
         at_revocation=at_revocation,
         in_transaction=commit.is_transactional,
@@ -85,7 +94,7 @@ def measure_commit(
         then = f"and a transaction that was open at the time of {input.id} was aborted"
     elif is_unread:
         then = "although that consumer had not fetched the input"
-    elif carried_on:
+    elif "pending" not in case.facts:
         then = f"and the application continued without writing {missing}"
     else:
         then = f"before there was {missing}"
@@ -110,6 +119,29 @@ def _leads_read(input: Input, start: Start, ledger: Ledger) -> bool:
     earlier = ledger.list_entries(start.offset, input.offset)
     return start.reason != "seek" and not any(
         entry.is_complete and not (entry.writes and entry.writes[-1].time < start.time) for entry in earlier
+    )
+
+
+def _has_got_past(input: Input, commit: Commit, ledger: Ledger, books: Books) -> bool:
+    """Return True if the committing process wrote the outputs of later records for so long that it cannot
+    still have been working on an input. One such output suffices if no output of the run overtook another.
+    """
+    until = next((each.time for each in ledger.starts if each.time > commit.time), math.inf)
+    times = [
+        write.time
+        for entry in ledger.list_entries(input.offset + 1)
+        for write in entry.writes[:1]
+        if write.process == commit.process and write.time < until
+    ]
+    usual_ns = max(each.max_overtaken_ns for each in books.list_group_ledgers(ledger.group))
+    return bool(times) and max(times) - min(times) >= usual_ns
+
+
+def _has_abandoned_outputs(since: int, commit: Commit, books: Books) -> bool:
+    """Return True if the committing process wrote an output that was aborted and is still missing."""
+    return any(
+        write.process == commit.process and since <= write.time <= commit.time
+        for write in books.abandoned_writes
     )
 
 
@@ -187,7 +219,9 @@ def _add_skip(case: Case, entry: Entry, start: Start, ledger: Ledger, books: Boo
     input = entry.input
     groups = books.find_new_group(input, start.time)
     case.add(skipped=True, no_offset=start.committed is None, new_group=groups)
-    case.add(misinformed=ledger.is_misinformed(start))
+    waiting = ledger.list_entries(start.offset)[:1]
+    case.add(at_log_end=all(each.sent_ns > start.asked_ns - IN_FLIGHT_NS for each in waiting))
+    case.add_origin(start, ledger)
     state = f"the committed offset was {start.committed}"
     if groups:
         state = f"group {groups[1]} replaced group {groups[0]}"
@@ -238,14 +272,12 @@ def _add_vanished_write(case: Case, input: Input, since: int, until: int, books:
     else:
         near = [pair for pair in books.writes.gone if since <= pair[0] <= until]
         own = [pair for pair in near if not homes or pair[1].partition in homes]
-        # Outputs without a key can go to any partition, so any lost write may have been this one.
-        case.add(maybe_vanished=near and len(homes) > 1)
     if not own:
         return
     time, wrote = own[0]
     # Idempotent and transactional producers always use acks=all. Events of 0.2 do not have `acks`.
     is_unreplicated = wrote.acks == 1 or (wrote.acks is None and wrote.producer_id < 0)
-    case.add(vanished=True, unreplicated=is_unreplicated)
+    case.add(vanished=True, own_write=books.writes.has_ids, unreplicated=is_unreplicated)
     case.client = wrote.client
     name = f"offset {wrote.first} of {wrote.partition}"
     setting = "the producer uses acks=1, and " if wrote.acks == 1 else ""
@@ -288,7 +320,7 @@ def _add_unacknowledged_write(case: Case, since: int, committed: int, books: Boo
 def _add_failed_call(case: Case, input: Input, since: int, committed: int, books: Books) -> None:
     calls = [pair for pair in books.run.activity.failed_calls if pair[1].how != SinkFailure.TIMEOUT_AFTER]
     named = [(time, call, find_input_ids_in_text(f"{call.path} {call.body}")) for time, call in calls]
-    if any(ids for *_, ids in named):
+    if is_named := any(ids for *_, ids in named):
         own = [(time, call) for time, call, ids in named if input.id in ids]
         request = f"the request for {input.id}"
     else:
@@ -301,7 +333,7 @@ def _add_failed_call(case: Case, input: Input, since: int, committed: int, books
         return  # The instance was hit before it could retry.
     failure = SinkFailure(call.how)
     failed = "timed out" if failure is SinkFailure.TIMEOUT_BEFORE else f"failed with status {failure}"
-    case.add(call_failed=True)
+    case.add(call_failed=True, failed_before_commit=is_named and since <= time <= committed)
     case.add_step(time, f"{call.method} {call.path} {failure.outcome}")
     case.clauses = [
         f"{request} {failed} at {format_seconds(time)}, and the application committed the input's offset "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 
 import msgspec
 
@@ -11,7 +11,9 @@ from ....harness.api.advice import Advice
 from ....harness.app.comparison import DOUBLED, Input, InputAnomaly
 from .diagnosis import Diagnoser, sample_findings
 from .duplicates import measure_missing_commit
+from .resumptions import would_skip
 from .selection import Fit, select_cause
+from .table import Cause
 
 ON_PURPOSE = "left-out"
 """The cause of losses that an undeclared filter has too."""
@@ -32,14 +34,41 @@ def list_remarks(
     ]
     if doubted and diagnoser.known.totals is None:
         diagnosis = diagnoser.diagnose(doubted)
-        if diagnosis.advice and diagnosis.cause and diagnosis.cause.code != ON_PURPOSE:
+        if diagnosis.advice and (diagnosis.advice.name or {*diagnosis.possible_codes} - {ON_PURPOSE}):
             remarks.append(diagnosis.advice)
-    merged: dict[str | int, Advice] = {}
+    merged: dict[Hashable, Advice] = {}
     for number, remark in enumerate(remarks):
-        first = merged.setdefault(remark.name or number, remark)
+        key = remark.name or tuple(each.name for each in remark.candidates) or number
+        first = merged.setdefault(key, remark)
         evidence = tuple(dict.fromkeys((*first.evidence, *remark.evidence)))
-        merged[remark.name or number] = msgspec.structs.replace(first, evidence=evidence)
+        merged[key] = msgspec.structs.replace(first, evidence=evidence)
     return list(merged.values())
+
+
+def drop_repeated(remarks: Sequence[Advice], given: Sequence[Advice]) -> list[Advice]:
+    """Return the remarks without those whose cause the advice for a violation names, and without guesses at
+    a cause that was observed elsewhere in the run.
+    """
+    advised = {each.name for each in given if each.name}
+    observed = advised | {each.name for each in remarks}
+    return [
+        each
+        for each in remarks
+        if each.name not in advised
+        and (each.name or observed.isdisjoint(row.name for row in each.candidates))
+    ]
+
+
+def is_tail_skipped(diagnoser: Diagnoser) -> bool:
+    """Return True if the run showed that a new process would not repeat the inputs that stay uncommitted."""
+    known, books = diagnoser.known, diagnoser.books
+    uncommitted = known.uncommitted_input_ids
+    tails = Counter(each.place for each in known.inputs if each.id in uncommitted)
+    return bool(tails) and all(
+        would_skip(count, books.list_resumptions(ledger.group))
+        for place, count in tails.items()
+        for ledger in books.list_ledgers(place)
+    )
 
 
 def _check_commit_numbers(diagnoser: Diagnoser) -> Iterator[Advice]:
@@ -81,7 +110,9 @@ def _check_last_commits(diagnoser: Diagnoser) -> Iterator[Advice]:
     if any("went-back" in fit.facts for fit in fits):
         state = "a commit moved the group's offset back over them"
     advice = _replace_count(advice, f"the last inputs have their outputs, but {state}: {counts}")
-    if not advice.name and not advice.candidates:
+    if skips := fits[0].case.habits.get("skips-finished"):
+        advice = Advice(evidence=(advice.evidence[-1], skips))
+    elif not advice.name and not advice.candidates:
         advice = msgspec.structs.replace(
             advice, question="Does the application commit when no more input arrives?"
         )
@@ -93,17 +124,30 @@ def _check_repeats(diagnoser: Diagnoser, repeats: Sequence[InputAnomaly]) -> Ite
     if not repeats:
         return
     fits = diagnoser.fit([diagnoser.measure(finding) for finding in sample_findings(repeats)])
-    for cause in dict.fromkeys(fit.only_cause for fit in fits if _is_avoidable(fit)):
-        if cause is not None and cause.needless:
-            yield diagnoser.advise(fits, cause)
+    observed = dict.fromkeys(fit.observed for fit in fits if fit.observed and fit.observed.needless)
+    for cause in observed:
+        yield diagnoser.advise(fits, cause)
+    avoidable = [
+        fit
+        for fit in fits
+        if observed.keys().isdisjoint(fit.causes) and any(_is_avoidable(fit, row) for row in fit.causes)
+    ]
+    if avoidable:
+        # The guarantee accepts the other causes, such as the lack of transactions.
+        needless = [
+            msgspec.structs.replace(fit, causes=tuple(row for row in fit.causes if row.needless))
+            for fit in avoidable
+        ]
+        advice = diagnoser.advise(needless, None)
+        count = f"{len(avoidable)} of {len(fits)} allowed duplicates may be avoidable"
+        yield msgspec.structs.replace(advice, evidence=(count, *advice.evidence))
 
 
-def _is_avoidable(fit: Fit) -> bool:
-    """Return False for a record of the batch that was in progress at a handover. Such duplicates are only
-    counted, because nearly every at-least-once application accepts them.
+def _is_avoidable(fit: Fit, cause: Cause) -> bool:
+    """Return True if a cause is needless, unless the record's batch was in progress at a handover. Such
+    duplicates are only counted, because nearly every at-least-once application accepts them.
     """
-    cause = fit.only_cause
-    return cause is not None and ("orderly" not in cause.predicts or "finished" in fit.facts)
+    return cause.needless and ("orderly" not in cause.predicts or "finished" in fit.facts)
 
 
 def _replace_count(advice: Advice, fact: str) -> Advice:

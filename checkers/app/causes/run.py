@@ -50,6 +50,15 @@ class Run:
         """Return a name for the process that an instance ran at some time, such as `app1#2`."""
         return instance and f"{instance}#{bisect_right(self._starts.get(instance, ()), time)}"
 
+    def list_assignments(self, process: str, partition: str) -> list[tuple[int, PartitionsAssigned]]:
+        """Return the assignments that gave a partition to a process, with their times."""
+        instance = process.partition("#")[0]
+        return [
+            (time, each)
+            for time, each in self.assignments.get(instance, ())
+            if process and partition in each.partitions and self.get_process(instance, time) == process
+        ]
+
     def list_commits(self, start: int, end: int) -> list[tuple[int, Committed]]:
         """Return the commits that took effect from `start` until before `end`, with their request times."""
         low, high = (bisect_left(self._commits, time, key=lambda each: each[0]) for time in (start, end))

@@ -2,24 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping, Set
 from functools import cache
 from pathlib import Path
 
 import msgspec
 
+from ....harness.api.advice import Step
 
-class Cause(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+
+class Cause(msgspec.Struct, frozen=True, eq=False, kw_only=True, forbid_unknown_fields=True):
     """One row of `table.toml`, which describes the fields."""
 
     name: str = ""
     code: str = ""
     predicts: tuple[str, ...]
     refuted_by: tuple[str, ...] = ()
+    shown_by: tuple[str, ...] = ()
+    explains: tuple[str, ...] = ()
     cause: str
-    steps: tuple[str, ...]
+    steps: tuple[Step, ...] = ()
+    libraries: dict[str, str] = {}
     test: str
+    broad: bool = False
     needless: bool = False
+
+    def __post_init__(self) -> None:
+        if bool(self.steps) != bool(self.shown_by):
+            raise ValueError(f"a row must have steps if and only if it is observed: {self.cause}")
 
 
 class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -37,10 +47,14 @@ class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             and all(self._find_proof(each, facts) is None for each in row.refuted_by)
         ]
 
-    def list_evidence(self, row: Cause, facts: Set[str]) -> list[str]:
-        """Return the facts that fulfil the predictions of a surviving row."""
+    def is_shown(self, row: Cause, facts: Set[str]) -> bool:
+        """Return True if the facts show the mechanism of a surviving row."""
+        return bool(row.shown_by) and all(self._find_proof(each, facts) is not None for each in row.shown_by)
+
+    def list_evidence(self, conditions: Iterable[str], facts: Set[str]) -> list[str]:
+        """Return the facts that make conditions true."""
         return list(
-            dict.fromkeys(name for each in row.predicts for name in self._find_proof(each, facts) or ())
+            dict.fromkeys(name for each in conditions for name in self._find_proof(each, facts) or ())
         )
 
     def _find_proof(self, condition: str, facts: Set[str]) -> list[str] | None:

@@ -93,7 +93,7 @@ def add_uncounted(case: Case, what: str, input: Input, read_ns: int, ledger: Led
     if commit is not None and commit.time <= read_ns:
         case.clauses.append(f"{what}: offset {commit.offset} was committed at {format_seconds(commit.time)}")
         measure_commit(case, Entry(input, 0), commit, ledger, books, "a total that included it")
-        case.facts = case.facts - {"carried-on"} | {"interrupted"}
+        case.facts = case.facts - {"carried-on"} | {"interrupted", "pending"}
 
 
 def _add_stale_state(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 
 import msgspec
 
@@ -29,10 +30,10 @@ from ..causes.ledger import IN_FLIGHT_NS, Ledger
 from ..causes.losses import CLOCK_SLACK_NS, MAX_PROCESSING_NS, SEND_DELAY_NS, SLOW_FACTOR, STALE_CONNECTION_NS
 from ..causes.order import measure_reordering
 from ..causes.run import Run
-from ..causes.selection import advise, fit_causes
+from ..causes.selection import fit_causes, rank_possibilities, word_steps
 from ..causes.table import load_table
 from ..final_reads import Observations
-from .client_settings import IDEMPOTENCY_KEY_ADVICE, build_advice_terms, detect_client_library
+from .client_settings import IDEMPOTENCY_KEY_ADVICE, LIBRARIES, detect_client_library
 from .instances import STARTED
 
 __all__ = [
@@ -57,14 +58,43 @@ FEW_COMMITS = habits.FEW
 MAX_OUTPUTS_SHOWN = 3
 AUTO_COMMIT_INTERVALS_NS: Mapping[str, int] = {"sarama": 1_000_000_000}
 SEQUENCE_REUSED, IGNORED_HTTP_ERROR = "sequence-reused", "ignored-http-error"
-ADVICE = load_table().causes["another-group"].steps[0]
-DISCARD_ON_REVOKE_ADVICE = load_table().causes["buffer-kept"].steps[0]
-ORDER_ADVICE = load_table().causes["side-by-side"].steps[0]
+ADVICE = load_table().causes["another-group"].steps[0].text
+DISCARD_ON_REVOKE_ADVICE = load_table().causes["buffer-kept"].test
+ORDER_ADVICE = load_table().causes["side-by-side"].test
+SARAMA_IDEMPOTENCE = "an idempotent producer"
+ID_PER_PARTITION = "use one transactional id per input partition, shared by all instances"
+REVOKE_CALLBACK = "the code that runs when partitions are revoked or lost"
+REVOKE_CALLBACKS: Mapping[str, str] = dict.fromkeys(LIBRARIES, REVOKE_CALLBACK)
 Beats = Sequence[RankedEntry]
 
 
+class ClientMisconfiguration(StrEnum):
+    """An unsafe behaviour of an application that a client setting controls."""
+
+    AUTO_COMMIT = "auto-commit"
+    FROM_THE_END = "from-the-end"
+    NOT_IDEMPOTENT = "not-idempotent"
+    NO_TRANSACTION = "no-transaction"
+    UNCOMMITTED = "reads-uncommitted"
+    LEADER_ALONE = "leader-alone"
+
+
+def fixing_setting(habit: ClientMisconfiguration, software: str) -> str:
+    row = load_table().causes[habit]
+    return row.libraries.get(software) or (row.steps[0].text if row.steps else row.test)
+
+
+def revoke_callback_name(software: str) -> str:
+    return REVOKE_CALLBACK
+
+
+SAFE_SETTINGS = {
+    habit: {name: fixing_setting(habit, name) for name in LIBRARIES} for habit in ClientMisconfiguration
+}
+
+
 class Diagnosis(msgspec.Struct, frozen=True):
-    """The explanation of one finding. `cause` and `advice` are empty if the cause is uncertain."""
+    """The explanation of one finding. For a cause that is only possible, `advice` says what to look for."""
 
     cause: str
     sentence: str
@@ -107,12 +137,13 @@ def _open_books(
 def _conclude(case: Case, program: ClientActivity, beats: Beats = (), sink: str = "") -> Diagnosis | None:
     [fit] = fits = fit_causes([[case]])
     sentence, steps = "; ".join(case.clauses), (*beats, *case.steps)
-    if fit.only_cause is None:
+    row = fit.observed or next(iter(rank_possibilities(fits)), None)
+    if row is None:
         return Diagnosis("", sentence, "", steps) if sentence and not case.facts else None
-    terms = build_advice_terms(detect_client_library(program, case.client), is_http_sink=sink == RECORDER)
-    return Diagnosis(
-        fit.only_cause.code, sentence, advise(fits, fit.only_cause, terms).describe_steps(), steps
-    )
+    if fit.observed is None:
+        return Diagnosis(row.code, sentence, row.test, steps)
+    changes = word_steps(row, detect_client_library(program, case.client), is_http_sink=sink == RECORDER)
+    return Diagnosis(row.code, sentence, "; then ".join(each.text for each in changes), steps)
 
 
 def _select(diagnosis: Diagnosis | None, *causes: str) -> Diagnosis | None:
@@ -218,7 +249,7 @@ def diagnose_lost_request(input: Input, send: Operation, around: DiagnosisContex
 def diagnose_early_commit(
     commit: Committed, program: ClientActivity, at: str, then: str, beats: Beats
 ) -> Diagnosis:
-    case = Case({"covered", "interrupted"}, clauses=[f"{at}, {then}"], client=commit.client)
+    case = Case({"covered", "interrupted", "pending"}, clauses=[f"{at}, {then}"], client=commit.client)
     case.add(at_revocation=program.precedes_revocation(commit))
     if is_auto_commit(commit, program):
         case.habits = {"default-timer": ""}

@@ -18,7 +18,7 @@ from chaos_harness.checkers.app import AppChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.api.results import Result, Verdict
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.app.records import RecordGenerator
 from chaos_harness.workloads.kafka.operations.records import decode_payload
 
@@ -59,6 +59,17 @@ def judged(inputs: str, outputs: Any, **how: Any) -> str:
     ]
     assert (result.verdict is Verdict.INVALID) == any(not anomaly.allowed for anomaly in result.anomalies)
     return ", ".join(said) or "valid"
+
+
+def list_codes(anomaly: Anomaly) -> list[str]:
+    """Return the code of an anomaly's cause, and then those of its possibilities in their order."""
+    return list(dict.fromkeys(filter(None, (anomaly.cause, *anomaly.data.get("possible_causes", ())))))
+
+
+def assert_named(anomaly: Anomaly, code: str | None) -> None:
+    """Assert that the right code is the cause or a possibility, and that no other is the cause."""
+    assert anomaly.cause in (code, None)
+    assert code is None or code in list_codes(anomaly)
 
 
 def run(

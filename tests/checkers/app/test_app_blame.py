@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.checkers.app.app_runs import run
+from tests.checkers.app.app_runs import assert_named, run
 from tests.checkers.app.app_scenarios import events
 
 BEFORE, AFTER, LATE = 0, 3, 50
@@ -129,14 +129,14 @@ STORIES: dict[str, tuple[str, int, str, dict[str, Any], str | None]] = {
 def test_whose_habit_it_was(case: str) -> None:
     outputs, hit, story, config, cause = STORIES[case]
     result = run("1 2 3", outputs, hit=hit, events=events(story) if story else (), **config)
-    assert result.anomalies[0].cause == cause
+    assert_named(result.anomalies[0], cause)
 
 
-def test_commit_on_revocation_names_the_callback() -> None:
+def test_commit_on_revocation_is_a_possibility() -> None:
     """The nearest neighbour joins anew, too, and keeps what it had."""
     for keeps, told in ((0, True), (1, False)):
         story = f"0 reads 0, 1 writes 0, 2 commits 2, 2.1 owns {keeps}, 13 reads 2, 14 writes 1"
         anomaly = run("1 2 3", "1 3", hit=AFTER, events=events(story)).anomalies[0]
         assert anomaly.cause == "committed-first"
         assert ("when the partition was revoked" in anomaly.summary) == told
-        assert ("revoked partitions (Cleanup())" in str(anomaly.remedy)) == told
+        assert (anomaly.advice.candidates[0].name == "commit-on-revoke") == told

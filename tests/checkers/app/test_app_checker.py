@@ -13,6 +13,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Result, Verdict
+from tests.checkers.app.app_runs import assert_named
 
 S = 1_000_000_000
 CONFIG = {"app.input": "orders", "app.output": "invoices"}
@@ -228,47 +229,47 @@ BOTH_IN_TRANSACTIONS = [
 @pytest.mark.parametrize(
     ("outputs", "events", "cause", "change"),
     [
-        (out(1, 3), LOST, "committed-first", "only after the output"),
+        (out(1, 3), LOST, "committed-first", None),
         (
             out(1, 3),
             [*LOST, *(committed(5 + 5.01 * n, 2) for n in range(1, 5))],
             "auto-commit",
-            "enable.auto.commit=false",
+            None,
         ),
         # Cut off for a while, and once asked to give its partitions back.
         (
             out(1, 3),
             [*LOST, *(committed(second, 2) for second in (10, 15, 28, 33, 34, 39))],
             "auto-commit",
-            "enable.auto.commit=false",
+            None,
         ),
         (
             out(1, 3),
             [*LOST, *(committed(second, 2) for second in (10, 15, 20, 21, 22, 23, 24))],
             "committed-first",
-            "only after its output",
+            None,
         ),
         (
             out(1, 3),
             [ended(4, 9, "PrepareAbort"), committed(5, 3, 9), ended(6, 9)],
             "never-rewound",
-            "seek to the committed offsets",
+            None,
         ),
         (out(1, 3), [committed(5, 3, 9), ended(6, 9, "PrepareAbort")], None, None),
-        (out(3), [read(1, 2)], "from-the-end", "auto.offset.reset=earliest"),
+        (out(3), [read(1, 2)], "from-the-end", None),
         (out(1, 1, 2, 3), TWICE, "no-transaction", "send_offsets_to_transaction"),
-        (out(1, 1, 2, 3), [wrote(49, 0, -1), wrote(51, 1, -1)], "not-idempotent", "enable.idempotence=true"),
+        (out(1, 1, 2, 3), [wrote(49, 0, -1), wrote(51, 1, -1)], "not-idempotent", None),
         (
             out(1, 1, 2, 3),
             [wrote(49, 0, 7), wrote(51, 1, 8)],
             "retried-by-another",
-            "reuse one producer and do not resend from application code",
+            None,
         ),
         (
             out(1, 1, 2, 3),
             [read(1, 0), wrote(49, 0, 7), wrote(51, 1, 8)],
             "retried-by-another",
-            "do not resend from application code",
+            None,
         ),
         (out(1, 1, 2, 3), [read(1, 0), read(2, 0), wrote(3, 0, 7), wrote(4, 1, 8)], None, None),
         (
@@ -281,7 +282,7 @@ BOTH_IN_TRANSACTIONS = [
             out(1, 1, 2, 3),
             [*BOTH_IN_TRANSACTIONS, fenced(3, 1, 7, ""), fenced(4, 1, 8, "")],
             "unfenced",
-            "KIP-447",
+            None,
         ),
         (
             out(1, 1, 2, 3),
@@ -295,7 +296,7 @@ BOTH_IN_TRANSACTIONS = [
                 *(fenced(3, 1, 7, "m1"), fenced(4, 1, 8, "m2")),
             ],
             "kept-in-hand",
-            "revoked",
+            None,
         ),
         (
             out(1, 1, 2, 3),
@@ -309,7 +310,7 @@ BOTH_IN_TRANSACTIONS = [
                 *(fenced(3, 1, 7, ""), fenced(4, 1, 8, "m2")),
             ],
             "unfenced",
-            "KIP-447",
+            None,
         ),
         (
             out(1, 1, 2, 3),
@@ -318,7 +319,7 @@ BOTH_IN_TRANSACTIONS = [
                 fenced(62, 1, 7, ""),
             ],
             "unfenced",
-            "KIP-447",
+            None,
         ),
         (
             out(1, 1, 2, 3),
@@ -331,21 +332,21 @@ BOTH_IN_TRANSACTIONS = [
             "offsets-outside",
             "inside the transaction",
         ),
-        (out(2, 1, 3), [wrote(3, 0), wrote(4, 1)], "side-by-side", "sequentially"),
+        (out(2, 1, 3), [wrote(3, 0), wrote(4, 1)], "side-by-side", None),
         (out(2, 1, 3), [wrote(3, 0, -1), wrote(4, 1, -1)], None, None),
         (out(2, 1, 3), [wrote(3, 0, 7), wrote(4, 1, 8)], None, None),
         (
             out(2, 1, 3),
             [committed(2, 1), wrote(3, 0, 7), wrote(4, 1, 8)],
             "committed-first",
-            "only after the output",
+            None,
         ),
         (out(2, 1, 3), [wrote(3, 0, 7), wrote(4, 1, 8), committed(5, 1)], None, None),
         (
             out(1, 1, 2, 3),
             [wrote(3, 0), committed(4, 1), read(60, 0), wrote(61, 1), committed(62, 1, group="billing-2")],
             "another-group",
-            "the same group id",
+            None,
         ),
         (
             out(1, 1, 2, 3),
@@ -357,15 +358,15 @@ BOTH_IN_TRANSACTIONS = [
                 fenced(4, 1, 7, ""),
             ],
             "rewound",
-            "seek back only to the committed offset",
+            None,
         ),
         (
             out(1, 1, 2, 3),
             [read(1, 0), read(2, 0, again=True), wrote(3, 0), wrote(4, 1)],
             "no-transaction",
-            "in one transaction",
+            None,
         ),
-        (out(1, 1, 2, 3), [*TWICE, committed(4, 1)], "rewound", "resume at the committed offset"),
+        (out(1, 1, 2, 3), [*TWICE, committed(4, 1)], "rewound", None),
         # What the brokers did not see has no name.
         (out(1, 3), [], None, None),
         (out(1, 3), [committed(5, 1)], None, None),
@@ -382,7 +383,7 @@ def test_a_cause_is_named_only_where_the_brokers_saw_it(
     outputs: list[str], events: list[NodeEvent], cause: str | None, change: str | None
 ) -> None:
     [anomaly] = check("123", outputs, events=sorted(events, key=lambda e: e.time)).anomalies
-    assert anomaly.cause == cause
+    assert_named(anomaly, cause)
     assert change in anomaly.remedy if change else not anomaly.remedy
 
 

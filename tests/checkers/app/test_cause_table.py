@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from itertools import product
 
 import pytest
 
 from chaos_harness.checkers.app.causes.case import Case
-from chaos_harness.checkers.app.causes.selection import fit_causes, list_candidates, select_cause
+from chaos_harness.checkers.app.causes.selection import (
+    add_unexplained,
+    advise,
+    find_common_code,
+    fit_causes,
+    list_candidates,
+    select_cause,
+    word_steps,
+)
 from chaos_harness.checkers.app.causes.table import Cause, Table, load_table, parse_condition
-from chaos_harness.checkers.app.explain.client_settings import REVOKE_CALLBACKS, build_advice_terms
+from chaos_harness.checkers.app.explain.client_settings import LIBRARIES
 
 TABLE = load_table()
 RELEASED_CODES = """
@@ -17,12 +26,14 @@ committed-first auto-commit never-rewound left-out ignored-http-error leader-alo
 from-the-end no-transaction offsets-outside no-key rewound not-idempotent retried-by-another sent-again
 unfenced kept-in-hand another-group side-by-side began-with-nothing written-over
 """.split()  # noqa: SIM905
-SKIPPED = {"skipped", "no-offset"}
-VANISHED = {"vanished", "unreplicated"}
+SKIPPED = {"skipped", "no-offset", "at-log-end", "commits-outside"}
+VANISHED = {"vanished", "unreplicated", "own-write"}
 
 
 def test_every_condition_names_declared_facts() -> None:
-    conditions = [each for row in TABLE.causes.values() for each in (*row.predicts, *row.refuted_by)]
+    conditions = [
+        each for row in TABLE.causes.values() for each in (*row.predicts, *row.refuted_by, *row.shown_by)
+    ]
     used = {
         name.rpartition(" ")[2]
         for condition in (*conditions, *TABLE.derived.values())
@@ -41,10 +52,11 @@ def test_released_codes_remain() -> None:
     assert {*RELEASED_CODES} <= {row.code for row in TABLE.causes.values()}
 
 
-@pytest.mark.parametrize("library", ["", "kafka-go", *REVOKE_CALLBACKS])
-def test_every_step_can_be_worded_for_every_library(library: str) -> None:
-    terms = build_advice_terms(library)
-    assert not any("{" in step.format_map(terms) for row in TABLE.causes.values() for step in row.steps)
+@pytest.mark.parametrize("library", ["", *LIBRARIES])
+def test_a_library_without_a_test_gets_only_the_goal(library: str) -> None:
+    for row in TABLE.causes.values():
+        if row.steps and library not in row.libraries:
+            assert not re.search(r"[{=_]|\(\)", " ".join(each.text for each in word_steps(row, library)))
 
 
 def test_conditions_agree_with_python() -> None:
@@ -65,7 +77,7 @@ def test_conditions_agree_with_python() -> None:
     ],
     ids=["most records", "by chance", "two causes", "two survivors"],
 )
-def test_a_change_needs_the_only_survivor_of_most_records(
+def test_a_change_needs_a_cause_that_was_observed_for_most_records(
     records: list[set[str]], expected: str | None
 ) -> None:
     cause = select_cause(fit_causes([[Case(facts)] for facts in records]))
@@ -80,17 +92,25 @@ def test_two_survivors_are_candidates_with_facts_and_without_a_change() -> None:
     assert not advice.steps
 
 
-@pytest.mark.parametrize(
-    ("disturbed", "undisturbed", "expected"),
-    [
-        (1, 0, {"side-by-side", "retried-later"}),
-        (3, 0, {"retried-later"}),
-        (3, 1, {"side-by-side"}),
-    ],
-)
-def test_one_reordering_during_a_fault_does_not_show_concurrency(
-    disturbed: int, undisturbed: int, expected: set[str]
-) -> None:
-    facts = ["disturbed"] * disturbed + ["undisturbed"] * undisturbed
-    fits = fit_causes([[Case(facts={"one-writer", fact})] for fact in facts])
-    assert {cause.name for fit in fits for cause in fit.causes} == expected
+def test_the_only_survivor_stays_a_possibility_with_its_code() -> None:
+    fits = fit_causes([[Case({"seek", "below-commit"})]] * 3)
+    advice = list_candidates(fits)
+    assert (select_cause(fits), find_common_code(fits)) == (None, "rewound")
+    assert [each.name for each in advice.candidates] == ["rewound"]
+    assert (advice.basis, advice.cause, advice.steps) == ("guess", "", ())
+
+
+def test_a_cause_claims_only_the_records_that_show_it() -> None:
+    fits = fit_causes([[Case(facts)] for facts in (VANISHED, VANISHED, {"covered"})])
+    cause = select_cause(fits)
+    advice = add_unexplained(advise(fits, cause, cause.steps), fits, cause)
+    assert advice.evidence[0].startswith("in 2 of 3 cases, ")
+    assert advice.evidence[1] == "this leaves 1 of 3 cases unexplained"
+    assert (advice.name, [each.name for each in advice.candidates]) == ("leader-alone", ["left-out"])
+
+
+@pytest.mark.parametrize("fact", ["disturbed", "undisturbed"])
+def test_a_reordering_does_not_show_concurrency(fact: str) -> None:
+    fits = fit_causes([[Case({"one-writer", fact})]] * 3)
+    assert (select_cause(fits), find_common_code(fits)) == (None, None)
+    assert {each.name for each in fits[0].causes} == {"side-by-side", "out-of-sequence", "retried-later"}

@@ -11,7 +11,7 @@ from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.systems.broker.log.batch import build_batch, parse_batch_header
 from chaos_harness.systems.broker.log.records import encode_record
 from chaos_harness.systems.broker.observation.reused_sequences import SequenceTracker
-from tests.checkers.app.app_runs import run
+from tests.checkers.app.app_runs import list_codes, run
 from tests.checkers.app.app_scenarios import S, events
 
 OVERWRITTEN = "0 reads 0, 1 writes 0, 2 writes 1, 2.1 commits 2, 9 writes 1, 9.1 commits 3"
@@ -23,7 +23,7 @@ REUSED = NodeEvent(2 * S, "b1", "client-reused-sequence", PRODUCER | {"client": 
 
 def find_cause(seen: list[NodeEvent], **options: Any) -> str | None:
     [lost] = run("1 2 3", "1 3", events=seen, **options).anomalies
-    return lost.cause
+    return next(iter(list_codes(lost)), None)
 
 
 @pytest.mark.parametrize(("acks", "cause"), [(1, "leader-alone"), (-1, None)])
@@ -65,7 +65,7 @@ def test_a_rewind_within_a_transaction_is_blamed_on_a_rebalance_if_there_was_one
         "4.1 A offers 1, 4.2 A ends"
     )
     [doubled] = run("1", "1 1", events=events(story), hit=50).anomalies
-    assert doubled.cause == cause
+    assert list_codes(doubled)[0] == cause
 
 
 @pytest.mark.parametrize(
@@ -83,14 +83,14 @@ def test_an_ignored_http_error_is_named_even_after_many_losses_without_a_recorde
     seen = [*events("0 reads 0, 1 writes 0"), *failed, *events(f"2.9 commits 149, {ending}")]
     inputs = " ".join(map(str, range(1, 151)))
     [lost] = run(inputs, "1 150", events=seen, hit=hit).anomalies
-    assert (lost.affected, lost.cause) == (148, "ignored-http-error")
+    assert (lost.affected, list_codes(lost)[0]) == (148, "ignored-http-error")
 
 
 def test_manual_commits_get_no_advice_about_auto_commit() -> None:
     seen = events("0 reads 0, 1 writes 0, 2.9 commits 2, 13 reads 2, 14 writes 1")
     [lost] = run("1 2 3", "1 3", events=seen, hit=3).anomalies
     assert lost.cause == "committed-first"
-    assert "auto" not in str(lost.remedy).lower()
+    assert [each.name for each in lost.advice.candidates] == ["committed-first"]
 
 
 def test_the_broker_distinguishes_a_reused_sequence_number_from_a_retry() -> None:

@@ -32,6 +32,24 @@ def test_a_swap_counts_only_within_a_key(
     assert summary.partition("ignored")[2] == (clause and f"; {clause} (inferred: --set app.order.scope)")
 
 
+@pytest.mark.parametrize(
+    ("keys", "settings", "verdict", "remarks"),
+    [
+        ("aa", {}, "valid", ["scattered-key"]),
+        ("aa", {"ordered": False}, "valid", []),
+        ("aa", {"key.partitions": "one"}, "invalid", []),
+        ("ab", {"key.partitions": "one"}, "valid", []),
+        ((None, None), {"key.partitions": "one"}, "valid", []),
+    ],
+)
+def test_a_key_in_two_partitions(
+    keys: Any, settings: dict[str, Any], verdict: str, remarks: list[str]
+) -> None:
+    outputs = {"invoices/0": each(VALUE, "1 3", keys[0]), "invoices/1": each(VALUE, "2", keys[1])}
+    result = run("1 2 3", outputs, **settings)
+    assert (result.verdict, [remark.name for remark in result.remarks or ()]) == (verdict, remarks)
+
+
 def test_a_swap_without_a_cause_shows_both_outputs_and_the_setting() -> None:
     story = events("1 reads 0, 4 writes 0, 5 writes 1, 6 writes 2, 7 commits 3")
     [anomaly] = run("1 2 3", "1 3 2", events=story).anomalies

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from chaos_harness.harness.api.node import NodeEvent
-from tests.checkers.app.app_runs import run
+from tests.checkers.app.app_runs import list_codes, run
 
 S = 1_000_000_000
 INPUTS = 60
@@ -141,5 +141,7 @@ def test_anomaly_gets_its_root_cause(habit: str, watched: bool) -> None:
         events.sort(key=lambda event: event.time)
         inputs = " ".join(str(n) for n in range(1, INPUTS + 1))
         for anomaly in run(inputs, consumer.outputs, hit=INPUTS + 1, events=events).anomalies:
-            found.add((anomaly.name, anomaly.cause))
+            # An early commit is observed, and the timer behind it is a possibility.
+            possible = anomaly.data.get("possible_causes", ())
+            found.add((anomaly.name, "auto-commit" if "auto-commit" in possible else list_codes(anomaly)[0]))
     assert found == {*HABITS[habit].items()}

@@ -18,7 +18,8 @@ FINISHED = f"0 B starts, 1.1 A gets 0-1, 1.2 A writes 0, 2.1 A gets 1-2, 2.2 A w
 
 
 def list_names(result: Result) -> list[str]:
-    return [remark.name for remark in result.remarks or ()]
+    """Return the cause of each remark, or else its first possibility."""
+    return [each.name or "".join(row.name for row in each.candidates[:1]) for each in result.remarks or ()]
 
 
 def check_commits(shift: int, **options: Any) -> Result:
@@ -53,6 +54,23 @@ def test_a_last_commit_that_never_comes_is_a_remark_under_valid() -> None:
     assert "never committed: 1 of orders/0" in result.remarks[0].evidence[-1]
 
 
+@pytest.mark.parametrize(
+    ("first", "last", "verdict"),
+    [(0, 2, Verdict.VALID), (1, 2, Verdict.UNKNOWN), (0, 1, Verdict.UNKNOWN)],
+    ids=["refuted", "not tested", "more than it skips"],
+)
+def test_a_prediction_that_a_restart_refuted_changes_no_verdict(
+    first: int, last: int, verdict: Verdict
+) -> None:
+    story = (
+        f"0 B starts, 1.1 A gets 0-1, 1.2 A writes 0, 1.3 A commits {first}, "
+        f"12 B gets 1-3, 12.1 B writes 1, 12.2 B writes 2, 13 B commits {last}"
+    )
+    result = run("1 2 3", "1 2 3", hit=10, events=traced_events(story), settled="silent", done=last)
+    assert result.verdict is verdict
+    assert not any(each.steps for each in result.remarks)
+
+
 def test_without_events_a_missing_commit_gets_the_fact_and_no_change() -> None:
     [remark] = run("1 2 3", "1 2 3", settled="silent", done=2, promise="at-least-once").remarks
     assert remark.evidence == ("the last inputs have their outputs, but were never committed: 1 of orders/0",)
@@ -81,7 +99,7 @@ def test_the_setting_forbids_only_those_duplicates(fault: str, verdict: Verdict)
     result = check_handover(IN_PROGRESS, fault, duplicates="after-crash")
     [doubled] = result.anomalies
     assert (result.verdict, doubled.allowed) == (verdict, verdict is Verdict.VALID)
-    assert doubled.allowed or doubled.advice.name == "no-commit-at-handover"
+    assert doubled.allowed or doubled.advice.candidates[0].name == "no-commit-at-handover"
 
 
 def test_the_setting_is_not_satisfied_by_a_record_without_fetches() -> None:

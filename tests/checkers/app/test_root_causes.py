@@ -14,7 +14,7 @@ from chaos_harness.checkers.app.explain.context import DiagnosisContext
 
 from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
-from tests.checkers.app.app_runs import run
+from tests.checkers.app.app_runs import assert_named, run
 from tests.checkers.app.app_scenarios import S, events, traced_events
 
 Story = tuple[str, Any, int, str, dict[str, Any], str | None]
@@ -452,7 +452,7 @@ CASES = LOST | DOUBLED | OTHERS
 def test_a_cause_and_its_nearest_neighbour(case: str) -> None:
     inputs, outputs, hit, story, config, cause = CASES[case]
     result = run(inputs, outputs, hit=hit, events=events(story), **config)
-    assert result.anomalies[0].cause == cause
+    assert_named(result.anomalies[0], cause)
 
 
 @pytest.mark.parametrize(("away", "known"), [([(2, 20)], True), ([(2, 13)], False), ([], False)])
@@ -483,7 +483,7 @@ def test_a_seek_past_fetched_records_differs_from_a_filter(outputs: str, name: s
     story = f"{build_steady_work(12)}, {takeover}"
     done = " ".join(map(str, range(1, 13)))
     result = run(f"{done} 13 14 15 16 17", f"{done} {outputs}", hit=50, events=traced_events(story))
-    assert result.anomalies[0].advice.name == name
+    assert result.anomalies[0].advice.candidates[0].name == name
 
 
 @pytest.mark.parametrize(("second", "name"), [(20.5, "stale-position"), (26, "rewound")])
@@ -494,4 +494,4 @@ def test_a_seek_right_after_an_assignment_belongs_to_it(second: float, name: str
         f"{second} A gets 1-3, 27 A writes 3, 27.1 A writes 4"
     )
     [doubled] = run("1 2 3", "1 2 3 2 3", hit=50, events=traced_events(story)).anomalies
-    assert doubled.advice.name == name
+    assert doubled.advice.candidates[0].name == name

@@ -48,7 +48,7 @@ def test_outputs_that_wait_in_an_outbox_are_not_lost() -> None:
 @pytest.mark.parametrize(
     ("service", "expected", "named"),
     [
-        ("acks_0", "lost-output: no-acks", "acks=0"),
+        ("acks_0", "lost-output", "acks=0"),
         ("acks_1", "lost-output: leader-alone", "acks=1"),
         ("acks_all", "valid", ""),
     ],
@@ -65,7 +65,11 @@ def test_losing_a_leader_with_unreplicated_records(service: str, expected: str, 
     )
     own = [each for each in result.anomalies if each.name.endswith("-output")]
     assert summarize(result) == expected, result.reason
-    assert all(named in each.summary and "acks='all'" in str(each.remedy) for each in own)
+    assert all(named in each.summary for each in own)
+    if service == "acks_0":  # The brokers do not see which send was lost.
+        assert own[0].data["possible_causes"][0] == "no-acks"
+    else:
+        assert all("acks='all'" in str(each.remedy) for each in own)
 
 
 def test_a_loss_in_the_second_stage_is_diagnosed_from_the_ledger_of_that_stage() -> None:

@@ -9,6 +9,7 @@ import pytest
 
 import chaos_harness
 from chaos_harness.harness.run.checking.verdict import RunResult
+from tests.systems.app.causes.trials import assert_diagnosed, list_advice
 
 pytestmark = pytest.mark.campaign
 AT_LEAST_ONCE = {"expect": "at-least-once"}
@@ -54,21 +55,14 @@ def simulate(program: str, seed: int, options: dict[str, Any]) -> RunResult:
     )
 
 
-def list_advised(result: RunResult) -> set[str]:
-    """Return the causes for which a run advises a change."""
-    advice = [each.advice for each in result.anomalies if each.advice]
-    advice += [remark for each in result.results for remark in each.remarks or ()]
-    return {each.name for each in advice if each.steps}
-
-
 @pytest.mark.parametrize("program", DEFECTS)
 def test_a_defect_gets_its_own_advice(program: str) -> None:
     options, cause = DEFECTS[program]
-    assert list_advised(simulate(program, 0, options)) == {cause}
+    assert_diagnosed(simulate(program, 0, options), cause)
 
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("program", CONTROLS)
 def test_a_control_is_valid_without_advice(program: str, seed: int) -> None:
     result = simulate(program, seed, CONTROLS[program])
-    assert (str(result.verdict), list_advised(result)) == ("valid", set())
+    assert (str(result.verdict), list_advice(result) - {"exited"}) == ("valid", set())

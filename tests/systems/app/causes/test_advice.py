@@ -8,7 +8,8 @@ import pytest
 
 from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.run.execution.execute import execute_spec
-from tests.systems.app.causes.trials import PROGRAMS, SPECS, list_advice, use_checklist
+from tests.systems.app.causes.test_real_clients import LIBRDKAFKA
+from tests.systems.app.causes.trials import PROGRAMS, SPECS, assert_diagnosed, list_advice, use_checklist
 
 IN_CI = {"committed-first", "one-too-far", "one-short", "from-the-end", "unfenced", "resent", "stale-state"}
 TESTED_ELSEWHERE = {
@@ -27,6 +28,11 @@ def test_every_row_has_a_program() -> None:
     assert sorted([*SPECS, *TESTED_ELSEWHERE]) == sorted(load_table().causes)
 
 
+def test_advice_names_only_the_libraries_with_which_a_test_follows_it() -> None:
+    followed = {(row, "aiokafka") for row in SPECS} | {(row, "librdkafka") for row, *_ in LIBRDKAFKA}
+    assert {(row.name, name) for row in load_table().causes.values() for name in row.libraries} <= followed
+
+
 @pytest.mark.parametrize(
     "row",
     [pytest.param(row, marks=pytest.mark.long if row in IN_CI else pytest.mark.campaign) for row in SPECS],
@@ -37,7 +43,7 @@ def test_following_the_advice_removes_the_defect(
     monkeypatch.setenv("PROGRAM", PROGRAMS[row])
     monkeypatch.setenv("ADVISED", "0")
     faulty = execute_spec(SPECS[row], root=tmp_path).result
-    assert list_advice(faulty) == {row}, faulty.reason
+    assert_diagnosed(faulty, row)
 
     monkeypatch.setenv("ADVISED", "1")
     twin = execute_spec(SPECS[row], root=tmp_path).result

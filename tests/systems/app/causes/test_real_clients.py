@@ -17,7 +17,7 @@ from chaos_harness.harness.nodes.jars import Jars, build_java_command
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.conformance.apache_kafka import MISSING, VERSION
-from tests.systems.app.causes.trials import EXACTLY_ONCE, list_advice, trial
+from tests.systems.app.causes.trials import EXACTLY_ONCE, assert_diagnosed, list_advice, trial
 
 pytestmark = [pytest.mark.real, pytest.mark.campaign, pytest.mark.timeout(600)]
 needs_java = pytest.mark.skipif(bool(MISSING), reason=f"the Java client needs {' and '.join(MISSING)}")
@@ -46,7 +46,7 @@ def check_twins(
         return execute_spec(msgspec.structs.replace(spec, backend="local"), root=root).result
 
     faulty, twin = map(run, switch)
-    assert list_advice(faulty) == {row}, faulty.reason
+    assert_diagnosed(faulty, row)
     assert (str(twin.verdict), list_advice(twin)) == ("valid", set()), twin.reason
 
 
@@ -57,14 +57,14 @@ def compile_java(source: Path, directory: Path) -> list[str]:
     return [*build_java_command(jars, directory), f"-Djava.io.tmpdir={directory}", source.stem]
 
 
-@pytest.mark.parametrize(
-    ("row", "fault", "settings"),
-    [
-        ("no-transaction", interrupt("kill", 2_000), EXACTLY_ONCE),
-        ("from-the-end", interrupt("kill", 0), {}),
-        ("commit-on-shutdown", interrupt("stop", 2_000), {}),
-    ],
-)
+LIBRDKAFKA = [
+    ("no-transaction", interrupt("kill", 2_000), EXACTLY_ONCE),
+    ("from-the-end", interrupt("kill", 0), {}),
+    ("commit-on-shutdown", interrupt("stop", 2_000), {}),
+]
+
+
+@pytest.mark.parametrize(("row", "fault", "settings"), LIBRDKAFKA)
 def test_librdkafka(row: str, fault: Fault, settings: dict[str, Any], tmp_path: Path) -> None:
     command = [sys.executable, str(PROGRAMS / "librdkafka.py"), row]
     check_twins(row, command, ("0", "1"), fault, tmp_path, **settings)

@@ -9,6 +9,8 @@ from typing import Any
 
 import msgspec
 
+from chaos_harness.checkers.app.causes.table import load_table
+from chaos_harness.harness.api.advice import Advice
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.verdict import RunResult
@@ -54,9 +56,30 @@ def use_checklist(spec: Spec) -> Spec:
 
 
 def list_advice(result: RunResult) -> set[str]:
-    """Return the rows that the violations and remarks of a run name. One without a row adds an empty name."""
-    violations = [each.advice.name if each.advice else "" for each in result.anomalies if not each.allowed]
-    return {*violations, *(remark.name for each in result.results for remark in each.remarks or ())}
+    """Return the causes and possibilities that a run names. Advice without any adds an empty name."""
+    advice = _collect_advice(result)
+    names = {each.name for each in advice if each.name or not each.candidates}
+    return names | {row.name for each in advice for row in each.candidates}
+
+
+def list_causes(result: RunResult) -> set[str]:
+    """Return the rows that a run states as a cause, or for which it advises a change."""
+    return {each.name for each in _collect_advice(result) if each.cause or each.steps}
+
+
+def assert_diagnosed(result: RunResult, name: str) -> None:
+    """Assert that an observed row is the only cause, and that any other is a possibility."""
+    row = load_table().causes[name]
+    if row.shown_by:
+        assert list_causes(result) == {name}, result.reason
+    else:
+        assert name in list_advice(result), result.reason
+        assert list_causes(result) <= {*row.explains}
+
+
+def _collect_advice(result: RunResult) -> list[Advice]:
+    violations = [each.advice or Advice() for each in result.anomalies if not each.allowed]
+    return [*violations, *(remark for each in result.results for remark in each.remarks or ())]
 
 
 def kill(at_ms: int, **params: Any) -> Fault:
@@ -165,9 +188,13 @@ FAMILIES: dict[str, dict[str, Spec]] = {
         "not-idempotent": trial(LOSE_RESPONSE, **EXACTLY_ONCE),
         "retried-by-another": trial(HOLD_RESPONSES, **EXACTLY_ONCE),
         "resent": trial(HOLD_RESPONSES, **EXACTLY_ONCE),
+        "twice-in-transaction": trial(
+            cut_off(2_200, 900, "hold", direction="in"), partitions=1, **EXACTLY_ONCE
+        ),
         "repeated-in-code": trial(partitions=1),
         "transaction-repeated": trial(HOLD_COMMIT_RESPONSE, partitions=1, **EXACTLY_ONCE),
         "side-by-side": trial(keys=2),
+        "out-of-sequence": trial(keys=2),
         "retried-later": trial(*(cut_off(at_ms, 150) for at_ms in (1_050, 2_050, 3_050)), **ONE_KEY),
         "retry-overtaken": trial(
             *(cut_off(at_ms, 350) for at_ms in (1_050, 3_050, 5_050)), seconds=6, **ONE_KEY

@@ -27,6 +27,10 @@ class Resent(Relay):
         pass
 
 
+class TwiceInTransaction(Resent, TransactionalRelay):
+    pass
+
+
 class RetriedByAnother(Resent):
     async def recover(self):
         self.producer = await self.start_producer()
@@ -66,6 +70,11 @@ class SideBySide(Relay):
     async def write(self, record):
         await asyncio.sleep(0.1 if get_number(record) % 2 else 0)  # Some records are slow.
         await super().write(record)
+
+
+class OutOfSequence(Relay):
+    async def write_all(self, records):
+        await super().write_all(records if self.advised else reversed(records))
 
 
 class RetriedLater(Relay):

@@ -1,0 +1,69 @@
+"""Measures whether a new process repeats the records that have their outputs but no commit.
+
+An application need not resume at the committed offset. It may add one to it, keep its offsets elsewhere, or
+recognize the records that it has processed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+from itertools import takewhile
+from typing import NamedTuple
+
+from .entries import Entry
+from .ledger import Ledger
+from .reads import Start
+
+
+class Resumption(NamedTuple):
+    """A new process took over a partition whose first uncommitted records had their outputs."""
+
+    finished: int
+    """The number of those records."""
+    is_repeated: bool
+    """True if the first of them has a duplicate."""
+
+
+def list_resumptions(ledger: Ledger, seen: Mapping[str, int], doubled: Set[str]) -> Iterator[Resumption]:
+    """Yield the resumptions of a partition. `seen` holds the time at which chaos first saw each output."""
+
+    def list_finished(start: Start) -> list[Entry]:
+        own = (each for each in ledger.starts if each.reader == start.reader)
+        skipped_to = max(each.offset for each in own if each.committed == start.committed)
+
+        def is_finished(entry: Entry) -> bool:
+            # Totals do not show when an input was counted, but a skipped one is either counted or lost.
+            if entry.input.offset < skipped_to:
+                return entry.is_complete
+            done_ns = entry.done_ns or seen.get(entry.input.id)
+            return done_ns is not None and done_ns < start.asked_ns
+
+        return list(takewhile(is_finished, ledger.list_entries(start.committed or 0)))
+
+    for start in ledger.starts:
+        # After a later commit, such as one that was pending, the process may have resumed from that one.
+        is_current = ledger.get_committed_offset(start.time) == start.committed
+        if start.reason == "new" and is_current and (finished := list_finished(start)):
+            first = finished[0].input
+            yield Resumption(len(finished), first.id in doubled or first.key in doubled)
+
+
+def measure_skips(resumptions: Sequence[Resumption]) -> dict[str, str]:
+    """Return the habit `skips-finished`, if it holds."""
+    skips = sum(not each.is_repeated for each in resumptions)
+    if 2 * skips <= len(resumptions):
+        return {}
+    return {
+        "skips-finished": f"in {skips} of {len(resumptions)} takeovers at an uncommitted input that had its "
+        "output, the new process did not repeat it"
+    }
+
+
+def would_skip(count: int, resumptions: Sequence[Resumption]) -> bool:
+    """Return True if the run showed that a new process skips this many finished records.
+
+    An application that never skipped more than one may just add one to the committed offset.
+    """
+    if any(each.is_repeated for each in resumptions):
+        return False
+    return any(each.finished >= min(count, 2) for each in resumptions)
