@@ -163,7 +163,7 @@ class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
     weighed: AblationResult | None = None
     """The result of a rerun with the safe value of the `permitted_by` setting, if there was a rerun."""
     remedy: str | msgspec.UnsetType = msgspec.UNSET
-    """The steps of `advice` as one line. Set both with `add_advice`."""
+    """The steps of `advice` as one line."""
     flaw: KnownFlaw | msgspec.UnsetType = msgspec.UNSET
     """The known flaw of the tested release that caused the anomaly, or may have."""
     advice: Advice | msgspec.UnsetType = msgspec.UNSET

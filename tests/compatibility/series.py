@@ -2,6 +2,7 @@
 
     python tests/compatibility/series.py record           # after starting a new section in CHANGELOG.md
     python tests/compatibility/series.py print [N ...]    # as JSON, to compare two checkouts
+    python tests/compatibility/series.py stored 0.10 [N ...]    # likewise, as specifications of that release
 
 A fingerprint is the verdict and a hash of the time, process, type and name of every event, and of the values
 of client operations. It leaves out descriptions and additional fields, which any release may reword or add.
@@ -16,6 +17,8 @@ import sys
 import tempfile
 from importlib.metadata import version
 from pathlib import Path
+
+import msgspec
 
 RECORD = Path(__file__).with_name("series.json")
 RUNS = [
@@ -55,7 +58,7 @@ def is_recorded_environment():
     return json.loads(RECORD.read_text())["environment"] == get_environment()
 
 
-def fingerprint(number):
+def fingerprint(number, release=""):
     """Simulate one of `RUNS`, with its number as the seed."""
     from chaos_harness.harness.campaign.resolution import build_test_from_user_options
     from chaos_harness.harness.run.execution.execute import execute_spec
@@ -65,20 +68,24 @@ def fingerprint(number):
     options = {"system": system, "workload": workload, "nemesis": nemesis, "seed": number}
     options |= {"time_limit": 20, "rate": 5}
     spec = build_test_from_user_options(options, RunOptions(), kind="option").test.to_run_spec()
-    digest = hashlib.sha256()
     with tempfile.TemporaryDirectory() as root:
-        execute_spec(spec, root=Path(root))
-        (history,) = {path.resolve() for path in Path(root).glob("*/history.jsonl")}
-        for event in map(json.loads, history.read_text().splitlines()):
-            fields = ["time", "process", "type", "f"] + ["value"] * (event["process"] != "nemesis")
-            digest.update(json.dumps([event.get(field) for field in fields]).encode())
-        verdict = json.loads(history.with_name("result.json").read_text())["verdict"]
+        outcome = execute_spec(msgspec.structs.replace(spec, chaos_version=release), root=Path(root))
+        return fingerprint_run(outcome.folder)
+
+
+def fingerprint_run(folder):
+    digest = hashlib.sha256()
+    for event in map(json.loads, (folder / "history.jsonl").read_text().splitlines()):
+        fields = ["time", "process", "type", "f"] + ["value"] * (event["process"] != "nemesis")
+        digest.update(json.dumps([event.get(field) for field in fields]).encode())
+    verdict = json.loads((folder / "result.json").read_text())["verdict"]
     return f"{verdict} {digest.hexdigest()[:16]}"
 
 
-def main(action, *numbers):
-    runs = {RUNS[n]: fingerprint(n) for n in map(int, numbers or range(len(RUNS)))}
-    if action == "print":
+def main(action, *arguments):
+    release, *numbers = arguments if action == "stored" else ("", *arguments)
+    runs = {RUNS[n]: fingerprint(n, release) for n in map(int, numbers or range(len(RUNS)))}
+    if action != "record":
         print(json.dumps(runs, indent=1))
         return
     current = {"series": get_series(), "environment": get_environment(), "runs": runs}

@@ -1,0 +1,93 @@
+"""The regression tests that earlier releases wrote still fail, with the same histories."""
+
+import json
+import os
+import runpy
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+import series
+
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.planning.former_defaults import get_former_defaults
+from chaos_harness.harness.run.planning.plan import list_declared_settings, resolve_plan
+from tests.warm_start import forked_chaos
+
+RELEASED = Path(__file__).parents[1] / "released"
+
+
+def run_pytest(folder, *options):
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
+    command = [sys.executable, "-m", "pytest", "-q", f"--basetemp={folder / 'tmp'}", *options]
+    return subprocess.run(
+        command, cwd=folder, env=environment | {"PYTHONHASHSEED": "0"}, capture_output=True, text=True
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("folder", sorted(RELEASED.glob("*/failures")), ids=lambda path: path.parent.name)
+@pytest.mark.may_skip
+def test_shrunk_failures_recur(folder, tmp_path):
+    if not series.is_recorded_environment():
+        pytest.skip("a seed gives the recorded run only with the versions in series.json")
+    recorded = json.loads((folder / "fingerprints.json").read_text())
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
+    done = run_pytest(tmp_path)
+    assert f"\n{len(recorded)} failed in" in done.stdout, done.stdout
+    runs = {series.fingerprint_run(path.parent): path for path in tmp_path.rglob("result.json")}
+    assert runs.keys() == set(recorded.values()), "add the changed default to former_defaults.toml"
+    for name, fingerprint in recorded.items():
+        anomaly = runpy.run_path(folder / name)["__doc__"].split()[0]
+        results = json.loads(runs[fingerprint].read_text())["results"]
+        assert anomaly in {each["name"] for result in results for each in result["anomalies"]}
+
+
+@pytest.mark.long
+def test_a_corpus_entry_recurs(tmp_path):
+    shutil.copytree(RELEASED / "0.9" / "corpus", tmp_path, dirs_exist_ok=True)
+    done = subprocess.run([forked_chaos(), "ci", "--jobs", "1"], cwd=tmp_path, capture_output=True, text=True)
+    assert (done.returncode, "the failure recurred: aborted-read" in done.stdout) == (1, True), done.stdout
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("action", ["default", pytest.param("error", marks=pytest.mark.campaign)])
+def test_pytest_reports_a_failure_that_does_not_recur(action, tmp_path):
+    spec = {
+        "system": "quorum",
+        "workload": "counter",
+        "time_limit_ms": 1,
+        "rate": 1,
+        "chaos_version": "0.9.0",
+    }
+    (tmp_path / "test_old.py").write_text(f"def test_old(chaos):\n    chaos.replay({json.dumps(spec)!r})\n")
+    done = run_pytest(tmp_path, "-W", f"{action}::UserWarning")
+    assert done.returncode == 0, done.stdout
+    assert "not reproduced by this version" in " ".join(done.stdout.split())
+
+
+@pytest.mark.parametrize(
+    ("version", "settings", "share"),
+    [
+        ("0.9.1", {}, 0),
+        ("0.2.0", {}, 0),
+        ("0.9.1", {"witness.share": 1}, 1),
+        ("0.10.1", {}, 0.5),
+        ("", {}, 0.5),
+    ],
+)
+def test_a_specification_keeps_its_defaults_when_it_is_stored_again(version, settings, share):
+    stored = resolve_plan(Spec(chaos_version=version, settings=settings)).spec
+    again = resolve_plan(msgspec.structs.replace(stored, config={})).spec
+    assert stored.config["witness.share"] == again.config["witness.share"] == share
+
+
+@pytest.mark.long
+def test_every_former_default_names_a_setting():
+    components = [each for group in ("systems", "workloads") for _, each in registry.load_available(group)]
+    declared = {setting.name for each in components for setting in list_declared_settings(each, each)}
+    assert get_former_defaults("0.1.0").keys() <= declared
