@@ -20,6 +20,7 @@ from collections.abc import Mapping
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.formatting import format_seconds
+from ..harness.api.grace_periods import SLACK_MS, GracePeriods
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
@@ -28,8 +29,6 @@ from .violations import Violation, deduplicate_operations, result_from_violation
 
 WRITING = frozenset({"send", "transfer", "txn", "put", "enqueue"})
 NS_PER_MS = 1_000_000
-SLACK_MS = 5_000.0
-"""Extra time allowed for elections, coordinators and clients, in addition to their timeouts."""
 MOST_SHOWN = 10
 
 
@@ -41,7 +40,8 @@ class LivenessChecker(Checker):
 
     def check(self, history: History, context: CheckContext) -> Result:
         since = get_last_fault_end_time(history)
-        patience_ns = int(_recovery_grace_ms(context.config) * NS_PER_MS)
+        grace = GracePeriods(context.config)
+        patience_ns = int(grace.producer_ms * NS_PER_MS)
         attempts: dict[str, list[Operation]] = {}
         for operation in history.operations:
             if operation.f in WRITING and since is not None and operation.start >= since:
@@ -53,7 +53,8 @@ class LivenessChecker(Checker):
                 for name, tried in attempts.items()
             )
             found = [stuck for stuck in tries if stuck is not None]
-            found += _find_stuck_last_stable_offsets(history, since, patience_ns)
+            open_ms = max(grace.producer_ms, grace.abort_ms + SLACK_MS)
+            found += _find_stuck_last_stable_offsets(history, since, int(open_ms * NS_PER_MS))
         tried = sum(map(len, attempts.values()))
         succeeded = sum(o.outcome == "ok" for operations in attempts.values() for o in operations)
         doubt = None
@@ -77,15 +78,6 @@ class LivenessChecker(Checker):
                 "patience_ms": round(patience_ns / NS_PER_MS),
             },
         )
-
-
-def _recovery_grace_ms(config: Mapping[str, object]) -> float:
-    """Return how long a producer may stay blocked after the faults, waiting for a transaction or a batch
-    to time out.
-    """
-    transaction = float(str(config.get("transaction.timeout.ms", 10_000)))
-    delivery = float(str(config.get("delivery.timeout.ms", 15_000)))
-    return max(transaction, delivery) + SLACK_MS
 
 
 def _get_producer_name(operation: Operation) -> str:

@@ -11,20 +11,13 @@ from typing import Any
 
 from ..harness.api.checker import CheckContext
 from ..harness.api.formatting import format_seconds
+from ..harness.api.grace_periods import GracePeriods
 from ..harness.api.history.ops import Operation
 from ..harness.histories.fault_intervals import get_last_fault_end_time
 from .log.observations import Observations
 from .violations import Violation, deduplicate_operations
 
 NS_PER_MS = 1_000_000
-SLACK_MS = 10_000.0
-
-
-def rebalance_grace_period_ms(config: Mapping[str, Any]) -> float:
-    session = float(config.get("session.timeout.ms", 6_000))
-    if config.get("group.protocol") == "consumer":
-        session = max(session, float(config.get("group.consumer.session.timeout.ms", 0)))
-    return session + float(config.get("max.poll.interval.ms", 30_000)) + SLACK_MS
 
 
 def find_stuck_consumers(
@@ -77,17 +70,10 @@ def _is_drain(operation: Operation) -> bool:
 
 
 def _get_grace_ms(seen: Observations, config: Mapping[str, Any], rebalances: bool) -> float:
-    """Return how long a healthy group may receive nothing. The offsets of an open transaction block it."""
-    check_ms = config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0)
-    waits = [
-        config.get("transaction.timeout.ms", 10_000) + check_ms + SLACK_MS,
-        config.get("delivery.timeout.ms", 15_000) + SLACK_MS,
-        2 * config.get("request.timeout.ms", 3_000) + SLACK_MS,
-        rebalance_grace_period_ms(config) if rebalances else 0,
-    ]
-    # A group finds a new partition only when it refreshes its metadata.
+    grace = GracePeriods(config)
+    grace_ms = max(grace.consumer_ms, grace.rebalance_ms) if rebalances else grace.consumer_ms
     has_grown = any(operation.f == "grow" for operation in seen.operations)
-    return float(max(waits) + (config.get("metadata.max.age.ms", 300_000) if has_grown else 0))
+    return grace_ms + grace.discovery_ms if has_grown else grace_ms
 
 
 def _find_progress(

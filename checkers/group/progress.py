@@ -11,10 +11,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.api.formatting import format_seconds
+from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.histories.fault_intervals import get_last_fault_end_time
-from ..stuck_consumers import SLACK_MS as SLACK_MS
-from ..stuck_consumers import rebalance_grace_period_ms
 from ..violations import Violation, deduplicate_operations
 from .turns import Turn
 
@@ -45,3 +44,7 @@ def find_stuck_rebalance(
             operations=deduplicate_operations((tried[0].operation, tried[-1].operation)),
         )
     ]
+
+
+def rebalance_grace_period_ms(config: Mapping[str, Any]) -> float:
+    return GracePeriods(config).rebalance_ms

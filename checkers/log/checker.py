@@ -10,6 +10,7 @@ import msgspec
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.app_input import is_http_input
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note
 from ..findings import AnomalyInstance
@@ -92,12 +93,8 @@ class LogChecker(Checker):
             reject_sends_without_partition(seen)
             clear_unacknowledged_offsets(seen)
             seen.begins = starts_at_zero(context.config)
-        findings = find_anomalies(
-            seen,
-            float(context.config.get("transaction.timeout.ms", 10_000))
-            + float(context.config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0)),
-            retention_ms=get_lifetime_ms(context.config),
-        )
+        grace = GracePeriods(context.config)
+        findings = find_anomalies(seen, grace.abort_ms, retention_ms=get_lifetime_ms(context.config))
         is_compacted = context.foreign and "compact" in str(context.config.get("log.cleanup.policy", ""))
         if is_compacted:
             findings = [finding for finding in findings if finding.name not in _COMPACTED]

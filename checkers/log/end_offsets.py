@@ -4,15 +4,12 @@ offset stops advancing (`lso-stuck`).
 
 from __future__ import annotations
 
+from ...harness.api.grace_periods import SLACK_MS
 from ...harness.histories.fault_intervals import get_last_fault_end_time
 from ..findings import AnomalyInstance
 from .observations import Observations, Partition
 
 NS_PER_MS = 1_000_000
-SLACK_MS = 5_000
-"""Extra time, beyond the transaction timeout, that a coordinator may take to abort an abandoned
-transaction.
-"""
 
 
 def find_end_offset_regression(seen: Observations, partition: Partition) -> list[AnomalyInstance]:

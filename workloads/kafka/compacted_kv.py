@@ -24,12 +24,12 @@ from ...harness.api.capabilities import Consumer, Log, Producer, TopicPartition
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
+from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
 from ..keys import Keys
 from ..witnesses import WITNESS_SHARE, Witnesses
 from .operations.draining import UntilDone, WriteUntilSuccess
-from .operations.final_read import get_stable_limit_ms
 from .operations.log_client import LogClient
 from .operations.partitioners import partition_by_murmur2
 from .operations.records import (
@@ -47,7 +47,6 @@ workload = Scope("workload")
 TOPIC = "table"
 FRESH = "fresh"
 FOLLOWING = "following"
-DELIVERY_SLACK_MS = 5_000
 IDLE_POLLS = 4
 
 
@@ -241,8 +240,8 @@ class _FinalView(UntilDone):
         super().__init__(limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.6)
         self._kind = kind
         # The liveness checker reports `lso-stuck` only after a batch could have timed out too.
-        delivery_ms = float(config.get("delivery.timeout.ms", 0))
-        self._stable_ms = max(get_stable_limit_ms(config), delivery_ms + DELIVERY_SLACK_MS)
+        grace = GracePeriods(config)
+        self._stable_ms = max(grace.abort_wait_ms, grace.producer_ms)
 
     def _make_next_attempt(self, context: Context) -> Invocation:
         return Invocation(f="view", key=self._kind, extra={"final": True})

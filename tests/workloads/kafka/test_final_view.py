@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from chaos_harness.checkers.liveness import _recovery_grace_ms
 from chaos_harness.harness.api.generators import Context
+from chaos_harness.harness.api.grace_periods import SLACK_MS, GracePeriods
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.workload import Invocation, ok
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -26,4 +26,5 @@ def test_a_view_with_hidden_records_outlasts_the_grace_period(settings):
             break
         now_ms += 500
         view.completed(context, invocation, ok({}, reached=True, hidden={"table/0": 9}))
-    assert now_ms >= _recovery_grace_ms(config)
+    grace = GracePeriods(config)
+    assert now_ms >= max(grace.producer_ms, grace.abort_ms + SLACK_MS)

@@ -36,7 +36,6 @@ from ....harness.api.topology import Topology
 from ....harness.api.variations import Variation
 from ....harness.api.workload import Client, Completion, Invocation, Test
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
-from ..operations.final_read import STABLE_SLACK_MS as STABLE_SLACK_MS
 from ..operations.final_read import ReadBack, Reader, get_stable_limit_ms
 from ..operations.hung_transactions import HungTransactions
 from ..operations.log_client import LogClient

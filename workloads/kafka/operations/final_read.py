@@ -19,6 +19,7 @@ from typing import Any
 
 from ....harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ....harness.api.generators import Context, Wait
+from ....harness.api.grace_periods import GracePeriods
 from ....harness.api.workload import Completion, Invocation, ok
 from .records import (
     await_read_or_return_failure_result,
@@ -33,14 +34,10 @@ IDLE_POLLS = 4
 """The number of consecutive empty polls after which a chunk is returned unfinished."""
 SETTLE_MS = 500.0
 RETRY_MS = 1_000.0
-STABLE_SLACK_MS = 10_000.0
-"""The time beyond `transaction.timeout.ms` that a coordinator may need to abort an abandoned transaction."""
 
 
 def get_stable_limit_ms(config: Mapping[str, Any]) -> float:
-    """Return how long an abandoned transaction may stay open. Coordinators look for it only periodically."""
-    check_ms = float(config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0))
-    return float(config.get("transaction.timeout.ms", 10_000)) + max(STABLE_SLACK_MS, 3 * check_ms)
+    return GracePeriods(config).abort_wait_ms
 
 
 class Reader:
