@@ -154,6 +154,7 @@ class AiokafkaLog:
             return AIOKafkaConsumer(**options)
         consumer = kip890.Consumer(**options)
         consumer.detects_truncation = self._config[DETECT_TRUNCATION]
+        consumer.verifies_out_of_range = self._config["verify.out.of.range"]
         return consumer
 
     def _build_consumer_options(self, group: str | None, isolation: str | None) -> dict[str, Any]:

@@ -10,7 +10,7 @@
   a coordinator change) as "nothing committed" and restarts from the beginning.
 - OUT_OF_ORDER_SEQUENCE_NUMBER starts a new epoch (KIP-360) and does not block the sender forever. Several
   requests can be in flight to one broker (see `pipelining`).
-- DUPLICATE_SEQUENCE_NUMBER yields no offset, because the response has none.
+- An acknowledgement with the base offset -1 yields no offsets. aiokafka would count the records from there.
 - A rejected commit can be followed by an abort, after which the producer continues.
 - OFFSET_OUT_OF_RANGE from a possibly stale leader does not reset the position (see `stale_leaders`).
 - A connection failure during coordinator lookup is retried and does not stop the sender.
@@ -234,9 +234,9 @@ def _create_abortable_error(code: int) -> kafka.KafkaError:
 class _Produce(ProduceHandler):
     def handle_response(self, response: Any) -> None:
         for topic, partitions in response.topics:
-            for index, code, *_ in partitions:
+            for index, code, base_offset, *_ in partitions:
                 batch = self._batches.get(TopicPartition(topic, index))
-                if batch is not None and code == _DUPLICATE_SEQUENCE:
+                if batch is not None and code in (0, _DUPLICATE_SEQUENCE) and base_offset < 0:
                     batch.done_noack()
         super().handle_response(response)
 
@@ -342,6 +342,7 @@ class Consumer(AIOKafkaConsumer):
 
     detects_truncation = False
     """Whether it compares leader epochs (KIP-320). Set this before `start`."""
+    verifies_out_of_range = True
     _truncation: TruncationDetector | None = None
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
@@ -350,7 +351,9 @@ class Consumer(AIOKafkaConsumer):
             self._truncation.forget(partition)
 
     async def start(self) -> None:
-        self._client.send = StaleLeaderFilter(self._client, self._client._retry_backoff).send
+        self._client.send = StaleLeaderFilter(
+            self._client, self._client._retry_backoff, verifies=self.verifies_out_of_range
+        ).send
         if self.detects_truncation:
             rewinds = self._auto_offset_reset != "none"
             self._truncation = TruncationDetector(self._client, self._subscription, rewinds=rewinds)

@@ -84,7 +84,7 @@ async def translate_aiokafka_errors() -> AsyncIterator[list[Exception]]:
     except AssertionError as error:
         raise ClientBroken(f"assertion of the client library: {error}") from error
     except Exception as error:
-        root = _get_root_cause(error)
+        root = get_root_cause(error)
         if isinstance(root, FENCED):
             raise Fenced(describe_error(root)) from error
         if isinstance(root, DEFINITE_ERRORS) and not unanswered:
@@ -98,7 +98,7 @@ def classify_error_before_send(error: Exception) -> Exception:
     """Convert an error that occurred before a record was sent into `Fenced` or `DefiniteFailure`. In both
     cases the record was certainly not written.
     """
-    root = _get_root_cause(error)
+    root = get_root_cause(error)
     if isinstance(root, FENCED):
         return Fenced(describe_error(root))
     return DefiniteFailure(describe_error(root))
@@ -108,7 +108,7 @@ def describe_error(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
 
 
-def _get_root_cause(error: BaseException) -> BaseException:
+def get_root_cause(error: BaseException) -> BaseException:
     """Unwrap the generic `KafkaError` in which aiokafka wraps the error that stopped its sender."""
     while type(error) is kafka.KafkaError and error.__cause__ is not None:
         error = error.__cause__

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -11,10 +12,10 @@ from aiokafka import errors as kafka
 from aiokafka.structs import TopicPartition as LibraryPartition
 
 from ....harness.api import client_clock
-from ....harness.api.capabilities import Consumer, DefiniteFailure, Sent, TopicPartition
+from ....harness.api.capabilities import Consumer, DefiniteFailure, Indeterminate, Sent, TopicPartition
 from . import kip890
 from .consumer import AiokafkaConsumer
-from .outcomes import ClientBroken, classify_error_before_send, translate_aiokafka_errors
+from .outcomes import ClientBroken, classify_error_before_send, get_root_cause, translate_aiokafka_errors
 
 CLOSE_TIMEOUT_S = 2.0
 
@@ -42,6 +43,8 @@ class AiokafkaProducer:
         """
         self._producer: Any = None
         self._commit_refused = False
+        self._retried: weakref.WeakSet[asyncio.Future[Any]] = weakref.WeakSet()
+        """The deliveries of the records whose batch was sent more than once."""
 
     async def start(self) -> None:
         self._producer = self._library(**self._options)
@@ -50,11 +53,14 @@ class AiokafkaProducer:
         self._producer._message_accumulator._batch_ttl = self._delivery_timeout_s
         send_request = self._producer._sender._send_produce_req
 
-        def record_broker(node_id: int, batches: Any) -> Any:
+        def record_attempt(node_id: int, batches: Any) -> Any:
             self.node = self._names.get(node_id)
+            for batch in batches.values():
+                if batch.retry_count > 1:
+                    self._retried.update(delivery for delivery, _ in batch._msg_futures)
             return send_request(node_id, batches)
 
-        self._producer._sender._send_produce_req = record_broker
+        self._producer._sender._send_produce_req = record_attempt
         async with translate_aiokafka_errors():
             await self._producer.start()
 
@@ -80,8 +86,14 @@ class AiokafkaProducer:
             raise ClientBroken(f"assertion of the client library: {error}") from error
         except (kafka.KafkaError, kafka.IllegalOperation) as error:
             raise classify_error_before_send(error) from error
-        async with translate_aiokafka_errors():
-            metadata = await delivery
+        try:
+            async with translate_aiokafka_errors():
+                metadata = await delivery
+        except DefiniteFailure as error:
+            # In a transaction, the abort that must follow also undoes an earlier attempt.
+            if delivery in self._retried and self._options.get("transactional_id") is None:
+                raise Indeterminate(f"a retry was rejected with {error}") from error
+            raise
         if metadata is None:
             return Sent(topic, -1 if partition is None else partition, None)
         return Sent(metadata.topic, metadata.partition, metadata.offset if metadata.offset >= 0 else None)
@@ -115,7 +127,11 @@ class AiokafkaProducer:
         try:
             async with translate_aiokafka_errors():
                 await self._get_usable_producer().commit_transaction()
-        except DefiniteFailure:
+        except DefiniteFailure as error:
+            # Unlike INVALID_TXN_STATE, this is no statement about the transaction, which an earlier attempt
+            # may have committed.
+            if error.__cause__ and isinstance(get_root_cause(error.__cause__), kafka.InvalidRequestError):
+                raise Indeterminate(str(error)) from error
             self._commit_refused = True
             raise
         self._commit_refused = False

@@ -127,6 +127,12 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         "librdkafka do; committed offsets are not checked, and `aiokafka-plain` checks nothing",
     ),
     consumer(
+        "verify.out.of.range",
+        True,
+        "accept OFFSET_OUT_OF_RANGE at once from a broker that has the offset, so that the reset of the "
+        "position shows its error; a consumer otherwise suspects a deposed leader for 30 s",
+    ),
+    consumer(
         "session.timeout.ms",
         6000,
         "time without a heartbeat after which a member is removed from its group",

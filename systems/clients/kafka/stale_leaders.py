@@ -7,7 +7,8 @@ everything. This module turns the error into "try another broker", as the Java c
 epochs, unless the error persists for a long time.
 
 A position below the leader's log start is reported as out of range immediately, because records removed by
-retention or DeleteRecords are gone on all replicas.
+retention or DeleteRecords are gone on all replicas. So is a position that the same broker's high watermark
+covers both before and after the error: a stale log cannot explain that, and it would reset any other client.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ cut off permanently.
 
 _OUT_OF_RANGE = kafka.OffsetOutOfRangeError.errno
 _EARLIEST = -2
+_LATEST = -1
 _CONSUMER = -1
 _ASK_AGAIN = kafka.NotLeaderForPartitionError.errno
 
@@ -37,10 +39,12 @@ class StaleLeaderFilter:
     leader.
     """
 
-    def __init__(self, client: Any, retry_backoff_s: float) -> None:
+    def __init__(self, client: Any, retry_backoff_s: float, *, verifies: bool = True) -> None:
         self._send = client.send
         self._backoff_s = retry_backoff_s
         self._since: dict[Place, float] = {}
+        self._verifies = verifies
+        self._high_watermarks: dict[tuple[int, Place], int] = {}
 
     async def send(self, node_id: int, request: Any, **options: Any) -> Any:
         response = await self._send(node_id, request, **options)
@@ -52,7 +56,9 @@ class StaleLeaderFilter:
         for topic, partitions in response.topics:
             for number, answer in enumerate(partitions):
                 place = (topic, answer[0])
-                if answer[1] != _OUT_OF_RANGE or await self._is_offset_below_log_start(
+                if answer[1] == 0:
+                    self._high_watermarks[node_id, place] = answer[2]
+                if answer[1] != _OUT_OF_RANGE or await self._rules_out_stale_log(
                     node_id, place, asked.get(place, 0)
                 ):
                     self._since.pop(place, None)
@@ -63,15 +69,20 @@ class StaleLeaderFilter:
             await asyncio.sleep(self._backoff_s)
         return response
 
-    async def _is_offset_below_log_start(self, node_id: int, place: Place, offset: int) -> bool:
-        """Return True if the partition's log starts above `offset`."""
+    async def _rules_out_stale_log(self, node_id: int, place: Place, offset: int) -> bool:
+        if await self._list_offset(node_id, place, _EARLIEST) > offset:
+            return True
+        had_offset = self._high_watermarks.pop((node_id, place), -1) >= offset
+        return self._verifies and had_offset and await self._list_offset(node_id, place, _LATEST) >= offset
+
+    async def _list_offset(self, node_id: int, place: Place, timestamp: int) -> int:
+        """Return the start or the end of the broker's log, or -1 after an error."""
         topic, partition = place
         try:
             response = await self._send(
-                node_id, OffsetRequest(_CONSUMER, 0, [(topic, [(partition, _EARLIEST)])])
+                node_id, OffsetRequest(_CONSUMER, 0, [(topic, [(partition, timestamp)])])
             )
         except kafka.KafkaError:
-            return False
-        return any(
-            answer[1] == 0 and answer[-1] > offset for _, answers in response.topics for answer in answers
-        )
+            return -1
+        answers = (answer for _, answers in response.topics for answer in answers)
+        return next((int(answer[-1]) for answer in answers if answer[1] == 0), -1)
