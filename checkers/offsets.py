@@ -10,6 +10,9 @@ received before its request.
 A deposed leader may return a stale offset, but it carries the old epoch and is not compared with later
 epochs. Responses without an epoch are left to the `log` checker, which compares those of the final phase with
 all earlier ones.
+
+Some servers report no epochs, or always 0. A lower response then leaves the verdict `unknown` if it may have
+come from a deposed leader.
 """
 
 from __future__ import annotations
@@ -25,6 +28,8 @@ from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
 from .log.operations import OPERATIONS
 from .violations import Violation, result_from_violations
+
+NO_EPOCH = -1
 
 
 class EndOffsetResponse(msgspec.Struct, frozen=True):
@@ -50,7 +55,7 @@ class OffsetsChecker(Checker):
     operations = OPERATIONS
 
     def check(self, history: History, context: CheckContext) -> Result:
-        answers = collect_end_offset_responses(history)
+        answers = collect_end_offset_responses(history) or collect_end_offset_responses(history, NO_EPOCH)
         found: list[Violation] = []
         judged = 0
         for partition, of_partition in sorted(answers.items()):
@@ -61,9 +66,15 @@ class OffsetsChecker(Checker):
         count = sum(map(len, answers.values()))
         epochs = {p: len({a.epoch for a in of}) for p, of in sorted(answers.items())}
         doubt = None
-        if not judged:
+        if unproven := _list_possibly_stale(found, answers, history):
+            found = [each for each in found if each not in unproven]
             doubt = (
-                f"{probes} end-offset requests got {count} responses with a leader epoch, "
+                f"{len(unproven)} responses had a lower end offset than an earlier one, but the server "
+                "reports no leader epochs, so they may have come from a deposed leader"
+            )
+        elif not judged:
+            doubt = (
+                f"{probes} end-offset requests got {count} comparable responses, "
                 "but no two responses can be ordered, so nothing was checked"
             )
         return result_from_violations(
@@ -80,16 +91,27 @@ class OffsetsChecker(Checker):
         )
 
 
-def collect_end_offset_responses(history: History) -> dict[str, list[EndOffsetResponse]]:
-    """Return the end-offset responses that carry a leader epoch, per partition in order of arrival."""
+def _list_possibly_stale(
+    found: list[Violation], answers: Mapping[str, list[EndOffsetResponse]], history: History
+) -> list[Violation]:
+    epochs = {response.epoch for responses in answers.values() for response in responses}
+    if epochs == {0} and history.faults:
+        return [each for each in found if (each.operations[-1].end or 0) >= history.faults[0].time]
+    return found if epochs == {NO_EPOCH} else []
+
+
+def collect_end_offset_responses(
+    history: History, default_epoch: int | None = None
+) -> dict[str, list[EndOffsetResponse]]:
+    """Return the end-offset responses that have a leader epoch, per partition in order of arrival."""
     found: dict[str, list[EndOffsetResponse]] = {}
     done = [o for o in history.operations if o.f == "end-offset" and o.outcome == "ok"]
     for operation in sorted(done, key=lambda o: o.completion.index if o.completion else 0):
         assert operation.completion is not None
         epochs = dict(operation.completion.extra.get("epochs") or ())
         for partition, end in operation.completion.value:
-            if partition in epochs:
-                response = EndOffsetResponse(int(end), int(epochs[partition]), operation)
+            if (epoch := epochs.get(partition, default_epoch)) is not None:
+                response = EndOffsetResponse(int(end), int(epoch), operation)
                 found.setdefault(str(partition), []).append(response)
     return found
 

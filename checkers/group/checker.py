@@ -43,6 +43,7 @@ from .ownership import (
 )
 from .positions import find_position_jumps
 from .progress import find_stuck_rebalance
+from .restarts import count_restarts
 from .turns import collect_final_offsets, collect_processed_records, parse_poll_cycles
 
 EXACTLY_ONCE_POLICIES = frozenset({"eos"})
@@ -77,6 +78,7 @@ class GroupChecker(Checker):
         stuck = find_stuck_rebalance(every, history, context.config) or find_stuck_consumers(
             seen, context, polls, seen.partitions, rebalances=True
         )
+        restarts = count_restarts(every, history)
         found = [
             *missing,
             *find_records_processed_twice(
@@ -84,8 +86,12 @@ class GroupChecker(Checker):
             ),
             *find_unsent_records(effects, seen),
             *find_offset_regressions(every, collect_final_offsets(history.operations)),
-            *(each for life in split_at_deletions(every, history) for each in find_double_owners(life)),
-            *find_stale_generation_commits(every),
+            *(
+                each
+                for life in split_at_deletions(every, history)
+                for each in find_double_owners(life, restarts)
+            ),
+            *find_stale_generation_commits(every, restarts),
             *find_unfenced_commits(every),
             *(
                 find_zombie_processing(every, effects)

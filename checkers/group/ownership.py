@@ -11,14 +11,14 @@ can fence a former owner.
 If the coordinator loses a group entirely, generations restart at 1 and cannot be compared with earlier ones.
 This is detected when a member fetches no committed offset although one had been acknowledged
 (`offset-regression`). Members of the lost group that have not noticed yet are not counted as members of the
-new group.
+new group. A coordinator that loses only the members is detected by `restarts`.
 """
 
 from __future__ import annotations
 
 import math
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.formatting import format_seconds
@@ -51,7 +51,7 @@ def split_at_deletions(turns: Sequence[Turn], history: History) -> list[list[Tur
     return lives
 
 
-def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
+def find_double_owners(turns: Sequence[Turn], restarts: Mapping[str, int] = {}) -> list[Violation]:
     """Return a violation for each partition that was assigned to two members in the same generation."""
     since = _last_reset_poll(turns)
     former = {
@@ -59,16 +59,16 @@ def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
         for turn in turns
         if turn.operation.completion is not None and turn.operation.completion.index < since
     }
-    given: dict[tuple[str, int], Turn] = {}
+    given: dict[tuple[str, int, int], Turn] = {}
     found: list[Violation] = []
-    reported: set[tuple[str, int]] = set()
+    reported: set[tuple[str, int, int]] = set()
     for turn in turns:
         if not turn.member or turn.generation < 0 or turn.operation.invoke.index < since:
             continue
         if (turn.member, turn.generation) in former:
             continue
         for partition in turn.assigned:
-            grant = partition, turn.generation
+            grant = partition, restarts.get(turn.member, 0), turn.generation
             first = given.setdefault(grant, turn)
             if turn.instance is not None and turn.instance == first.instance:
                 continue
@@ -92,19 +92,23 @@ def find_double_owners(turns: Sequence[Turn]) -> list[Violation]:
     return found
 
 
-def find_stale_generation_commits(turns: Sequence[Turn]) -> list[Violation]:
+def find_stale_generation_commits(turns: Sequence[Turn], restarts: Mapping[str, int] = {}) -> list[Violation]:
     """Find offset commits that were wrongly accepted from an old consumer group generation, after a newer
     generation had already committed.
     """
     since = _last_reset_poll(turns)
-    by_partition: dict[str, list[Commit]] = {}
+    by_partition: dict[tuple[str, int], list[Commit]] = {}
     for turn in turns:
         for commit in turn.commits:
             counts = commit.generation >= 0 and turn.operation.invoke.index >= since
             if commit.outcome == "ok" and counts:
-                by_partition.setdefault(commit.partition, []).append(commit)
+                restart = restarts.get(turn.member, 0)
+                if restart and commit.generation > turn.generation:
+                    # The member rejoined after this commit, but within the same turn.
+                    restart -= 1
+                by_partition.setdefault((commit.partition, restart), []).append(commit)
     found: list[Violation] = []
-    for partition, commits in sorted(by_partition.items()):
+    for (partition, _), commits in sorted(by_partition.items()):
         done = sorted(commits, key=_completion_index)
         place = 0
         youngest: Commit | None = None

@@ -1,0 +1,40 @@
+"""Finds the faults after which a group's generations began again.
+
+A coordinator may store only offsets. After a restart or a failover it then knows no member, rejects the old
+ones, and numbers the generations anew. Generations from both sides of such a fault cannot be compared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...harness.api.history.history import History
+from ...harness.histories.fault_intervals import find_fault_intervals
+from .turns import Turn
+
+
+def count_restarts(turns: Sequence[Turn], history: History) -> dict[str, int]:
+    """Return for each member ID how often the generations had begun again when it joined."""
+    current = sorted((turn for turn in turns if turn.member and turn.generation >= 0), key=_get_end)
+    restarts = dict.fromkeys((turn.member for turn in current), 0)
+    for fault_ns in sorted({fault.start for fault in find_fault_intervals(history)}):
+        if later := _list_turns_after_restart(current, fault_ns):
+            current = later
+            restarts |= {turn.member: restarts[turn.member] + 1 for turn in later}
+    return restarts
+
+
+def _list_turns_after_restart(turns: Sequence[Turn], fault_ns: int) -> list[Turn]:
+    """Return the turns of the new members if the group began again after this time, or else nothing."""
+    before = [turn for turn in turns if _get_end(turn) < fault_ns]
+    old = {turn.member for turn in before}
+    new = [turn for turn in turns if turn.member not in old]
+    if not before or not new or new[0].generation > max(turn.generation for turn in before):
+        return []
+    survivors = (turn for turn in turns if turn.member in old and turn.operation.start > _get_end(new[0]))
+    is_fenced = all(commit.outcome != "ok" for turn in survivors for commit in turn.commits)
+    return new if is_fenced else []
+
+
+def _get_end(turn: Turn) -> int:
+    return turn.operation.end or turn.operation.start
