@@ -64,13 +64,18 @@ def explain_aborted_read(case: FindingContext) -> Explanation:
     finding = case.finding
     last = case.ops[-1]
     txn = finding.detail["txn"]
+    end = case.ops[1]
+    if case.transfers.transactions[txn].fate == "aborted":
+        state, fate = "aborted", f"was aborted and the abort was acknowledged to process {end.process}"
+    else:
+        state, fate = "abandoned", f"never requested a commit, and process {end.process} abandoned it"
     summary = (
         f"{format_partition_and_offset(finding)}: {format_value(finding.value)} was read by process "
-        f"{last.process} by {format_seconds(last.time)}, although transaction {txn} was aborted and the "
-        f"abort was acknowledged to process {case.ops[1].process} at {format_seconds(case.ops[1].time)}"
+        f"{last.process} by {format_seconds(last.time)}, although transaction {txn} {fate} "
+        f"at {format_seconds(end.time)}"
     )
     beats = build_transaction_timeline_steps(case, case.transfers.transactions[txn])
-    note = f"this is an output of the aborted transaction {txn}"
+    note = f"this is an output of the {state} transaction {txn}"
     beats += mark_violation(_build_timeline_step_for_read(case), note, select_outcome_steps(beats))
     return build_anomaly_explanation(case, summary, beats)
 

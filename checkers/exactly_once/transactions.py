@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from ..findings import AnomalyInstance
 from ..log.observations import Observations
+from ..log.operations import is_abandoned
 from .outputs import Outputs
 from .transfers import Output, Transfers, get_topic_of_partition, parse_output_record
 
@@ -62,8 +63,9 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
     """Find output records that were read although they should not exist, such as those of aborted
     transactions. All reads are checked, not only the final ones.
 
-    An output of a transaction whose abort was acknowledged is an `aborted-read` (G1a). An output of an
-    unknown or empty transaction, or of an input that was never sent, is a `phantom-read`.
+    An output of a transaction whose abort was acknowledged, or that never requested a commit, is an
+    `aborted-read` (G1a). An output of an unknown or empty transaction, or of an input that was never sent, is
+    a `phantom-read`.
     """
     findings: list[AnomalyInstance] = []
     found: set[tuple[str, str]] = set()
@@ -102,7 +104,7 @@ def _classify_unexpected(
         return "phantom-read", f"there was no transaction {output.txn}"
     if transaction.fate == "empty":
         return "phantom-read", f"transaction {output.txn} had nothing to read"
-    if transaction.fate == "aborted":
+    if transaction.fate == "aborted" or is_abandoned(seen.operations[transaction.operation].completion):
         return "aborted-read", ""
     source = seen.partitions.get(f"{transfers.input_topic}/{output.source.partition}")
     if source is not None and source.writes.value and output.source.value not in source.writers:

@@ -14,6 +14,7 @@ from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note
 from ..findings import AnomalyInstance
+from ..violations import result_from_violations
 from .application_writes import drop_app_findings
 from .contradictions import find_conflicting_offsets, find_vanished_reads
 from .dirty_reads import find_aborted_reads, find_phantom_reads
@@ -35,6 +36,7 @@ from .poll_order import find_disordered_batches, find_position_jumps
 from .retention import Retention, get_lifetime_ms
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
+from .undelivered import Standstill, find_standstills
 from .unreadable import find_unreadable_records
 from .version_order import include_expired, values_by_offset
 
@@ -52,6 +54,7 @@ ANOMALIES: Mapping[str, str] = {
         "nonmonotonic-end-offset",
         "lso-stuck",
         "unreadable-record",
+        "consumer-stuck",
     ),
     "lost-write": (
         "an acknowledged record is missing from the final read, or from a consumer that read past its offset"
@@ -101,9 +104,20 @@ class LogChecker(Checker):
         if "app.input" in context.config:
             findings = drop_app_findings(findings, context)
         anomalies = explain_findings(seen, findings, context)
+        standstills = find_standstills(seen) if context.has_recovered and not context.has_stalled else []
+        if stuck := [each.to_violation() for each in standstills if each.outlasts(grace.consumer_ms)]:
+            anomalies += result_from_violations(
+                "", history, context, stuck, doubt=None, measures={}
+            ).anomalies
         proven = any(not anomaly.allowed for anomaly in anomalies)
         skipped = _describe_skipped_records(seen, findings) if context.foreign else None
-        reason = None if proven else skipped or find_inconclusive_reason(seen, findings)
+        reason = (
+            None
+            if proven
+            else skipped
+            or find_inconclusive_reason(seen, findings)
+            or _describe_unfinished_reader(seen, standstills)
+        )
         verdict = Verdict.INVALID if proven else Verdict.VALID if reason is None else Verdict.UNKNOWN
         result = Result(
             checker="log",
@@ -195,6 +209,17 @@ def find_inconclusive_reason(seen: Observations, findings: list[AnomalyInstance]
     unseen = sum(finding.name == "unseen" for finding in findings)
     if unseen:
         return f"{unseen} of {total} acknowledged records were never read: they may be lost or only delayed"
+    return None
+
+
+def _describe_unfinished_reader(seen: Observations, standstills: list[Standstill]) -> str | None:
+    """Describe a consumer that was still behind when the run gave up, too early to call it stuck."""
+    for each in standstills:
+        last = each.reads[-1]
+        # A consumer that reports an error is replaced, and the final read has shown that new ones work.
+        later = (o for o in seen.operations if o.process == last.process and o.start >= last.start)
+        if last.f == "poll" and all(o.outcome == "ok" for o in later):
+            return f"{each.partition}: {each.describe()}: increase --set final.timeout.ms"
     return None
 
 

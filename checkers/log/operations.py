@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from ...harness.api.errors import UserError
-from ...harness.api.history.ops import Operation
+from ...harness.api.history.ops import Op, Operation
 from ..violations import quote_value
 
 _CHECKED: Final = ("send", "poll", "txn", "transfer", "end-offset", "final-read", "assign", "subscribe")
@@ -32,6 +32,7 @@ OPERATIONS: Final[Mapping[str, str]] = {name: name for name in (*_CHECKED, *_REP
 FIELDS: Final = (
     *("offset", "offsets", "partition", "assigned", "isolation", "log_start", "high_watermark"),
     *("from", "next", "end", "reached", "corrupt", "plan", "txn", "rebalance-log", "seek-to-beginning?"),
+    *("catch_up", "commit_asked"),
 )
 """The nonstandard fields of these operations."""
 _SHAPES: Final[Mapping[str, str]] = {
@@ -43,6 +44,14 @@ _SHAPES: Final[Mapping[str, str]] = {
     "end-offset": "[[partition, end offset], …]",
     "final-read": "[[partition, offset, value], …], with the end offset in the field 'end'",
 }
+
+
+def is_abandoned(event: Op | None) -> bool:
+    """Return True if this is the completion of a transaction whose producer never requested its commit.
+
+    Its records must never become visible. Without the field `commit_asked`, it may have committed.
+    """
+    return event is not None and event.type == "info" and event.extra.get("commit_asked") is False
 
 
 def make_malformed_operation_error(operation: Operation, error: Exception) -> UserError:

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op, Operation
+from ...harness.api.log_settings import TOPIC_RETENTION
 from ...harness.api.wall_time import WallTime
 from .observations import Observations, Partition, Value, collect_observations, to_hashable
 
@@ -205,7 +206,7 @@ def get_lifetime_ms(config: Mapping[str, Any]) -> float:
     """Return how long every record must be kept: forever if retention is off, and 0 if the setting is
     unknown or a size limit applies too.
     """
-    if "log.retention.ms" not in config or int(config.get("log.retention.bytes", -1)) >= 0:
+    if int(config.get("log.retention.bytes", -1)) >= 0:
         return 0.0
-    limit_ms = float(config["log.retention.ms"])
+    limit_ms = float(config.get("log.retention.ms", config.get(TOPIC_RETENTION.name, 0)))
     return limit_ms if limit_ms >= 0 else math.inf

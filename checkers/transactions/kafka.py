@@ -11,7 +11,7 @@ See docs/developers/rules.md, judging 4.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -26,6 +26,7 @@ from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
 from ..log.observations import FinalRead, to_hashable
+from ..log.operations import is_abandoned
 from .anomalies.cycles import Cycle, find_cycles
 from .anomalies.direct_anomalies import DirectAnomalies, DirectAnomaly, Inference, mask_early_reads
 from .explain import AnomalyExplainer
@@ -51,7 +52,8 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
     txns, offsets = extract_kafka_transactions(history)
     isolation = get_isolation_level(history, context)
     contents = FinalContents(history)
-    inference = infer_kafka_dependencies(txns, offsets, isolation)
+    abandoned = [op.index for op in history.ops if is_abandoned(op)]
+    inference = infer_kafka_dependencies(txns, offsets, isolation, abandoned)
     atomicity = None
     if isolation == READ_COMMITTED:
         atomicity = check_atomicity(history, txns, contents, _mark_read_sends(txns))
@@ -107,7 +109,10 @@ def _mark_read_sends(txns: Transactions) -> Flags:
     return was_read
 
 
-def infer_kafka_dependencies(txns: Transactions, offsets: ObservedOffsets, isolation: str) -> Inference:
+def infer_kafka_dependencies(
+    txns: Transactions, offsets: ObservedOffsets, isolation: str, abandoned: Collection[int] = ()
+) -> Inference:
+    """Infer the dependencies. `abandoned` has the completions of transactions without a commit request."""
     wrote = build_write_index(txns, "sends")
     reads = np.flatnonzero(txns.kind == READ)
     write = wrote.find_writes(txns.key[reads], txns.value[reads])
@@ -131,6 +136,10 @@ def infer_kafka_dependencies(txns: Transactions, offsets: ObservedOffsets, isola
     aborted = (outcome == FAIL) & ~early
     _report_anomalous_polls(
         txns, directs, "aborted-read", reads[aborted], write[aborted], "which was aborted"
+    )
+    unasked = np.isin(txns.complete_index[txns.txn[write]], list(abandoned))
+    _report_anomalous_polls(
+        txns, directs, "aborted-read", reads[unasked], write[unasked], "which never requested a commit"
     )
     committed = txns.outcome == OK
     if isolation == READ_COMMITTED:

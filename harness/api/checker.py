@@ -64,6 +64,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     """The time at which the run's main phase ended, or 0 if that is unknown."""
     has_recovered: bool = True
     """False if the run knows that the cluster was not healthy again before the final phase."""
+    has_stalled: bool = False
+    """True if the run has already proven a stall, which explains why records were not delivered."""
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
 

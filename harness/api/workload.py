@@ -16,6 +16,7 @@ import msgspec
 from .cluster import Cluster
 from .expiry import Party
 from .generators import Generator
+from .history.history import History
 from .pacer import PacedRun, RunPacer
 from .permitted_anomalies import Cost, Strain
 from .scenarios import Execution, ScenarioResult
@@ -212,6 +213,12 @@ class Workload(ABC):
     def get_required_situations(self, config: Mapping[str, Any]) -> Mapping[str, str]:
         """Return the situations without which a run tests nothing, each with advice on how to reach it. A run
         on an external server that declares such a situation is `unknown` unless it reaches it.
+        """
+        return {}
+
+    def observe_situations(self, history: History, config: Mapping[str, Any]) -> Mapping[str, bool]:
+        """Return whether the clients saw each required situation that a history can show. On any system, a
+        run is `unknown` if neither they nor the nodes did.
         """
         return {}
 

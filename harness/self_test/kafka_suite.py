@@ -17,6 +17,7 @@ from ..api.durations import shift_fault
 from ..api.error_response import ERROR_RESPONSE
 from ..api.guarantee import ALLOWED, BLAMED, CHECKERS, QUIET_PERIODS, RECOVERY, RECOVERY_S
 from ..api.history.history import History
+from ..api.log_settings import FINAL_PROGRESS
 from ..api.results import Verdict
 from ..api.schedule import Condition, Fault, Schedule
 from ..api.spec import Spec
@@ -347,6 +348,9 @@ def build_spec(
         "driver.role": guarantee.role,
     }
     scope = {name: value for name, value in scope.items() if value}
+    if guarantee.workload in ("produce", "txn"):
+        # Only the guarantees with `client-progress` are about clients that get stuck.
+        scope[FINAL_PROGRESS.name] = False
     first = [msgspec.structs.replace(fault, start_when=STARTED) for fault in guarantee.faults[:1]]
     return Spec(
         system=system,

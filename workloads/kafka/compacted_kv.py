@@ -12,7 +12,7 @@ The topic `table` has `cleanup.policy=compact` unless `compacted-kv.policy` over
 delete keys. Some use transactions, some of which abort. Followers maintain a materialized view (key ->
 offset and value) by consuming the topic. At the end they catch up once more, and another client builds a
 `fresh` view from the start of the topic. For each key, every view must show the last acknowledged write or a
-later one.
+later one. A `fresh` view also counts the `records` that it read, which shows whether any were compacted.
 """
 
 from __future__ import annotations
@@ -25,6 +25,8 @@ from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
 from ...harness.api.grace_periods import GracePeriods
+from ...harness.api.history.history import History
+from ...harness.api.history.ops import Op
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
 from ..keys import Keys
@@ -106,6 +108,11 @@ class CompactedKv(Workload):
             minimum=0.001,
             maximum=1_000,
         ),
+        workload(
+            "compacted-kv.must.compact",
+            True,
+            "Make a run unknown if no node reports a compaction and the last view reads every record",
+        ),
         WITNESS_SHARE,
     )
     checkers = ("compaction", "liveness", "availability")
@@ -129,6 +136,14 @@ class CompactedKv(Workload):
     def get_required_situations(self, config: Mapping[str, Any]) -> Mapping[str, str]:
         remedy = "increase --time-limit, or decrease --set compacted-kv.segment.bytes"
         return {"log-compacted": remedy} if "compact" in config["compacted-kv.policy"] else {}
+
+    def observe_situations(self, history: History, config: Mapping[str, Any]) -> Mapping[str, bool]:
+        if not config["compacted-kv.must.compact"]:
+            return {}
+        done = [op for op in history.ops if op.type == "ok"]
+        puts = [op for op in done if op.f == "put" and op.extra.get("offset") is not None]
+        views = [op for op in done if op.f == "view" and op.key == FRESH and op.extra["reached"]]
+        return {"log-compacted": any(_lacks_records(view, puts) for view in views)} if views else {}
 
     async def setup(self, test: Test) -> None:
         if test.concurrency < 2:
@@ -185,6 +200,13 @@ class CompactedKv(Workload):
 
     def reread_generator(self, test: Test) -> Generator:
         return BySlot({0: _FinalView(FRESH, test.config)})
+
+
+def _lacks_records(view: Op, puts: Sequence[Op]) -> bool:
+    """Return True if a view of the whole topic read fewer records than were acknowledged in its range."""
+    starts, ends = view.extra.get("log_start", {}), view.extra["ends"]
+    places = ((put.extra["partition"], put.extra["offset"]) for put in puts)
+    return bool(view.extra["records"] < sum(starts.get(p, 0) <= offset < ends[p] for p, offset in places))
 
 
 def _list_compacted_topic_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
@@ -341,10 +363,11 @@ class _ViewReader:
         await consumer.assign(self._partitions)
         for partition in self._partitions:
             consumer.seek(partition, max(view.positions.get(partition, 0), begins[partition]))
-        idle = 0
+        idle = count = 0
         while idle < IDLE_POLLS and not await self._has_read_all_partitions_to_end(ends):
             records = await consumer.poll(timeout_ms=300)
             idle = 0 if records else idle + 1
+            count += len(records)
             for record in records:
                 key = decode_payload(record.key or b"")
                 if record.value:
@@ -354,6 +377,8 @@ class _ViewReader:
                 view.positions[TopicPartition(record.topic, record.partition)] = record.offset + 1
         hidden = {str(p): marks[p] for p, end in ends.items() if marks[p] > end}
         details: dict[str, Any] = {"hidden": hidden} if hidden else {}
+        if view is not self._kept:
+            details["records"] = count
         if starts := {str(p): start for p, start in begins.items() if start}:
             details["log_start"] = starts
         return ok(

@@ -2,7 +2,8 @@
 back at the end.
 
 The even slots produce to the topic `orders` and the odd slots poll it. After recovery, all slots read the
-topic back. The history alone shows which records were lost, duplicated, changed or reordered.
+topic back, and the consumers catch up. The history alone shows which records were lost, duplicated,
+changed or reordered.
 """
 
 from __future__ import annotations
@@ -13,10 +14,12 @@ from typing import Any
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Rate
+from ...harness.api.log_settings import FINAL_PROGRESS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Setting, Value
 from ...harness.api.workload import Client, Test
+from .operations.catch_up import Tails, add_catch_up
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
 from .operations.poll import Polls, TailingConsumer
@@ -56,6 +59,7 @@ class Produce(OneTopic, ReadsLogBack):
             varies=(1, 3, 10),
         ),
         CRASH_PROBABILITY,
+        FINAL_PROGRESS,
     )
     checkers = ("log", "availability")
     default_rate = 40.0
@@ -64,9 +68,11 @@ class Produce(OneTopic, ReadsLogBack):
 
     def __init__(self) -> None:
         self._reached: dict[int, dict[TopicPartition, int]] = {}
+        self._tails: Tails = {}
 
     async def setup(self, test: Test) -> None:
         self._reached = {}
+        self._tails = {}
         await super().setup(test)
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -84,6 +90,7 @@ class Produce(OneTopic, ReadsLogBack):
         tail = TailingConsumer(
             log, self.get_partitions(test.config), self._reached.setdefault(slot, {}), isolation
         )
+        self._tails[slot] = process, tail
         reader = Reader(log, isolation, high_watermark=False)
         handlers = {
             "send": sender.send,
@@ -108,4 +115,7 @@ class Produce(OneTopic, ReadsLogBack):
 
     def final_generator(self, test: Test) -> Generator:
         limit_ms = float(test.config.get("final.timeout.ms", 120_000))
-        return ReadBack(self.get_partition_names(test.config), limit_ms=limit_ms * 0.9, stable_limit_ms=0)
+        everything = ReadBack(
+            self.get_partition_names(test.config), limit_ms=limit_ms * 0.9, stable_limit_ms=0
+        )
+        return add_catch_up(everything, self._tails, test.config)

@@ -13,22 +13,25 @@ The topic is `accounts`. `key` identifies the transactional ID (`txn-1`); a repl
 so fences its predecessor. Polls continue from the process's position even if their transaction aborts. As in
 workload `eos`, `plan` is `commit`, `abort`, `crash` (the process dies at step `at`) or `stall` (it sleeps
 there and is replaced). After a fault, some IDs are abandoned for new ones (`eos.transactional_ids`).
+An `info` completion with `"commit_asked":false` cannot have committed.
 
-After recovery, each ID in use commits once more and the topic is read back. The `elle` checker, with
-`--model kafka`, looks for reads of aborted or uncommitted records, partial commits and dependency cycles.
+After recovery, each ID in use commits once more, the topic is read back, and the consumers catch up. The
+`elle` checker, with `--model kafka`, looks for reads of aborted or uncommitted records, partial commits and
+dependency cycles.
 """
 
 from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Fenced, Log, Producer, TopicPartition
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
+from ...harness.api.log_settings import FINAL_PROGRESS
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
 from ...harness.api.variations import Variation
@@ -36,6 +39,7 @@ from ...harness.api.workload import Client, Completion, Invocation, Test, fail, 
 from ..witnesses import WITNESS_SHARE
 from .eos.ownership import IDLE_MS, Hazards, Ownership
 from .eos.transactional_ids import TransactionalIds, start_producer
+from .operations.catch_up import Tails, add_catch_up
 from .operations.final_read import ReadBack, Reader, get_stable_limit_ms
 from .operations.hung_transactions import HungTransactions
 from .operations.log_client import LogClient
@@ -90,6 +94,7 @@ class Txn(ReadsLogBack):
         ),
         HOLD,
         WITNESS_SHARE,
+        FINAL_PROGRESS,
         workload(
             "elle.model", "kafka", "The data model that the history is checked against", choices=("kafka",)
         ),
@@ -101,6 +106,7 @@ class Txn(ReadsLogBack):
     def __init__(self) -> None:
         self._ownership = Ownership(0)
         self._reached: dict[str, dict[TopicPartition, int]] = {}
+        self._tails: Tails = {}
         self._last = 0
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
@@ -128,6 +134,7 @@ class Txn(ReadsLogBack):
         can_wait = has_time and "clock" not in test.fault_kinds
         self._ownership = Ownership(test.concurrency - 1, TransactionalIds("txn", test, fences=not can_wait))
         self._reached = {}
+        self._tails = {}
         self._last = 0
         await create_topics(test, {TOPIC: int(test.config["txn.partitions"])})
 
@@ -143,9 +150,10 @@ class Txn(ReadsLogBack):
             self._reached,
             isolation,
             asks_for_beginnings=_retention_may_cut(test.config),
+            on_new_consumer=lambda tail: self._tails.update({slot: (process, tail)}),
         )
         reader = Reader(log, isolation, high_watermark=True)
-        handlers = {"txn": instances.run_transaction, "final-read": reader.final_read}
+        handlers = {"txn": instances.run_transaction, "poll": instances.poll, "final-read": reader.final_read}
         return LogClient({**handlers, **HungTransactions(log).handlers}, (instances, reader))
 
     def generator(self, test: Test) -> Generator:
@@ -169,7 +177,10 @@ class Txn(ReadsLogBack):
             stable_limit_ms=get_stable_limit_ms(config),
             aborts_hung=True,
         )
-        return Phases(_FinalCommits(self, config, limit_ms=limit_ms * 0.4), everything)
+        return Phases(
+            _FinalCommits(self, config, limit_ms=limit_ms * 0.4),
+            add_catch_up(everything, self._tails, config),
+        )
 
     # ── generation ───────────────────────────────────────────────────────────────────────────────────────
 
@@ -310,7 +321,9 @@ class _TransactionalClient:
         isolation: str,
         *,
         asks_for_beginnings: bool,
+        on_new_consumer: Callable[[TailingConsumer], None],
     ) -> None:
+        self._on_new_consumer = on_new_consumer
         self._log = log
         self._partitions = partitions
         self._reached = reached
@@ -341,6 +354,7 @@ class _TransactionalClient:
             self._tail = TailingConsumer(
                 self._log, self._partitions, reached, self._isolation, transactions=True
             )
+            self._on_new_consumer(self._tail)
         running = _RunningTransaction(
             op, self._producer, self._tail, asks_for_beginnings=self._asks_for_beginnings
         )
@@ -363,6 +377,10 @@ class _TransactionalClient:
             )
         except Exception as error:
             return await running.abort_with_result(error)
+
+    async def poll(self, op: Invocation) -> Completion:
+        assert self._tail is not None, "only an open consumer catches up"
+        return await self._tail.poll(op)
 
     async def close(self) -> None:
         tail = self._tail
@@ -472,4 +490,5 @@ class _RunningTransaction:
 
     def extra_result_fields(self, outcome: str) -> dict[str, Any]:
         begins = {"log_start": self._begins} if self._begins else {}
-        return {"outcome": outcome, **begins, **self._tail.take_extra_fields()}
+        asked = {"commit_asked": self.commit_asked} if outcome == "unknown" else {}
+        return {"outcome": outcome, **asked, **begins, **self._tail.take_extra_fields()}

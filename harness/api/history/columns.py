@@ -137,6 +137,10 @@ class ColumnarHistory(FileHistory):
     def columns(self) -> Columns:
         return self._columns
 
+    @property
+    def has_values(self) -> bool:
+        return any(value not in (None, "") for value in self._columns.values)
+
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
         return count_outcomes_by_name(self._columns.f, self._columns.outcome, self._columns.fs)

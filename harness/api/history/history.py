@@ -213,6 +213,11 @@ class History:
             if event.index in events
         }
 
+    @property
+    def has_values(self) -> bool:
+        """False if the value of every client event is null or empty text."""
+        return any(op.value not in (None, "") for op in self.ops if not op.is_fault)
+
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
         """The number of client operations per (function, outcome) pair."""

@@ -165,6 +165,10 @@ class TableHistory(FileHistory):
         renamed.warnings = self.warnings
         return renamed
 
+    @property
+    def has_values(self) -> bool:
+        return bool((self.table.asked != NULL).any() or (self.table.answered != NULL).any())
+
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
         return count_outcomes_by_name(self.table.f, self.table.outcome, self.table.fs)

@@ -99,6 +99,8 @@ TABLE_SETTINGS = {
     "compacted-kv.partitions": 1,
     "compacted-kv.keys": 20,
     "compacted-kv.uses": 3,
+    # The audited settings decide whether the cleaner runs.
+    "compacted-kv.must.compact": False,
     "compacted-kv.delete.share": 0.5,
     "compacted-kv.transaction.share": 0,
 }

@@ -1,4 +1,4 @@
-"""Finds out whether a run on an external server reached what its workload exists to test."""
+"""Finds out whether a run reached what its workload exists to test."""
 
 from __future__ import annotations
 
@@ -37,20 +37,20 @@ def find_unseen_expiries(plan: Plan, events: Sequence[NodeEvent], history: Histo
         yield Problem(reason, code=NOT_REACHED)
 
 
-def find_unreached_subjects(plan: Plan, events: Sequence[NodeEvent]) -> Iterator[Problem]:
-    """Yield a problem for each situation that the workload requires and the system did not report.
+def find_unreached_subjects(plan: Plan, events: Sequence[NodeEvent], history: History) -> Iterator[Problem]:
+    """Yield a problem for each situation that the workload requires, and that neither nodes nor clients saw.
 
-    The bundled systems are exempt, because their defaults are made for the workloads.
+    Situations that only nodes can see are not required of the bundled systems, whose defaults are made for
+    the workloads.
     """
     system = plan.system
-    required = plan.workload.get_required_situations(plan.spec.config)
-    if system.programs is None or required.keys().isdisjoint(system.situations):
+    if not (required := plan.workload.get_required_situations(plan.spec.config)):
         return
     counts = system.count_situations(events)
+    observed = plan.workload.observe_situations(history, plan.spec.config)
     for name, remedy in required.items():
-        if counts.get(name) == 0:
-            reason = (
-                f"workload '{plan.spec.workload}' never reached the situation {name} "
-                f"({system.situations[name]}): {remedy}"
-            )
+        is_observable = name in observed or (name in counts and system.programs is not None)
+        if is_observable and not (observed.get(name) or counts.get(name)):
+            meaning = f" ({system.situations[name]})" if name in system.situations else ""
+            reason = f"workload '{plan.spec.workload}' never reached the situation {name}{meaning}: {remedy}"
             yield Problem(reason, code=NOT_REACHED)

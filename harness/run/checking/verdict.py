@@ -49,13 +49,13 @@ from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
 from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
 from .tested import Tested
+from .weak_history import MAX_ERROR_LENGTH, describe_unknown_outcomes, find_missing_values
 
 FORMAT_VERSION = 1
 MIN_SUCCESSFUL_OPERATIONS = 10
 """A history with fewer successful operations is inconclusive."""
 MAX_ATTEMPTS_WITHOUT_SUCCESS = 20
 """A history is inconclusive if one kind of operation was attempted this many times and never succeeded."""
-MAX_ERROR_LENGTH = 300
 STILL_FAILING = "still-failing"
 """The code of the problem that the cluster did not recover, and failed the last operation of the run too."""
 UNPROVEN = "unproven-"
@@ -174,22 +174,19 @@ def compute_verdict(
     # A cluster that did not recover explains the other problems, so it comes first.
     found = sorted(dict.fromkeys([*doubtful, *problems]), key=lambda problem: problem.code not in UNRECOVERED)
     found = [_with_last_client_error(problem, history) for problem in found]
-    context = msgspec.structs.replace(context, checkers=tuple(checkers))
+    has_stalled = any(each.kind == STALL and not each.doubt for each in failures)
+    context = msgspec.structs.replace(context, checkers=tuple(checkers), has_stalled=has_stalled)
     judges = [registry.load("checkers", name) for name in checkers]
     if context.foreign and all(checker.operations for checker in judges):
         reject_unknown_operations(history, {f for checker in judges for f in checker.operations})
     warnings = list(history.warnings)
-    results = [
-        _run_checker_and_catch_errors(
-            name,
-            checker,
-            normalize_history_for_checker(history, checker, context, warnings),
-            context,
-            found,
-            warnings,
-        )
-        for name, checker in zip(checkers, judges, strict=True)
-    ]
+    results = []
+    valueless: list[Problem] = []
+    for name, checker in zip(checkers, judges, strict=True):
+        meant = normalize_history_for_checker(history, checker, context, warnings)
+        results.append(_run_checker_and_catch_errors(name, checker, meant, context, found, warnings))
+        if context.foreign:
+            valueless = valueless or find_missing_values(history, meant)
     if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
         results = [doubt_timed_anomalies(result) for result in results]
     if any(result.verdict is Verdict.INVALID for result in results):
@@ -225,7 +222,7 @@ def compute_verdict(
         "bitten": len({w.fault for w in windows}),
         "overlapping": overlapping,
     }
-    doubts = list(found)
+    doubts = [*found, *valueless]
     thin = _explain_few_successes(history)
     if any(checker.checks_coverage for checker in judges):
         thin = []
@@ -236,6 +233,8 @@ def compute_verdict(
     verdict, reason = combine_verdicts(results, [doubt.reason for doubt in doubts])
     if unproven and verdict is Verdict.INVALID:
         warnings.append(describe_unproven(unproven))
+    if verdict is not Verdict.INVALID and (unanswered := describe_unknown_outcomes(history)):
+        warnings.append(unanswered)
     causes = [*(d.code for d in doubts), *(r.reason_code for r in results if r.verdict is Verdict.UNKNOWN)]
     codes = dict.fromkeys(code or "other" for code in causes if verdict is Verdict.UNKNOWN)
     if verdict is Verdict.VALID and not strict:

@@ -140,7 +140,7 @@ def execute_and_check_planned_run(
             recording.cleanup.append(str(error))
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
     if strict and not recording.problems:
-        recording.problems += find_unreached_subjects(plan, recording.events)
+        recording.problems += find_unreached_subjects(plan, recording.events, history)
         recording.problems += find_unseen_expiries(plan, recording.events, history)
     # The plan lacks the faults that a search adds.
     can_repeat = plan.backend.simulated and on_tick is None and not is_control and not interrupt.requested

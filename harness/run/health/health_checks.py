@@ -12,11 +12,14 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from ...api.deadlines import await_with_timeout, cancel_and_await_tasks
 from ...api.failures import FAILED_RECOVERY, Failure
 from ...api.generators import Generator
 from ...api.guarantee import ALLOWED, BLAMED, read_names
 from ...api.history.history import HistoryWriter
+from ...api.log_settings import FINAL_PROGRESS
 from ...api.workload import Test
 from ...drivers.system import KAFKA, DrivenSystem
 from ..execution.workers import Worker
@@ -254,6 +257,7 @@ class HealthChecks:
                 await self._probe_keys(run_workers, READ)
                 await self._probe_keys(run_workers, WRITE)
                 await self._settle_stall(run_workers)
+                await self._probe_log()
                 await self._test_replaced_drivers()
             elif not self.may_cause_exit and self._recording.phases.recovered_ns is not None:
                 # Only reads, which rarely fail at the end. Further writes would alter most simulated runs.
@@ -338,20 +342,37 @@ class HealthChecks:
         await self._run_unrecorded(run_workers, probes, is_over, deadline_ns)
 
     async def _probe_log(self) -> None:
-        """Test the partitions and coordinators of a simulated log that may still be failing."""
+        """Test the partitions and coordinators of a log that may still be failing."""
         topology = self._plan.topology
         if not self._uses_kafka or topology.applications or not topology.clients:
             return
         subjects = dict(topology.subjects)
+        if not self._simulated:
+            if self._recording.phases.recovered_ns is None or self.stalls.faults.untolerated:
+                return
+            # A real server may lack the coordinators that the workload's settings do not use.
+            subjects = {log_probe.PARTITION: subjects.get(log_probe.PARTITION, ())}
         if "liveness" in self._plan.workload.checkers:
             subjects.pop(log_probe.TRANSACTION, None)  # That checker reports `producer-stuck`.
         was_read_back = self._recording.phases.read_back_ns is not None
-        suspects = log_probe.list_suspects(self._writer.ops, subjects, was_read_back=was_read_back)
+        suspects = log_probe.list_suspects(
+            self._writer.ops,
+            subjects,
+            was_read_back=was_read_back,
+            adds_idle=bool(self._test.config.get(FINAL_PROGRESS.name)),
+        )
         if not suspects or self.stalls.stalled or self._find_intolerable_fault(topology.nodes[0].name):
             return
-        failure = await log_probe.find_stall(self._test, suspects, self.stalls.timeout_s, self._find_doubt())
-        if failure is not None and all(map(self._cluster.running, self._cluster.members)):
-            self._recording.failures.append(failure)
+        timeout_s = self.stalls.timeout_s
+        self._show_wait("new clients to use the partitions", timeout_s * 1000)
+        clock = self._final_clock = FairClock(self._cluster, self._cluster.members)
+        failure = await log_probe.find_stall(self._test, suspects, timeout_s, self._find_doubt())
+        if failure is None or not all(map(self._cluster.running, self._cluster.members)):
+            return
+        if not self._simulated and (clock.is_blind or clock.is_starved(timeout_s)):
+            doubt = failure.doubt or "the nodes and the clients are not known to have had enough CPU time"
+            failure = msgspec.structs.replace(failure, doubt=doubt)
+        self._recording.failures.append(failure)
 
     async def _settle_stall(self, run_workers: RunWorkers) -> None:
         """Read once if the writes have stalled and no read was tried, because the signature depends on it."""

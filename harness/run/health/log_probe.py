@@ -1,4 +1,4 @@
-"""Tests with new clients whether a simulated log works after the cluster has recovered.
+"""Tests with new clients whether a log works after the cluster has recovered.
 
 Brokers can report that they are healthy and still serve nothing. The workload cannot prove that: its final
 reads give up, and its last writes may have had too little time.
@@ -31,10 +31,12 @@ class Suspect(NamedTuple):
 
 
 def list_suspects(
-    ops: Sequence[Op], subjects: Mapping[str, Sequence[str]], *, was_read_back: bool
+    ops: Sequence[Op], subjects: Mapping[str, Sequence[str]], *, was_read_back: bool, adds_idle: bool = False
 ) -> list[Suspect]:
     """Return all subjects if the final reads did not finish, and otherwise the partitions whose last send
     failed after the faults. Return none if no write has ever worked, as with contradictory settings.
+
+    `adds_idle` includes the partitions that got sends only before the last fault ended.
     """
     if not any(op.type == "ok" and GROUPS.get(op.f) == WRITE for op in ops):
         return []
@@ -44,6 +46,9 @@ def list_suspects(
     if not was_read_back or any(op.extra.get("reached") is False for op in last.values()):
         return suspects
     failing = {Suspect(PARTITION, key) for (f, key), op in last.items() if f == "send" and op.type != "ok"}
+    if adds_idle:
+        written = {str(op.key) for op in ops if op.f == "send" and op.type == "ok"}
+        failing |= {Suspect(PARTITION, key) for key in written if ("send", key) not in last}
     return [each for each in suspects if each in failing]
 
 
@@ -88,7 +93,8 @@ class _Attempt:
     """One use of a suspect. If it fails, `step`, `group` and `error` say how."""
 
     def __init__(self, log: Log) -> None:
-        self._log = log
+        # The server is under test here, and not the library of a driver.
+        self._log: Log = getattr(log, "reference", log)
         self._clients: list[Consumer | Producer] = []
         self.group = READ
         self.step = self.error = ""

@@ -22,6 +22,7 @@ from ...api.errors import UserError, make_unknown_name_error
 from ...api.failures import validate_signatures
 from ...api.front_end import find_front_end
 from ...api.guarantee import CHECKERS, read_names
+from ...api.log_settings import TOPIC_RETENTION
 from ...api.profiles import merge_profile_with_user_settings
 from ...api.schedule import Schedule
 from ...api.settings import Setting, Value
@@ -80,6 +81,8 @@ def list_declared_settings(system: System, workload: Workload) -> tuple[Setting,
     and all backends.
     """
     declared = [*system.settings, *workload.settings, *harness_settings.SETTINGS]
+    if "log" in workload.requires and all(each.name != "log.retention.ms" for each in declared):
+        declared.append(TOPIC_RETENTION)
     for _, backend in registry.load_available("backends"):
         declared += backend.settings
     return tuple({s.name: s for s in reversed(declared)}.values())

@@ -3,6 +3,7 @@
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 
 from chaos_harness.harness.api.events import Leads
+from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.subjects import find_unreached_subjects
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -69,7 +70,7 @@ def test_compacted_kv_proves_nothing_without_a_compaction():
         spec = Spec(
             system=system, workload="compacted-kv", backend="local", nemesis="none", settings=settings
         )
-        return [problem.code for problem in find_unreached_subjects(resolve_plan(spec), events)]
+        return [problem.code for problem in find_unreached_subjects(resolve_plan(spec), events, History(()))]
 
     assert list_codes([]) == ["subject-not-reached"]
     assert list_codes([Compacted("table/0", 9, 3).to_node_event(0, "b1")]) == []

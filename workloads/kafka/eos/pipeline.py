@@ -13,9 +13,9 @@ what remains).
 
 The completion is `ok` with the `outcome` `committed`, or `empty` if there was nothing to read. It is `fail`
 with `aborted` if the abort was acknowledged, or with `not-begun`. Otherwise it is `info`, and the process
-ends. An output's offset is null if it was not acknowledged. `resumed` holds the committed offsets fetched
-during this operation, at startup or after an abort. In a `drain`, `remaining` counts the unread inputs in
-`assigned`.
+ends; `commit_asked` then tells whether it can have committed. An output's offset is null if it was not
+acknowledged. `resumed` holds the committed offsets fetched during this operation, at startup or after an
+abort. In a `drain`, `remaining` counts the unread inputs in `assigned`.
 """
 
 from __future__ import annotations
@@ -328,6 +328,8 @@ class _Transaction:
         if outcome is None:
             outcome = "committed" if self.committed else "unknown"
         extra = dict(self.op.extra) | {"outcome": outcome} | self.extra
+        if outcome == "unknown":
+            extra["commit_asked"] = self.commit_asked
         if self.resumed is not None:
             extra["resumed"] = format_offsets_for_history(self.resumed)
         return extra

@@ -130,6 +130,7 @@ class _Progress:
         self.reader: int | None = None
         self.process: int | None = None
         self.next_offset = 0
+        self.last_offset = -1
         self.ready_ms = 0.0
         self.reached = False
         self.done = False
@@ -162,6 +163,11 @@ class ReadBack:
         self._limit_ms = limit_ms
         self._stable_limit_ms = stable_limit_ms
         self._started_ms: float | None = None
+
+    @property
+    def last_offsets(self) -> dict[str, int]:
+        """The offset of the last record, or -1, in each partition that was read to its end."""
+        return {name: progress.last_offset for name, progress in self._progress.items() if progress.done}
 
     def next(self, context: Context) -> Invocation | Wait | None:
         if self._started_ms is None:
@@ -204,6 +210,8 @@ class ReadBack:
             progress.ready_ms = context.now_ms + RETRY_MS
             return
         progress.next_offset = completion.extra["next"]
+        if completion.value and invocation.f == "final-read":
+            progress.last_offset = completion.value[-1][1]
         quiet = progress.reached and not completion.value
         progress.reached = completion.extra["reached"]
         if not progress.reached:

@@ -69,6 +69,8 @@ class TailingConsumer:
         self._assigned: list[tuple[TopicPartition, int]] = []
         self._gaps: dict[TopicPartition, None] = {}
         self._transactions = transactions
+        self.positions: dict[TopicPartition, int] = {}
+        """The next offset in each partition, as far as it is known. Empty unless the consumer is open."""
 
     async def open(self) -> None:
         consumer = await self._log.consumer(isolation=self._isolation)
@@ -77,15 +79,18 @@ class TailingConsumer:
         for partition, start in self._assigned:
             consumer.seek(partition, start)
         self._consumer = consumer
+        self.positions = dict(self._assigned)
 
     async def poll(self, op: Invocation) -> Completion:
-        return await await_read_or_return_failure_result(
-            self._run_poll_operation(bool(op.extra.get("drain")))
-        )
+        return await await_read_or_return_failure_result(self._run_poll_operation(op))
 
-    async def _run_poll_operation(self, drain: bool) -> Completion:
+    async def _run_poll_operation(self, op: Invocation) -> Completion:
         records = await self.poll_records()
-        rest: dict[str, Any] = {"remaining": await self.count_unread_offsets()} if drain else {}
+        rest: dict[str, Any] = (
+            {"remaining": await self.count_unread_offsets()} if op.extra.get("drain") else {}
+        )
+        if behind := op.extra.get("catch_up"):
+            rest["position"] = await self._fetch_positions(behind)
         if begins := await self._check_log_starts():
             rest["log_start"] = begins
         return ok(
@@ -93,6 +98,13 @@ class TailingConsumer:
             **rest,
             **self.take_extra_fields(),
         )
+
+    async def _fetch_positions(self, names: Sequence[str]) -> list[list[Any]]:
+        """Return the consumer's own positions, which also move past records that retention has removed."""
+        consumer = await self._ensure_consumer()
+        positions = [(p, await consumer.position(p)) for p in self._partitions if str(p) in names]
+        self.positions.update(positions)
+        return format_offsets_for_history(positions)
 
     async def count_unread_offsets(self) -> int:
         return await count_remaining_offsets(await self._ensure_consumer(), self._partitions)
@@ -108,6 +120,7 @@ class TailingConsumer:
             if record.offset > self._reached.get(partition, record.offset):
                 self._gaps[partition] = None
             self._reached[partition] = max(record.offset + 1, self._reached.get(partition, 0))
+            self.positions[partition] = record.offset + 1
         return records
 
     async def _check_log_starts(self) -> list[list[Any]]:
@@ -158,5 +171,6 @@ class TailingConsumer:
         return self._consumer
 
     async def close(self) -> None:
+        self.positions = {}
         if self._consumer is not None:
             await self._consumer.close()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ....harness.api.capabilities import Log
+from ....harness.api.log_settings import TOPIC_RETENTION
 from ....harness.api.workload import Test
 
 
@@ -18,6 +19,8 @@ async def create_topics(
     """
     brokers = len(test.topology.with_role("broker")) or len(test.topology.nodes)
     factor = int(test.config.get("replication.factor", min(3, brokers)))
+    if retention_ms := test.config.get(TOPIC_RETENTION.name):
+        config = {"retention.ms": str(retention_ms), **(config or {})}
     name = test.topology.clients[0] if test.topology.clients else "client-0"
     host = test.cluster.client_host(name)
 
