@@ -372,6 +372,10 @@ class Backend(ABC):
         """
         return []
 
+    def describe_leftovers(self) -> str:
+        """Return a reminder to remove what killed runs left behind, or an empty string."""
+        return ""
+
     def find_leftovers(self) -> Sequence[Any]:
         """Return the resources that this backend still holds for earlier or still active runs, as
         `Leftover` objects.

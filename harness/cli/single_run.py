@@ -44,4 +44,6 @@ def execute_run_with_progress_line(
         report, failures = try_write_report(outcome.folder)
     for failure in outcome.cleanup + failures:
         click.echo(f"chaos: {failure}", err=True)
+    if reminder := plan.backend.describe_leftovers():
+        click.echo(f"chaos: {reminder}", err=True)
     return outcome, report

@@ -58,6 +58,18 @@ class DockerBackend(Backend):
             return []
         return [*find_leftovers(client), *find_outdated_node_images(client)]
 
+    def describe_leftovers(self) -> str:
+        from .engine import connect
+        from .leftovers import find_leftovers
+
+        try:
+            with contextlib.closing(connect()) as client:
+                count = sum(not each.in_use for each in find_leftovers(client))
+        except UserError:
+            return ""
+        what = "container, volume or network" if count == 1 else "containers, volumes or networks"
+        return f"killed runs have left {count} {what} behind: run `chaos doctor --clean`" if count else ""
+
     def run(
         self,
         scenario: Scenario[T],

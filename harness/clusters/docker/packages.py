@@ -152,7 +152,9 @@ def _run_pip(*words: str) -> None:
             done.stdout.strip()
         ]
         raise UserError(
-            f"could not fetch the Python packages for the node image (pip {words[0]}): {errors[-1]}"
+            f"could not fetch the Python packages for the nodes (pip {words[0]}): {errors[-1]}. "
+            "This machine downloads them once, so it needs a package index: "
+            "set PIP_INDEX_URL, or set PIP_NO_INDEX=1 and PIP_FIND_LINKS to a directory of wheels"
         )
 
 

@@ -49,17 +49,17 @@ class SshBackend(Backend):
             return True
         return all(host.disposable for host in hosts)
 
-    def check(self) -> list[tuple[str, bool, str]]:
+    def check(self, inventory: str = DEFAULT_INVENTORY) -> list[tuple[str, bool, str]]:
+        from .requirements import check_hosts
+
         there = find_spec("paramiko") is not None
+        library = ("Python package paramiko", there, LIBRARY)
+        what = f"an inventory of hosts ({inventory})"
         try:
-            read_host_inventory_file(Path(DEFAULT_INVENTORY))
-            inventory = ""
+            hosts = read_host_inventory_file(Path(inventory))
         except UserError as error:
-            inventory = str(error)
-        return [
-            ("Python package paramiko", there, LIBRARY),
-            (f"an inventory of hosts ({DEFAULT_INVENTORY})", not inventory, inventory),
-        ]
+            return [library, (what, False, str(error))]
+        return [library, (what, True, ""), *(check_hosts(hosts) if there else ())]
 
     def find_leftovers(self) -> list[Leftover]:
         """Return the resources that earlier runs left on the SSH hosts. The hosts are read from the

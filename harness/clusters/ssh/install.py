@@ -83,11 +83,8 @@ def _make_readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def install_node_code(connection: Connection, program: NodeBundle, home: str) -> str:
-    """Install the node's code under the host's private directory `home`, and return its `PYTHONPATH`.
-
-    Raises `UserError` on failure.
-    """
+def read_platform(connection: Connection) -> tuple[str, str]:
+    """Return the host's Python version and architecture. Raises `UserError` if nodes cannot run on it."""
     host = connection.host
     version, machine = connection.run(f"{host.python} -c {shlex.quote(PLATFORM_SCRIPT)}").split()
     if parse_numbers(version) < MIN_PYTHON_VERSION:
@@ -95,6 +92,15 @@ def install_node_code(connection: Connection, program: NodeBundle, home: str) ->
             f"host {host.address}: {host.python} is {version}; nodes need 3.11 or later: name another with "
             "python = … in the inventory"
         )
+    return version, machine
+
+
+def install_node_code(connection: Connection, program: NodeBundle, home: str) -> str:
+    """Install the node's code under the host's private directory `home`, and return its `PYTHONPATH`.
+
+    Raises `UserError` on failure.
+    """
+    version, machine = read_platform(connection)
     place = f"{home}/programs/{program.compute_digest(version, machine)}"
     if connection.run(f"test -d {shlex.quote(place)} && echo there || true").strip() != "there":
         digest, archive = program.get_or_build_code_archive(version, machine)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from chaos_harness.harness.clusters.ssh.backend import SshBackend
 from tests.harness.clusters.ssh_hosts import Hosts, ssh_hosts, what_is_missing
 
 pytestmark = [
@@ -137,6 +138,21 @@ def refused(hosts: Hosts, tmp_path: Path, *words: str) -> str:
     assert len(output.strip().splitlines()) == 1, output
     assert left_behind(hosts) == []
     return output
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("change", "missing"),
+    [({}, set()), ({"python": "no-such-python"}, {"Python"}), ({"user": "no-such-user"}, {"login"})],
+)
+def test_doctor_logs_in(hosts: Hosts, change: dict[str, str], missing: set[str]) -> None:
+    hosts.write_inventory(**change)
+    try:
+        rows = SshBackend().check(str(hosts.inventory))
+    finally:
+        hosts.write_inventory()
+    assert {what.split()[0] for what, met, _ in rows if not met} == missing
+    assert all(any(address in what for what, _, _ in rows) for address in hosts.addresses)
 
 
 def test_a_host_key_that_is_not_the_known_one(hosts: Hosts, tmp_path: Path) -> None:
