@@ -10,11 +10,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ..api import registry
 from ..api.errors import UserError
 from ..api.front_end import Resolution as Resolution
-from ..api.front_end import find_front_end
-from ..run.planning.overtime import DEFAULT_MS, OVERTIME
+from ..run.planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..run.planning.plan import get_pace
 from .definition import Test, parse_test_options, with_merged_fields
 from .fitting_defaults import compatible_defaults
@@ -60,23 +58,7 @@ def build_test_from_user_options(
         time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None
-    if _should_allow_overtime(test, fields):
+    if "time_limit_ms" not in fields and gets_default_overtime(test):
         test = msgspec.structs.replace(test, settings={OVERTIME.name: DEFAULT_MS, **test.settings})
     test = msgspec.structs.replace(test, time_limit_ms=round(test.time_limit_ms * time_factor))
     return Resolution(test, tuple(explanation for *_, explanation in choices), tuple(warnings))
-
-
-def _should_allow_overtime(test: Test, given: Options) -> bool:
-    """Return True for a test with faults on a real backend whose time limit is the default. A front end
-    paces its own tests instead.
-    """
-    has_faults = (
-        test.nemesis != "none" if test.schedule is None else any(f.conditions for f in test.schedule.faults)
-    )
-    is_open_ended = "time_limit_ms" not in given and test.time_limit_ms == Test().time_limit_ms
-    return (
-        is_open_ended
-        and has_faults
-        and not registry.is_simulated(test.backend)
-        and find_front_end(test.workload) is None
-    )

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
+from ...api import registry
+from ...api.front_end import find_front_end
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.settings import Scope
+from ...api.spec import Spec
 from .episodes import split_into_episodes
 
 DEFAULT_MS = 300_000
@@ -20,6 +23,21 @@ OVERTIME = Scope("harness")(
 )
 WRITES = 10
 """The writes that must succeed between two groups of faults."""
+
+
+def gets_default_overtime(spec: Spec) -> bool:
+    """Return True for a test with faults on a real backend whose time limit is the default. A front end
+    paces its own tests instead.
+    """
+    has_faults = (
+        spec.nemesis != "none" if spec.schedule is None else any(f.conditions for f in spec.schedule.faults)
+    )
+    return (
+        spec.time_limit_ms == Spec().time_limit_ms
+        and has_faults
+        and not registry.is_simulated(spec.backend)
+        and find_front_end(spec.workload) is None
+    )
 
 
 def wait_for_writes_between_episodes(schedule: Schedule) -> Schedule:

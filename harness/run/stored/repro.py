@@ -16,6 +16,7 @@ from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ...api.system import System
 from ..execution.run_secrets import mask_secrets_in_spec
+from ..planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..planning.plan import get_pace
 
 ALWAYS_SHOWN_FIELDS = frozenset({"workload", "nemesis", "seed"})
@@ -37,6 +38,8 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
         command = Command(arguments=(), implied=Spec())
         words = ["chaos", "test"]
         always = ALWAYS_SHOWN_FIELDS | ({"time_limit_ms"} if _has_own_time_limit(spec) else set())
+        if "time_limit_ms" not in always and gets_default_overtime(spec):
+            command = Command(arguments=(), implied=Spec(settings={OVERTIME.name: DEFAULT_MS}))
     default = command.implied
     for field in sorted(list_user_settable_spec_fields(Spec), key=lambda field: field.name == "seed"):
         value = getattr(spec, field.name)

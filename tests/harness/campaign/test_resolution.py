@@ -290,3 +290,16 @@ def test_a_schedule_in_seconds_is_a_warning(durations, warnings):
     faults = tuple(Fault(at_ms=10, kind="kill", selector="b1", duration_ms=each) for each in durations)
     found = describe_ineffective_options(Test(schedule=Schedule(faults)), ())
     assert ["if you meant seconds" in each for each in found] == [True] * warnings
+
+
+@pytest.mark.parametrize(
+    ("time_limit_ms", "overtime_ms", "is_shown"),
+    [(Spec().time_limit_ms, 300_000, False), (Spec().time_limit_ms, 1_000, True), (5_000, 300_000, True)],
+)
+def test_reproduce_command_omits_the_implied_overtime(
+    time_limit_ms: int, overtime_ms: int, is_shown: bool
+) -> None:
+    spec = Spec(
+        backend="local", nemesis="kill", time_limit_ms=time_limit_ms, settings={"overtime.ms": overtime_ms}
+    )
+    assert ("overtime.ms" in format_repro_command(spec)) == is_shown
