@@ -20,8 +20,15 @@ def describe_cause_of_record_loss(
     13.020 s`.
     """
     blow = _find_triggering_fault(loss, replicas, faults, since)
+    # A cut at the time of the send explains why the followers had no copy when the leader failed.
+    cuts = [
+        f
+        for f in faults
+        if f.may_overlap(since, since) and f.find_unreachable_peers(loss.holder, [loss.takeover.node])
+    ]
+    causes = [] if blow is None else [blow] if blow in cuts else [*cuts[-1:], blow]
     parts = [
-        *([] if blow is None else [_describe_fault_on_leader(blow, loss.holder, replicas)]),
+        *(_describe_fault_on_leader(fault, loss.holder, replicas) for fault in causes),
         _describe_new_leader_election(loss, [fault for fault in faults if fault is not blow], since),
         *([_describe_log_truncations(loss.truncations)] if loss.truncations else []),
     ]

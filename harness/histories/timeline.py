@@ -171,9 +171,18 @@ def fault_entries(
             weight = ESSENTIAL
         begins, *ends = build_fault_steps(fault)
         beats.append(RankedEntry(begins, weight))
-        if fault.kind != ADVANCE_TIME and not is_pause:
+        if fault.kind != ADVANCE_TIME and not is_pause and not _heals_while_down(fault, faults):
             beats += [RankedEntry(each, max(weight, TELLING)) for each in ends if each.time <= end]
     return beats
+
+
+def _heals_while_down(fault: Outage, faults: Sequence[Outage]) -> bool:
+    """Return True if each link that the fault cut has a stopped node at the heal, so that nothing changes."""
+    if not fault.links or fault.end is None:
+        return False
+    stops = (f for f in faults if f.is_certain_at(fault.end) and f.fault_kind_definition.leaves == "stopped")
+    down = {target for stop in stops for target in stop.targets}
+    return all(down.intersection(link) for link in fault.links)
 
 
 def build_fault_steps(fault: Outage) -> list[TimelineEntry]:
