@@ -14,6 +14,7 @@ import msgspec
 from ..harness.api.errors import UserError
 from ..harness.api.history.history import History, parse_line
 from ..harness.api.history.ops import NEMESIS, Process
+from .totals import Tally
 
 MAX_OPERATIONS_SHOWN: Final = 50_000
 """The maximum number of operations in a report. That many take about 5 MB and one second to load."""
@@ -26,21 +27,26 @@ class _Event(Protocol):
     def process(self) -> Process: ...
     @property
     def type(self) -> str: ...
+    @property
+    def time(self) -> int: ...
 
 
 class _Line(msgspec.Struct):
     index: int
     process: Process
     type: str
+    time: int = 0
 
 
 _T = TypeVar("_T")
 _decode: Final = msgspec.json.Decoder(_Line).decode
 
 
-def read_history_around_anomalies(path: Path, history: History, found: Collection[int]) -> History:
+def read_history_around_anomalies(
+    path: Path, history: History, found: Collection[int], tally: Tally | None = None
+) -> History:
     """Read the part of a stored history that surrounds the anomalies. `found` holds the history indices of
-    the anomalies' operations.
+    the anomalies' operations. All events are added to `tally`.
 
     If `path` is a native `history.jsonl`, only the selected events are fully parsed.
     """
@@ -50,24 +56,31 @@ def read_history_around_anomalies(path: Path, history: History, found: Collectio
         if is_native_format(path):
             with path.open("rb") as file:
                 lines = ((_decode(line), line) for line in file if not line.isspace())
-                return History(parse_line(line, 0) for line in _select_events_near_anomalies(lines, found))
+                return History(
+                    parse_line(line, 0) for line in _select_events_near_anomalies(lines, found, tally)
+                )
     except (OSError, UserError, msgspec.MsgspecError):
-        pass
-    return select_history_around_anomalies(history, found)
+        if tally is not None:
+            tally.clear()
+    return select_history_around_anomalies(history, found, tally)
 
 
-def select_history_around_anomalies(history: History, found: Collection[int]) -> History:
+def select_history_around_anomalies(
+    history: History, found: Collection[int], tally: Tally | None = None
+) -> History:
     """Return the part of an in-memory history that surrounds the anomalies. `found` holds the history
-    indices of the anomalies' operations.
+    indices of the anomalies' operations. All events are added to `tally`.
     """
-    return History(_select_events_near_anomalies(((op, op) for op in history.ops), found), history.warnings)
+    return History(
+        _select_events_near_anomalies(((op, op) for op in history.ops), found, tally), history.warnings
+    )
 
 
 def _select_events_near_anomalies(
-    events: Iterable[tuple[_Event, _T]], found: Collection[int]
+    events: Iterable[tuple[_Event, _T]], found: Collection[int], tally: Tally | None
 ) -> Iterator[_T]:
     """Yield, in history order, the events of operations that begin or end near an anomaly, and all fault
-    events up to the end of the excerpt. `found` holds the anomalies' history indices.
+    events. `found` holds the anomalies' history indices.
     """
     windows = _select_operation_ranges_to_show(found)
     starts = [start for start, _ in windows]
@@ -76,11 +89,12 @@ def _select_events_near_anomalies(
     shown: set[Process] = set()
     for event, thing in events:
         index, process = event.index, event.process
+        if tally is not None:
+            tally.add(process, event.type, event.time)
         place = bisect_right(starts, index) - 1
         near = place >= 0 and index < windows[place][1]
         if process == NEMESIS:
-            if index < windows[-1][1]:
-                chosen.append((index, thing))
+            chosen.append((index, thing))
         elif event.type == "invoke":
             if near:
                 chosen.append((index, thing))

@@ -15,6 +15,7 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
+from ..harness.api.dates import format_date
 from ..harness.files.atomic_write import write_atomically
 from .advice import format_heading, list_lines
 from .page import Page, build_report_template_data
@@ -101,6 +102,7 @@ def get_jinja_environment() -> Environment:
         bytecode_cache=open_template_cache(),
     )
     environment.filters["seconds"] = format_microseconds
+    environment.filters["instant"] = format_instant
     environment.filters["code"] = render_inline_code
     environment.filters["advice_lines"] = list_lines
     environment.filters["advice_heading"] = format_heading
@@ -118,3 +120,7 @@ def render_inline_code(sentence: str) -> Markup:
 
 def format_microseconds(microseconds: int) -> str:
     return f"{microseconds / 1e6:.3f} s"
+
+
+def format_instant(microseconds: int) -> str:
+    return format_date(microseconds * 1_000, max_digits=6) or format_microseconds(microseconds)

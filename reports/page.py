@@ -41,6 +41,7 @@ from .tested import (
     select_reachable_situations,
     why_not_recovered,
 )
+from .totals import Tally, Totals
 from .witness import Group as Family
 from .witness import group_anomalies_by_name, index_evidence
 
@@ -70,6 +71,9 @@ class Data(msgspec.Struct, frozen=True):
     """Each anomaly's number in the report, with the history indices of its operations."""
     excerpt: bool = False
     """Whether `ops` is only an excerpt of a longer history."""
+    totals: Totals | None = None
+    start: int = 0
+    """The start of the time axis. The clock of an imported history may have started long before it."""
 
 
 class NamedValue(msgspec.Struct, frozen=True):
@@ -142,12 +146,16 @@ def build_report_template_data(run: Run) -> Page:
     spec = run.spec
     operations = run.history.operations
     end = max([run.history.end_ns, *(e.time for e in run.events[-1:])], default=0) // 1_000
+    totals = run.totals
+    end = max(end, totals.end) if totals else end
     shown = build_timeline_bars_for_faults(run.history.faults, end)
     anomalies = _collect_anomalies(result)
     drawn = operations
     excerpt = run.excerpt
     if len(operations) > MAX_OPERATIONS_SHOWN and not excerpt:
-        drawn = select_history_around_anomalies(run.history, _anomaly_indices(anomalies)).operations
+        tally = Tally()
+        drawn = select_history_around_anomalies(run.history, _anomaly_indices(anomalies), tally).operations
+        totals = tally.summarize(drawn)
         excerpt = True
     found = group_anomalies_by_name(
         anomalies,
@@ -163,7 +171,11 @@ def build_report_template_data(run: Run) -> Page:
         near = "around the anomalies" if anomalies else "at the beginning"
         missing.append(
             f"of {sum(ops.values()):,} operations, the {len(drawn):,} {near} are drawn and listed; "
-            "this report omits the others"
+            + (
+                "the others count only towards throughput and percentiles"
+                if totals
+                else "this report omits the others"
+            )
         )
     if result.get("interrupted"):
         missing.insert(0, "the run was interrupted, so only the recorded part was checked")
@@ -220,6 +232,10 @@ def build_report_template_data(run: Run) -> Page:
             slots=_int_or_zero(spec.get("concurrency")),
             anomalies=[(w.number, [o.index for o in w.ops]) for g in found for w in g.witnesses],
             excerpt=excerpt,
+            totals=totals,
+            start=0
+            if spec
+            else min([totals.start if totals else end, *(op.time // 1_000 for op in run.history.ops[:1])]),
         ),
         timed=run.timed,
         origin=run.origin,

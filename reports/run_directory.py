@@ -22,6 +22,7 @@ from ..harness.run.checking.verdict import RunResult
 from ..harness.run.stored.crash_state import CrashState, read_crash_state
 from .excerpt import MAX_OPERATIONS_SHOWN, read_history_around_anomalies, select_history_around_anomalies
 from .server_logs import read_timed_log_lines
+from .totals import Tally, Totals
 
 READABLE_VERSION = 1
 ORIGIN = "origin.txt"
@@ -47,6 +48,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     crash_state: CrashState | None = None
     origin: str = ""
     """The audit or search that made the run."""
+    totals: Totals | None = None
+    """The chart data of the whole history, if `history` is an excerpt."""
 
 
 def input_from_check(what: Path, folder: Path | None, history: History, result: RunResult) -> Run:
@@ -57,17 +60,20 @@ def input_from_check(what: Path, folder: Path | None, history: History, result: 
     if folder is not None:
         return msgspec.structs.replace(read_run_directory(folder), result=encoded)
     excerpt = sum(result.ops.values()) > MAX_OPERATIONS_SHOWN
+    tally = Tally()
     if excerpt:
         indices = {index for found in result.anomalies for index in found.ops}
         # Only a fast loader reads the file as it is; any other history may have been mapped.
         is_unmapped = isinstance(history, FileHistory)
         history = (
-            read_history_around_anomalies(what, history, indices)
+            read_history_around_anomalies(what, history, indices, tally)
             if is_unmapped
-            else select_history_around_anomalies(history, indices)
+            else select_history_around_anomalies(history, indices, tally)
         )
     run = Run(name=what.resolve().name, result=encoded, history=history, excerpt=excerpt)
-    return run if history.end_ns >= STEP_NS else _space_times_evenly(run)
+    if history.end_ns < STEP_NS:
+        return _space_times_evenly(run)
+    return msgspec.structs.replace(run, totals=tally.summarize(history.operations))
 
 
 def _space_times_evenly(run: Run) -> Run:

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from ..harness.api.formatting import format_seconds
 from ..harness.api.registry import list_names
 from ..harness.api.settings import format_setting_value as as_written
 from ..harness.run.checking.advice import collect_advice, read_advice, read_remarks
@@ -180,7 +181,7 @@ def format_steps(anomaly: Mapping[str, Any]) -> list[str]:
             text = f"{node}: {text}"
         if len(text) > MAX_LINE_LENGTH:
             text = text[: MAX_LINE_LENGTH - 1] + "…"
-        time = f"{step['time'] / 1e9:7.3f} s  " if has_times else ""
+        time = f"{format_seconds(step['time']):>9}  " if has_times else ""
         lines.append(f"   {number:>2}. {time}{replace_control_characters(text)}")
     return lines
 

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from .dates import format_date
+
 NS = 1_000_000_000
 DAY_MS = 86_400_000
 _UNITS_MS: Final = {"day": DAY_MS, "hour": 3_600_000, "minute": 60_000, "second": 1_000}
@@ -18,7 +20,7 @@ EMPTY_LOG = "(empty)"
 
 
 def format_seconds(time_ns: int) -> str:
-    return f"{time_ns / NS:.3f} s"
+    return format_date(time_ns) or f"{time_ns / NS:.3f} s"
 
 
 def format_duration(ms: float) -> str:

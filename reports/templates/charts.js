@@ -4,21 +4,37 @@ const MOST_BUCKETS = 150;
 // Many simulated operations take zero time, but a logarithmic axis needs a positive minimum.
 const SHORTEST_MS = 0.1;
 
+// If the window has operations that are not listed, `level` holds the totals of the whole history.
 function buckets() {
-  const step = niceStep(axis.max - axis.min, Math.min(MOST_BUCKETS, plotWidth() / 6));
-  const first = Math.floor(axis.min / step), count = Math.ceil(axis.max / step) - first;
-  return { step, first, count, times: Array.from({ length: count }, (_, i) => (first + i + 0.5) * step) };
+  const wanted = niceStep(axis.max - axis.min, Math.min(MOST_BUCKETS, plotWidth() / 6));
+  const levels = omitted.some(([from, to]) => from < axis.max + wanted && to > axis.min - wanted) ? raw.totals.levels : [];
+  const level = levels.find((each) => each.step >= Math.round(wanted * 1e6)) || levels.at(-1);
+  const step = level ? seconds(level.step) : wanted;
+  // A bucket may be wider than the window, and a line needs a point on either side.
+  const extra = step > 1.5 * wanted ? 1 : 0;
+  const first = Math.floor(axis.min / step) - extra, count = Math.ceil(axis.max / step) + extra - first;
+  return { step, first, count, level, times: Array.from({ length: count }, (_, i) => (first + i + 0.5) * step) };
+}
+
+function countIn(bucket, code, step, level) {
+  if (level) return level.counts[code][bucket - level.first] || 0;
+  const before = (edge) => lowerBound(byEnd[code].ends, seconds(Math.round(edge * step * 1e6)));
+  return before(bucket + 1) - before(bucket);
 }
 
 function throughput() {
-  const { step, first, count, times } = buckets();
-  const rates = byEnd.map(({ ends }) => Array.from({ length: count }, (_, i) => (lowerBound(ends, (first + i + 1) * step) - lowerBound(ends, (first + i) * step)) / step));
+  const { step, first, level, times } = buckets();
+  const rates = OUTCOMES.map((_, code) => times.map((_, i) => countIn(first + i, code, step, level) / step));
   // Omit zero failure rates, because a dashed line along the bottom would suggest failures.
   return [times, rates[0], ...rates.slice(1).map((rate) => rate.map((value) => value || null))];
 }
 
 function percentiles() {
-  const { step, first, count, times } = buckets(), { order, ends } = byEnd[0];
+  const { step, first, count, level, times } = buckets(), { order, ends } = byEnd[0];
+  if (level) {
+    const inMs = (us) => (us == null ? null : Math.max(SHORTEST_MS, us / 1e3));
+    return [times, ...[level.median, level.high].map((series) => times.map((_, i) => inMs(series[first + i - level.first])))];
+  }
   const median = [], high = [];
   for (let i = 0; i < count; i++) {
     const inside = order.subarray(lowerBound(ends, (first + i) * step), lowerBound(ends, (first + i + 1) * step));
@@ -125,6 +141,9 @@ chart("throughput", tall(132, 104), { range: (u, min, max) => [0, Math.max(1, ma
 const latencyRange = (() => {
   let low = Infinity, high = 0;
   for (let i = 0; i < ops.count; i++) { const t = ops.took[i]; if (t >= 0) { if (t < low) low = t; if (t > high) high = t; } }
+  for (const { median, high: slow } of raw.totals ? raw.totals.levels : []) {
+    median.forEach((us, i) => { if (us !== null) { low = Math.min(low, us / 1e3); high = Math.max(high, slow[i] / 1e3); } });
+  }
   const floor = 10 ** Math.floor(Math.log10(Math.max(SHORTEST_MS, Math.min(low, 1e6))) + 1e-9), ceiling = 10 ** Math.ceil(Math.log10(Math.max(1, high)));
   return [floor, Math.max(ceiling, floor * 10)];
 })();
@@ -138,8 +157,8 @@ const latencyPlot = chart("latency", tall(190, 150), { distr: 3, log: 10, range:
 ], percentiles, { drawClear: [shade], drawAxes: [points] }, { splits: () => decades, values: () => decades.map(durationText) });
 
 hovers.set(byId("throughput"), (x) => {
-  const { step } = buckets(), bucket = Math.floor(timeOf(x) / step);
-  const counts = byEnd.map(({ ends }) => lowerBound(ends, (bucket + 1) * step) - lowerBound(ends, bucket * step));
+  const { step, level } = buckets(), bucket = Math.floor(timeOf(x) / step);
+  const counts = OUTCOMES.map((_, code) => countIn(bucket, code, step, level));
   return { text: `within ${step >= 1 ? `${step} s` : `${+(step * 1000).toPrecision(3)} ms`}: ${counts[0]} ok, ${counts[1]} fail, ${counts[2]} info` };
 });
 

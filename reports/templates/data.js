@@ -2,7 +2,9 @@
 
 const raw = JSON.parse(document.getElementById("data").textContent);
 const seconds = (us) => us / 1e6;
-const END = Math.max(seconds(raw.end), 0.001);
+const START = seconds(raw.start), END = Math.max(seconds(raw.end), START + 0.001);
+// The periods with operations that a long history's report does not list.
+const omitted = raw.totals ? raw.totals.omitted.map((period) => period.map(seconds)) : [];
 const byId = (id) => document.getElementById(id);
 const OUTCOMES = raw.ops.outcomes;
 

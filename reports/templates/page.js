@@ -90,13 +90,8 @@ for (const folded of document.querySelectorAll("details.folded")) {
 
 filter();
 redrawAll();
-// If only excerpts of a long history are drawn, zoom to the first excerpt.
-if (raw.excerpt && ops.count) {
-  const pause = ops.start.findIndex((start, i) => i > 0 && start - ops.start[i - 1] > END / 20);
-  axis.set(ops.start[0], pause > 0 ? ops.end[pause - 1] : END);
-}
 // If the run ends with a long wait, zoom to the period of faults and load.
 const load = raw.phases.find(([, name]) => name === "healing");
-if (!raw.excerpt && load && seconds(load[0]) * LONG_WAIT < END) axis.set(0, seconds(load[0]) * 1.2);
+if (load && seconds(load[0]) * LONG_WAIT < END) axis.set(0, seconds(load[0]) * 1.2);
 follow();
 document.documentElement.dataset.ready = "true";

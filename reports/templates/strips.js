@@ -114,6 +114,14 @@ stripPanel("clients", () => Math.min(ops.slots, MOST_SLOTS) * CLIENT_ROW() + 4, 
   for (let slot = 0; slot < Math.min(ops.slots, MOST_SLOTS); slot++) if (row >= 10 || slot % 2 === 0) gutterText(ctx, `slot ${slot}`, slot * row + row / 2 + 2);
   ctx.save();
   clipPlot(ctx, tall);
+  for (const [from, to] of omitted) {
+    const x = xOf(Math.max(from, axis.min)), wide = xOf(Math.min(to, axis.max)) - x;
+    if (wide <= 0) continue;
+    ctx.fillStyle = colour.rule;
+    ctx.fillRect(x, 0, wide, tall);
+    ctx.fillStyle = colour.text;
+    ctx.fillText(fitted(ctx, "not listed", wide - 8), x + 4, tall / 2);
+  }
   const left = gutter(), perSecond = plotWidth() / (axis.max - axis.min), proving = [];
   for (let i = 0; i < ops.count; i++) {
     const slot = ops.slotOf[ops.process[i]];

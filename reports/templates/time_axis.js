@@ -1,16 +1,17 @@
 // The time window and crosshair shared by all panels. Zoom by dragging, with Ctrl+wheel, or with the keyboard.
 
 const axis = {
-  min: 0, max: END, listeners: [],
+  min: START, max: END, listeners: [],
   onChange(listener) { this.listeners.push(listener); },
   set(min, max) {
-    const shortest = Math.max(END / 1e6, 1e-5);
-    const length = Math.min(END, Math.max(shortest, max - min));
-    this.min = Math.min(Math.max(0, min), END - length);
+    const shortest = Math.max((END - START) / 1e6, 1e-5);
+    const length = Math.min(END - START, Math.max(shortest, max - min));
+    this.min = Math.min(Math.max(START, min), END - length);
     this.max = this.min + length;
+    if (length === END - START) [this.min, this.max] = [START, END];
     for (const listener of this.listeners) listener();
   },
-  whole() { return this.min <= 0 && this.max >= END; },
+  whole() { return this.min <= START && this.max >= END; },
 };
 
 const panels = byId("panels");
@@ -35,7 +36,7 @@ function niceStep(span, most) {
 }
 
 function ticks() {
-  const step = niceStep(axis.max - axis.min, plotWidth() / 80), found = [];
+  const step = niceStep(axis.max - axis.min, plotWidth() / (END < 1e5 ? 80 : 130)), found = [];
   for (let i = Math.ceil(axis.min / step - 1e-9); i * step <= axis.max + 1e-9; i++) found.push(i * step);
   return { step, found };
 }
@@ -106,7 +107,7 @@ const hovers = new Map();
   });
   panels.addEventListener("pointercancel", () => { from = null; selection.hidden = true; showTip(0, 0, ""); });
   panels.addEventListener("pointerleave", () => { crosshair.hidden = true; showTip(0, 0, ""); });
-  panels.addEventListener("dblclick", () => axis.set(0, END));
+  panels.addEventListener("dblclick", () => axis.set(START, END));
   panels.addEventListener("wheel", (event) => {
     if (!event.ctrlKey) return;
     event.preventDefault();
@@ -121,12 +122,12 @@ const hovers = new Map();
       case "ArrowRight": axis.set(axis.min + span / 5, axis.max + span / 5); break;
       case "+": case "=": zoom(0.6, middle); break;
       case "-": zoom(1 / 0.6, middle); break;
-      case "Home": case "Escape": axis.set(0, END); break;
+      case "Home": case "Escape": axis.set(START, END); break;
       default: return;
     }
     event.preventDefault();
   });
-  byId("zoom-reset").addEventListener("click", () => axis.set(0, END));
+  byId("zoom-reset").addEventListener("click", () => axis.set(START, END));
   byId("zoom-in").addEventListener("click", () => zoom(0.6, (axis.min + axis.max) / 2));
   byId("zoom-out").addEventListener("click", () => zoom(1 / 0.6, (axis.min + axis.max) / 2));
 })();

@@ -20,11 +20,15 @@ from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 from test_page import poison
 from test_run_index import MARKUP, write_runs
+from test_space_time import MARKUP as LABEL_MARKUP
+from test_space_time import check_stale_read
+from test_totals import build_calls
 
 from chaos_harness.harness.campaign.sweep.cells import Cell, estimate_proportion
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row
-from chaos_harness.reports.html import write_report
+from chaos_harness.reports.html import render_report, write_report, write_report_html_to_path
 from chaos_harness.reports.matrix import write_matrix_files
+from chaos_harness.reports.run_directory import Run
 from chaos_harness.reports.run_index import write_html_index_of_runs
 
 pytestmark = pytest.mark.real
@@ -302,3 +306,37 @@ def test_fault_labels_stay_inside_their_boxes(opened: Opened, report: Path, size
         document.getElementById("zoom-in").click();""")
     wait(lambda: browser.execute_script("return labels.length"))
     assert [label for label in browser.execute_script("return labels") if label[1] > 0] == []
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_labels_stay_text_within_the_diagram(opened: Opened, tmp_path: Path, size: str) -> None:
+    path = tmp_path / "report.html"
+    path.write_text(render_report(check_stale_read(LABEL_MARKUP, "W" * 80, node=LABEL_MARKUP)))
+    diagram = opened(path, size).find_element(By.CSS_SELECTOR, f".space-time.{size}")
+    labels = diagram.find_elements(By.CSS_SELECTOR, ".step")
+    assert LABEL_MARKUP in "".join(label.text for label in labels)
+    assert not diagram.find_elements(By.CSS_SELECTOR, "script")
+    left, right = diagram.rect["x"], diagram.rect["x"] + diagram.rect["width"]
+    assert right <= SIZES[size][0]
+    assert all(left <= box["x"] <= right - box["width"] for box in (label.rect for label in labels))
+
+
+def test_throughput_counts_operations_that_are_not_listed(
+    opened: Opened, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run, path = Run(name="long", history=build_calls([(7, "ok")] * 900)), tmp_path / "report.html"
+
+    def hover_over_middle() -> str:
+        write_report_html_to_path(run, path)
+        page = opened(path)
+        chart = page.find_element(By.ID, "throughput")
+        page.execute_script("arguments[0].scrollIntoView({block: 'center'})", chart)
+        ActionChains(page).move_to_element(chart).move_by_offset(1, 0).perform()
+        tip = page.find_element(By.ID, "tip")
+        wait(lambda: "ok" in tip.text)
+        return tip.text
+
+    complete = hover_over_middle()
+    for module in ("page", "excerpt"):
+        monkeypatch.setattr(f"chaos_harness.reports.{module}.MAX_OPERATIONS_SHOWN", 10)
+    assert hover_over_middle() == complete

@@ -25,6 +25,8 @@ class MappingReport(msgspec.Struct, frozen=True, kw_only=True):
     """The results and conditions of a valid history that no checker read, as `OPERATION/PATH`."""
     assumptions: tuple[str, ...] = ()
     """Other decisions that the verdict may depend on, one sentence each."""
+    date_example: str | msgspec.UnsetType = msgspec.UNSET
+    """One of the times, if they are dates or times of day. Explanations use its notation."""
 
     def format_lines(self) -> list[str]:
         """Return the lines that tell the user how the history file's fields were interpreted. The result

@@ -138,3 +138,19 @@ def test_a_node_that_finds_more_on_its_disk_than_it_had() -> None:
         "n1 restarts and loads 13 for c from disk, but it never stored more than 8",
         "the read",
     ]
+
+
+def test_clients_behind_one_address_are_told_apart_by_name() -> None:
+    def is_retry(first: str, second: str) -> bool:
+        steps = told(
+            "counter-over",
+            (11, "n1", AdditionForwarded("c", first, 5, "n2")),
+            (12, "n2", counted(1, 5)),
+            (21, "n1", AdditionForwarded("c", second, 5, "n2")),
+            (22, "n2", counted(2, 5)),
+        )
+        return steps != ["the read"]
+
+    assert is_retry("client-0", "client-0")
+    assert not is_retry("client-0", "client-1")
+    assert not is_retry("172.18.0.1", "172.18.0.1")

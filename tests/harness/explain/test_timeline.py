@@ -7,11 +7,12 @@ from typing import Any
 
 from chaos_harness.harness.adapters.single_file.node import RoleReported
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.events import ClientHost, Event, ProtocolViolation
+from chaos_harness.harness.api.events import ClientHost, Event, ProtocolViolation, describe_events
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Anomaly, Blame, Result, TimelineEntry, UnsafeSetting, Verdict
+from chaos_harness.harness.explain.replica_states import explain_discarded_write
 from chaos_harness.harness.explain.timeline import add_server_events
 from chaos_harness.systems.app.events import AppStarted
 from chaos_harness.systems.broker.observation.events import (
@@ -404,3 +405,16 @@ def test_retention_pass_that_removed_the_record_is_shown() -> None:
         ),
         "process 1",
     ]
+
+
+def test_a_write_is_discarded_only_in_favour_of_a_completed_one() -> None:
+    first, second = "1 (stamped 00:00:00.009)", "2 (stamped 00:00:00.003)"
+    events = [
+        at(1, "n1", CellKept("x", first)),
+        at(3, "n1", WriteAcknowledged("x", "10.0.0.0", first, ["n1"], [])),
+        at(5, "n2", WriteAcknowledged("x", "10.0.0.1", second, ["n1"], [])),
+    ]
+    said = describe_events("quorum", events, details=["x"])
+    (step,) = explain_discarded_write(said, [], said[-1], began=4 * MS)
+    assert (step.moment.node, step.moment.role) == ("n1", "decisive")
+    assert explain_discarded_write(said, [], said[-1], began=2 * MS) == []

@@ -1,0 +1,86 @@
+"""A failing schedule has the same decisive steps, in the same order, in simulation and in containers."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from chaos_harness.harness.api.results import Anomaly, StepKind, StepRole
+from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.execution.execute import execute_spec
+
+
+class Case(NamedTuple):
+    options: dict[str, Any]
+    fault: Fault
+    anomaly: str
+    steps: list[str]
+
+
+CASES = {
+    "produce": Case(
+        {"system": "broker", "time_limit_ms": 12_000, "settings": {"acks": "1"}},
+        Fault(at_ms=1_500, kind="partition", selector="leader(orders/0)", duration_ms=8_000),
+        "lost-write",
+        ["fault", "contradicted", "decisive election", "violation"],
+    ),
+    # The controller has nothing to do with the duplicate, so its kill must not be a step.
+    "eos": Case(
+        {
+            "system": "broker",
+            "time_limit_ms": 20_000,
+            "settings": {"eos.offsets": "separate", "eos.crash.probability": 0.8, "eos.stall.probability": 0},
+        },
+        Fault(at_ms=0, kind="kill", selector="c3", duration_ms=19_000),
+        "eos-duplicate",
+        ["contradicted", "decisive crash", "contradicted", "violation"],
+    ),
+    "counter": Case(
+        {"system": "quorum", "time_limit_ms": 9_000, "settings": {"counter.retry": True, "counter.keys": 1}},
+        Fault(at_ms=1_000, kind="partition", selector="n1", duration_ms=6_000),
+        "counter-over",
+        ["fault", "contradicted", "decisive retry", "violation"],
+    ),
+    "register": Case(
+        {"system": "quorum", "time_limit_ms": 5_000, "settings": {"conflict": "lww"}},
+        Fault(at_ms=500, kind="clock", selector="n1", duration_ms=4_000, params={"offset_ms": -60_000}),
+        "nonlinearizable",
+        ["fault", "contradicted", "decisive discard", "violation"],
+    ),
+}
+
+
+def list_decisive_steps(anomaly: Anomaly) -> list[str]:
+    contradicted = {op for step in anomaly.story for op in step.conflicts or ()}
+    steps = []
+    for step in anomaly.story:
+        if step.role == StepRole.VIOLATION:
+            steps.append("violation")
+        elif step.role == StepRole.DECISIVE:
+            steps.append(f"decisive {step.kind}")
+        elif step.kind == StepKind.FAULT:
+            steps.append("fault")
+        elif step.op in contradicted:
+            contradicted.remove(step.op)
+            steps.append("contradicted")
+    return steps
+
+
+def explain(workload: str, backend: str, root: Path) -> list[list[str]]:
+    """Run a case, and return the decisive steps of each finding of its anomaly."""
+    case = CASES[workload]
+    spec = Spec(workload=workload, backend=backend, schedule=Schedule((case.fault,)), **case.options)
+    result = execute_spec(spec, root=root / backend).result
+    return [list_decisive_steps(found) for found in result.anomalies if found.name == case.anomaly]
+
+
+@pytest.mark.real
+@pytest.mark.heavy
+@pytest.mark.usefixtures("engine")
+@pytest.mark.parametrize("workload", [pytest.param(name, marks=pytest.mark.campaign) for name in CASES])
+def test_containers_explain_a_failure_like_the_simulation(workload: str, tmp_path: Path) -> None:
+    assert explain(workload, "sim", tmp_path)[0] == CASES[workload].steps
+    assert explain(workload, "docker", tmp_path)[0] == CASES[workload].steps
