@@ -15,6 +15,7 @@ from ...harness.api.workload import Client, Completion, Invocation, Test, Worklo
 from ..keys import Keys, ReadAll
 from ..store_client import StoreClient
 from ..witnesses import WITNESS_SHARE, Witnesses
+from .doubtful_writes import REREADS, RereadDoubtfulWrites
 
 workload = Scope("workload")
 
@@ -41,6 +42,7 @@ class Register(Workload):
             minimum=0.0,
             maximum=1.0,
         ),
+        REREADS,
         WITNESS_SHARE,
     )
     checkers: tuple[str, ...] = ("linearizable", "sessions", "availability")
@@ -118,7 +120,12 @@ class Register(Workload):
                 return Invocation(f="cas", key=key, value=[self._seen.get(key), self._values])
             return Invocation(f="write", key=key, value=self._values)
 
-        return Rate(Repeat(make_random_register_operation), test.rate)
+        operations = RereadDoubtfulWrites(
+            Repeat(make_random_register_operation),
+            int(test.config.get(REREADS.name, 0)),
+            int(test.config["register.keys"]) // 2,
+        )
+        return Rate(operations, test.rate)
 
     def final_generator(self, test: Test) -> Generator:
         return ReadAll("read", self._keys.used)

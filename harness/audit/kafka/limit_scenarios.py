@@ -172,7 +172,7 @@ def return_late(away_ms: int) -> Trial:
         Fault(at_ms=500, kind="kill", selector="one-of(followers(orders/0))", duration_ms=2_000),
         _advance(2_000, away_ms),
     )
-    settings = {"produce.partitions": 1, "final.reads": "leaders"}
+    settings = {"produce.partitions": 1, "produce.batch.records": 1, "final.reads": "leaders"}
     harms: Mapping[str, Harm] = {"lost-write": "lost", "inconsistent-offsets": "lost"}
     description = "a broker is away while records arrive and expire, returns later, and then leads"
     return _build(_THREE_BROKERS, description, "produce", settings, harms, faults, clients=1)
@@ -224,6 +224,7 @@ def retry_late(kept_ms: int, away_ms: int, record_age_ms: int = 0) -> Trial:
         "final.reads": "once",
         "request.timeout.ms": 2 * PAUSE_MS,
         "produce.partitions": 1,
+        "produce.batch.records": 1,
     }
     description = "a producer gets no response to a record that was written, and retries it later"
     return _build(

@@ -15,12 +15,25 @@ sends the records again. The application meant to send them once, so the history
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure, Log, Producer, Sent
 from ....harness.api.generators import Context, Stateless
 from ....harness.api.workload import Completion, Invocation, fail, info, ok
 from .records import PROGRAMMING_ERRORS, describe_error, parse_topic_partition_name
+
+SPACING_MS = 0.2
+"""Enough time for a producer to send a request, and too little for the response to arrive."""
+
+
+def get_requests_in_flight(config: Mapping[str, Any]) -> int:
+    return int(config.get("max.in.flight.requests.per.connection", 1))
+
+
+def get_request_spacing_ms(config: Mapping[str, Any]) -> float:
+    """Return the pause after which a producer puts the next record into another request."""
+    return float(config.get("linger.ms", 0)) + SPACING_MS
 
 
 class Sends(Stateless):
@@ -46,9 +59,13 @@ class Sends(Stateless):
 
 
 class Sender:
-    """A client that executes `send` operations with one producer, which it starts on first use."""
+    """A client that executes `send` operations with one producer, which it starts on first use.
 
-    def __init__(self, log: Log) -> None:
+    It hands the records of a batch to the producer `spacing_ms` apart, without waiting for acknowledgements.
+    """
+
+    def __init__(self, log: Log, spacing_ms: float = 0) -> None:
+        self._spacing_s = spacing_ms / 1000
         self._log = log
         self._producer: Producer | None = None
 
@@ -86,10 +103,15 @@ class Sender:
         if not isinstance(op.value, list):
             sent = await producer.send(topic, op.value.encode(), partition=index)
             return ok(op.value, offset=sent.offset)
-        answers = await asyncio.gather(
-            *(producer.send(topic, value.encode(), partition=index) for value in op.value),
-            return_exceptions=True,
-        )
+        turn = asyncio.Lock()  # Unlike timers, a lock keeps the order of its waiters.
+
+        async def send(value: str) -> Sent:
+            if self._spacing_s:
+                async with turn:
+                    await asyncio.sleep(self._spacing_s)
+            return await producer.send(topic, value.encode(), partition=index)
+
+        answers = await asyncio.gather(*map(send, op.value), return_exceptions=True)
         return _build_result_of_batch_send(op.value, answers)
 
     async def close(self) -> None:
