@@ -14,6 +14,7 @@ from ...api.formatting import format_seconds, join_names_as_english_list
 from ...api.history.history import History
 from ...api.history.ops import Operation
 from ...api.results import Anomaly
+from ...api.schedule import BEFORE_CRASH
 from ...histories.fault_intervals import find_fault_intervals
 
 NEMESIS_BY_EFFECT = {"stopped": "kill", "unreachable": "partition", "stalled": "pause"}
@@ -67,6 +68,8 @@ def iter_suggestions_for_next_run(
     hit = set[str]()
     for op in history.faults:
         if op.type == "ok" and op.f in kinds and op.value.get("verified") is not False:
+            if BEFORE_CRASH in op.value.get("params", ()):  # It is too brief to test a partition.
+                continue
             # Faults on clients do not count, because clients hold no durable state.
             nodes = {*(op.value.get("targets") or ())} - {*clients}
             ways |= {kinds[op.f].leaves} if nodes else set()
