@@ -61,7 +61,7 @@ class Partition(FaultKind):
             0.0,
             "If not 0, the partition leads up to a crash with the same selector, which is scheduled this "
             "much later. That crash strikes the same nodes, and waits if a real cluster is slow to cut the "
-            "links. Idle links do not make the verdict `unknown`.",
+            "links. Their connections are then reset. Idle links do not make the verdict `unknown`.",
             minimum=0,
         ),
     )
@@ -136,6 +136,10 @@ class Partition(FaultKind):
         """Heal one network link, or hand it over to another partition that still cuts it. In the second case,
         an idle link does not put the end of this partition in doubt.
         """
+        is_last = len(fault.site.faults_affecting(self.claim or self.name, place)) == 1
+        if fault.params.get(BEFORE_CRASH) and is_last and fault.site.is_node_down(place[0]):
+            # The kernel outlives the process, and would retransmit what the cut has dropped.
+            await fault.cluster.cut(*place, how="reject")
         evidence = await super().undo_at(fault, place)
         if evidence.verified is None and fault.site.faults_affecting(self.claim or self.name, place):
             return Evidence(True, f"another partition still cuts the link from {place[0]} to {place[1]}")

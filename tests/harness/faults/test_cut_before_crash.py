@@ -6,6 +6,9 @@ import pytest
 from scene import Scene, fault
 
 from chaos_harness.harness.api.history.ops import Op
+from chaos_harness.harness.api.schedule import Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.execution.execute import execute_spec
 
 
 def find(scene: Scene, f: str, type: str = "ok") -> Op:
@@ -41,6 +44,20 @@ def test_crash_waits_for_a_slow_cut(monkeypatch: pytest.MonkeyPatch) -> None:
     scene.play(fault("partition", "n1", 0, 600, before_crash_ms=500), fault("kill", "n1", 500))
     assert times["kill began"] - times["cut ended"] == pytest.approx(0.5)
     assert times["kill ended"] <= times["heal began"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("params", "anomalies"), [({"before_crash_ms": 500}, {"lost-write"}), ({}, set())])
+def test_dropped_writes_are_not_retransmitted(params: dict[str, int], anomalies: set[str]) -> None:
+    cut = fault("partition", "n1", 500, 600, shape="peers", **params)
+    spec = Spec(
+        system="quorum",
+        workload="write-once",
+        schedule=Schedule((cut, fault("wipe", "n1", 1_000, 1_000))),
+        time_limit_ms=3_000,
+        settings={"write.quorum": "ONE", "conflict": "lww", "write.once.read.share": 0},
+    )
+    assert {each.name for each in execute_spec(spec, root=None).result.anomalies} == anomalies
 
 
 def test_busiest_counts_acknowledged_writes() -> None:
