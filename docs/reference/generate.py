@@ -435,7 +435,7 @@ In the quorum store: the nodes that store a key, its first owner, or the nodes w
 The targets of the latest fault, of all active faults, or of the fault that ended last |
 | `former-leader(orders/0)` | \
 The most recent leader, other than the current one, that led when a fault started |
-| `busiest` | The node that acknowledged most of the latest writes, or a random data node if the clients do not name theirs |
+| `busiest` | The node that acknowledged most of the latest writes, or a random one if that is unknown |
 | `most-behind` | The node that has missed the most writes while it was down or cut off |
 | `one-of(SELECTOR)` | One of the nodes that another selector matches |
 | `SELECTOR+SELECTOR`, `SELECTOR-SELECTOR` | The union or the difference of two selections |

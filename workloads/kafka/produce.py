@@ -24,7 +24,7 @@ from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
 from .operations.poll import Polls, TailingConsumer
 from .operations.rereading import ReadsLogBack
-from .operations.send import Sender, Sends
+from .operations.send import Sender, Sends, get_request_spacing_ms, get_requests_in_flight
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
 TOPIC = "orders"
@@ -51,10 +51,11 @@ class Produce(OneTopic, ReadsLogBack):
         make_partition_count_setting("produce", TOPIC),
         Setting(
             name="produce.batch.records",
-            default=1,
-            doc="Number of records per send operation",
+            default=0,
+            doc="Number of records per send operation. 0 means max.in.flight.requests.per.connection "
+            "records, each in a request of its own",
             scope="workload",
-            minimum=1,
+            minimum=0,
             maximum=1_000,
             varies=(1, 3, 10),
         ),
@@ -86,7 +87,9 @@ class Produce(OneTopic, ReadsLogBack):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
         isolation = str(test.config.get("isolation.level", "read_committed"))
-        sender = Sender(log)
+        sender = Sender(
+            log, 0 if test.config["produce.batch.records"] else get_request_spacing_ms(test.config)
+        )
         tail = TailingConsumer(
             log, self.get_partitions(test.config), self._reached.setdefault(slot, {}), isolation
         )
@@ -104,7 +107,7 @@ class Produce(OneTopic, ReadsLogBack):
         names = self.get_partition_names(test.config)
         sends = Sends(
             names,
-            batch=int(test.config["produce.batch.records"]),
+            batch=int(test.config["produce.batch.records"]) or get_requests_in_flight(test.config),
             crash_probability=float(test.config[CRASH_PROBABILITY.name]),
         )
         if test.concurrency == 1:

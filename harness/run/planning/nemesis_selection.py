@@ -206,6 +206,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
             bool(self.config.get(IN_FLIGHT.name))
             and "partition" in self.backend.get_capabilities_for(self.system) - self.system.only_on_request
             and not self.topology.has_external_servers
+            and not self.system.embedded
             and not is_busy
         )
 
