@@ -15,13 +15,18 @@ import msgspec
 from .settings import format_setting_value
 from .spec import Spec
 
+SEEDS = 10
+"""The runs of every test. One seed could miss the anomaly, and its run depends on the version of Python."""
+
 
 class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One consequence of an unsafe setting. Its test has neither a schedule nor a tuned load."""
 
     setting: str
-    permits: str
-    """The hazard applies if a `Cost` or an `Expiry` of `setting` permits this cause or anomaly."""
+    permits: str = ""
+    """The hazard applies if a `Cost` or an `Expiry` of `setting` permits this cause or anomaly, or if
+    this is empty, anything.
+    """
     unless: dict[str, Any] = {}
     """Values of settings, each of which rules the hazard out."""
     effect: str
@@ -35,7 +40,7 @@ class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """The nemesis of the test. Empty if none is known to show the hazard."""
     settings: dict[str, Any] = {}
     nodes: int = Spec().nodes
-    seeds: int = 5
+    time_limit_s: int = 20
 
     def format_command(self, system: str) -> str:
         """Return the command that shows the hazard in simulation, or an empty string if there is none."""
@@ -49,7 +54,7 @@ class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
             words += ["--nodes", str(self.nodes)]
         for name, value in self.settings.items():
             words += ["--set", f"{name}={format_setting_value(value)}"]
-        return shlex.join([*words, "--seeds", str(self.seeds)])
+        return shlex.join([*words, "--time-limit", f"{self.time_limit_s}s", "--seeds", str(SEEDS)])
 
 
 class HazardTable(msgspec.Struct, frozen=True):

@@ -139,6 +139,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
         unproven=result.unproven,
+        not_shown=result.not_shown,
     )
 
 

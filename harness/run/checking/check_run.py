@@ -12,6 +12,7 @@ from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
 from ...api.events import Listening, get_event_kind
 from ...api.failures import list_accepted_ends
+from ...api.hazards import merge_unshown
 from ...api.history.history import History
 from ...api.masking import mask_secrets_in_text
 from ...api.results import ControlRun
@@ -35,6 +36,7 @@ from ..planning.overtime import OVERTIME
 from ..planning.plan import Plan
 from ..recording import Recording
 from .accepted_flaws import waive_flaws
+from .hazards import list_hazards
 from .situations import list_unreachable_situations
 from .slowdown import find_slowdown
 from .tested import (
@@ -133,6 +135,9 @@ def check_and_explain(
         result.remarks += (
             f"the cause may also be the driver or its library: check the driver with `{doctor}`",
         )
+    if result.ops.get("ok"):
+        found = {anomaly.name for each in result.results for anomaly in each.anomalies}
+        result.not_shown = merge_unshown(list_hazards(spec, system, checkers), found) or msgspec.UNSET
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
     started = get_event_kind(Listening)

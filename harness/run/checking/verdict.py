@@ -21,6 +21,7 @@ from ...api.errors import UserError
 from ...api.failures import FAILED_RECOVERY, STALL, Failure, has_accepted_end
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
+from ...api.hazards import UnshownHazard
 from ...api.history.history import History
 from ...api.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
@@ -134,6 +135,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """True if the machine gave the nodes or the clients too little time in the final phase."""
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because the overload can explain them."""
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that the run did not show."""
 
     @property
     def is_unrecovered(self) -> bool:
