@@ -97,6 +97,7 @@ nav:
       - The search of crash states: reference/crash-states.md
       - Models of Kafka's releases: reference/kafka-models.md
       - Notes on the servers: reference/servers.md
+      - Protocols: reference/protocols.md
       - Reference for chaos app: reference/applications.md
       - Causes in chaos app: reference/app-causes.md
       - Related client guarantees: reference/client-guarantees.md

@@ -35,13 +35,8 @@ class ExternalSystem(System):
         """Raise `UserError` if the Python package that this system's clients need is not installed. Call
         this method before starting the cluster.
         """
-        for module in (self.client_module, *self.other_client_modules):
-            # `find_spec` raises an error if the parent package of a module is missing.
-            if find_spec(module.partition(".")[0]) is None or find_spec(module) is None:
-                raise UserError(
-                    f"system '{self.name}' needs the Python package '{module}': "
-                    f"pip install {_list_requirements(self.extra or self.name) or module.partition('.')[0]}"
-                )
+        modules = (self.client_module, *self.other_client_modules)
+        require_modules(f"system '{self.name}'", modules, self.extra or self.name)
 
     def program(self) -> NodeProgram:
         raise UserError(
@@ -70,6 +65,17 @@ class ExternalSystem(System):
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if the cluster is healthy: all nodes are serving and agree on the cluster state."""
         raise NotImplementedError(f"{type(self).__name__}.is_healthy is not implemented")
+
+
+def require_modules(user: str, modules: Sequence[str], extra: str) -> None:
+    """Raise `UserError` unless the modules that `user` needs, and that `extra` provides, are installed."""
+    for module in modules:
+        # `find_spec` raises an error if the parent package of a module is missing.
+        if find_spec(module.partition(".")[0]) is None or find_spec(module) is None:
+            raise UserError(
+                f"{user} needs the Python package '{module}': "
+                f"pip install {_list_requirements(extra) or module.partition('.')[0]}"
+            )
 
 
 def _list_requirements(extra: str) -> str:

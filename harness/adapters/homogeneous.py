@@ -10,11 +10,24 @@ from msgspec.structs import replace
 
 from ..api.cluster import Cluster
 from ..api.permitted_anomalies import Cost, Strain
+from ..api.system_features import Guarantees
 from ..api.topology import NodeInfo, Topology
 from .external_system import ExternalSystem
 
 
-class HomogeneousSystem(ExternalSystem):
+class SafeSettings(Guarantees):
+    """Derives the permitted anomalies from a table of settings."""
+
+    safe: Mapping[str, tuple[Any, str]] = {}
+    """Maps a setting to its safe value and to the anomaly that any other value permits."""
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        for name, (safe, permits) in self.safe.items():
+            if config[name] != safe:
+                yield Cost(name, config[name], safe, (permits,))
+
+
+class HomogeneousSystem(SafeSettings, ExternalSystem):
     """Base class for a system under test whose nodes all have the same role and differ only in their node
     number.
 
@@ -27,8 +40,6 @@ class HomogeneousSystem(ExternalSystem):
     """Name of the client module. Defaults to the `client` module next to `module`; set it if the system
     shares its protocol with other systems.
     """
-    safe: Mapping[str, tuple[Any, str]] = {}
-    """Maps a setting to its safe value and to the anomaly that any other value permits."""
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         return tuple(replace(self.node, name=f"{self.node.name}{i}", id=i) for i in range(1, count + 1))
@@ -39,8 +50,3 @@ class HomogeneousSystem(ExternalSystem):
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         own = f"{self.module.rpartition('.')[0]}.client"
         return import_module(self.clients or own).CLIENTS[capability](cluster, host, config)
-
-    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-        for name, (safe, permits) in self.safe.items():
-            if config[name] != safe:
-                yield Cost(name, config[name], safe, (permits,))

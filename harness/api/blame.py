@@ -30,6 +30,7 @@ from .history.ops import Op
 from .permitted_anomalies import Cost, Strain
 from .results import Anomaly, Blame, UnsafeSetting
 from .wall_time import WallTime, find_absences
+from .wire_protocol import PROTOCOL_SETTING
 
 BLAME_BY_CAUSE: Mapping[str | None, Blame] = {
     Cause.RETENTION: Blame.CONFIGURATION,
@@ -207,8 +208,9 @@ def _load_or_infer_plugin(group: registry.Group, name: str, config: Mapping[str,
         return (registry.load(group, name),)
     if registry.is_adapter_file_path(name):
         # A single-file adapter defines its own settings, even if their names match those of a registered
-        # system.
-        return ()
+        # system. Only the client settings of its protocol can permit an anomaly.
+        protocol = config.get(PROTOCOL_SETTING, "")
+        return (registry.load("protocols", protocol),) if protocol in registry.list_names("protocols") else ()
     return _guess_plugins_from_settings(group, registry.list_names(group), frozenset(config))
 
 

@@ -1,8 +1,8 @@
 """Lookup of plug-ins by name through packaging entry points.
 
 Groups: `chaos.systems`, `chaos.workloads`, `chaos.nemeses`, `chaos.checkers`, `chaos.backends`,
-`chaos.faults` and `chaos.front_ends`. An entry point names a class (or factory) without arguments; third
-parties use the same mechanism.
+`chaos.faults`, `chaos.front_ends` and `chaos.protocols`. An entry point names a class (or factory) without
+arguments; third parties use the same mechanism.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ from .errors import UserError, make_unknown_name_error
 if TYPE_CHECKING:
     from .cluster import Backend
 
-Group = Literal["systems", "workloads", "nemeses", "checkers", "backends", "faults", "front_ends"]
+Group = Literal[
+    "systems", "workloads", "nemeses", "checkers", "backends", "faults", "front_ends", "protocols"
+]
 BASES = {
     "systems": "system.System",
     "workloads": "workload.Workload",
@@ -34,14 +36,15 @@ BASES = {
     "backends": "cluster.Backend",
     "faults": "fault_kind.FaultKind",
     "front_ends": "front_end.FrontEnd",
+    "protocols": "wire_protocol.WireProtocol",
 }
 """The base class of each plug-in group. Plug-ins inherit from it or provide the same members."""
 BASE_PACKAGES = ("chaos_harness.harness.api.", "chaos_harness.harness.adapters.")
 """The packages that define base classes for plugins."""
 SINGLE_FILE_ADAPTER = "chaos_harness.harness.adapters.single_file.system:SingleFileSystem"
-"""The system class for `--system FILE.py`. Like an entry point, it is loaded by name."""
-TOML_SYSTEM = "chaos_harness.harness.adapters.single_file.toml_system:load_system"
-"""The factory for `--system FILE.toml`."""
+"""The base class of the systems of adapter files. Like an entry point, it is loaded by name."""
+TOML_SYSTEM = "chaos_harness.harness.adapters.single_file.loading:load_system"
+"""The factory for an adapter file, in TOML or Python."""
 BUNDLED_FAULTS = "chaos_harness.harness.faults.kinds"
 """The package that is searched for the bundled fault kinds."""
 BLAS_THREADS = "OPENBLAS_NUM_THREADS"
@@ -105,7 +108,7 @@ def load(group: Group, name: str) -> Any:
     Raises `UserError` if the name is unknown, or the class cannot be loaded or lacks required members.
     """
     if group == "systems" and is_adapter_file_path(name):
-        return resolve_name(TOML_SYSTEM if is_toml_system(name) else SINGLE_FILE_ADAPTER)(Path(name))
+        return resolve_name(TOML_SYSTEM)(Path(name))
     module, _, wanted = BASES[group].partition(".")
     kind = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", wanted).lower()
     points = _get_entry_points(group)

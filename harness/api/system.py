@@ -116,6 +116,10 @@ class System(
         """Return the capabilities that the system provides with this configuration."""
         return self.capabilities
 
+    async def verify_capabilities(self, cluster: Cluster, capabilities: frozenset[str]) -> None:
+        """Raise `UserError` if the ready cluster lacks one of the capabilities that the workload needs."""
+        return
+
     async def create_queues(self, cluster: Cluster, queues: Sequence[str], config: Mapping[str, Any]) -> None:
         """Create the queues of the workload `messages`, if a driver cannot do so on first use."""
         return

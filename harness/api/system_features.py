@@ -104,6 +104,10 @@ class Configuration:
         """Return defaults that depend on the settings that the user has given, such as a server version."""
         return {}
 
+    def get_size_defaults(self, count: int) -> Mapping[str, Any]:
+        """Return defaults that depend on the number of nodes, such as a replication factor."""
+        return {}
+
     def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
         """Return the other cluster sizes, timeouts and loads that `chaos explore` tries."""
         return ()
@@ -285,6 +289,10 @@ class Installation:
     """
     unprivileged: bool = False
     """True if the external programs refuse to run as root."""
+    starts_in_order: bool = False
+    """True if each node of a new cluster must listen before the next one starts."""
+    start_attempts: int = 1
+    """How often a node of a new cluster is started if it exits. The verdict mentions each failed start."""
 
     def needs_own_networks(self, topology: Topology) -> bool:
         """Return `own_networks`. Override this if the need depends on the nodes."""

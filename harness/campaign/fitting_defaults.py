@@ -14,11 +14,12 @@ from ..run.planning.drivers import find_driver
 
 BUNDLED_SYSTEMS = ("broker", "quorum")
 """The systems that need no installed server, and can therefore be chosen without asking."""
+ONE_NODE = "using --nodes 1: the start command names no other node"
 PREFERRED_WORKLOADS = ("eos", "produce", "register", "append", "messages")
 """The most general workload of each family. Other workloads are tried after these, by name."""
 
 
-def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str, str, str]]:
+def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str, str | int, str]]:
     """Yield (field name, new value, explanation) for each default system, workload or backend in `spec`
     that is incompatible with the options that the user gave.
 
@@ -39,6 +40,8 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
         reason = f"{subject} cannot run the default workload '{spec.workload}'"
         reason = "it fits this driver and its settings" if system.embedded else reason
         yield "workload", workload, f"using --workload {workload}: {reason}"
+    if "nodes" not in given and spec.nodes > 1 and is_standalone(system):
+        yield "nodes", 1, ONE_NODE
     if (
         "backend" not in given
         and registry.is_simulated(spec.backend)
@@ -52,6 +55,11 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
             "an embedded store runs as a process" if system.embedded else f"{subject} cannot be simulated"
         )
         yield "backend", backend, f"using --on {backend}: {reason}"
+
+
+def is_standalone(system: System) -> bool:
+    """Return True for an adapter whose nodes would be separate servers instead of one cluster."""
+    return getattr(system, "is_standalone", False)
 
 
 def _fits_storage(offered: frozenset[str], spec: Spec) -> bool:

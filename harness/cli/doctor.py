@@ -119,9 +119,16 @@ def command(
 def _run_system_adapter_self_test(
     system: str, driver: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
 ) -> int:
+    from ..campaign.fitting_defaults import ONE_NODE, is_standalone
     from ..run.planning.drivers import can_drive
-    from ..self_test.suite import list_capabilities, list_supported_faults, plan_self_test, run_self_tests
+    from ..self_test.suite import can_run, list_supported_faults, plan_self_test, run_self_tests
 
+    is_default = (
+        click.get_current_context().get_parameter_source("nodes") is click.core.ParameterSource.DEFAULT
+    )
+    if is_default and is_standalone(registry.load("systems", system)):
+        click.echo(ONE_NODE, err=True)
+        nodes = 1
     plan, capabilities = plan_self_test(
         system,
         nodes=nodes,
@@ -146,7 +153,7 @@ def _run_system_adapter_self_test(
         and (plan.driver is None or can_drive(name))
     ]
     encoded = {
-        "workloads": [name for name, one in able if one.requires <= list_capabilities(plan)],
+        "workloads": [name for name, one in able if can_run(plan, one.requires)],
         "faults": list_supported_faults(plan),
     }
     if as_json:

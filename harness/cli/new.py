@@ -9,9 +9,17 @@ from pathlib import Path
 
 import click
 
-from ..api.errors import UserError
+from ..api.errors import UserError, make_unknown_name_error
+from ..api.registry import list_names
 from ..drivers.template import STORE_FILE, TEMPLATES, Template
 from . import options
+
+PROTOCOL_ADAPTER = """\
+protocol = "PROTOCOL"
+# For a cluster, add {peers} or {members}, and {id} or {name}.
+start = "ledger --listen {address} --advertise {advertised} --data {data}"
+"""
+"""An adapter that is valid as TOML and as Python."""
 
 
 @click.command("new")
@@ -19,8 +27,13 @@ from . import options
 @click.argument("name", required=False)
 @click.option("--language", type=click.Choice(list(TEMPLATES)), help="Language of the driver.")
 @click.option("--embedded", is_flag=True, help="Write the driver of an embedded store, and its TOML file.")
+@click.option(
+    "--protocol", metavar="NAME", help="Write a TOML adapter that uses the clients of this protocol."
+)
 @options.add_debug_option
-def command(what: str, name: str | None, language: str | None, embedded: bool = False) -> int:
+def command(
+    what: str, name: str | None, language: str | None, embedded: bool = False, protocol: str | None = None
+) -> int:
     """Create an adapter, a contract or a driver from a template.
 
     `chaos new system NAME` writes an adapter for your own system, which defines how to start a node and how
@@ -32,12 +45,18 @@ def command(what: str, name: str | None, language: str | None, embedded: bool = 
         raise click.UsageError(f"`chaos new driver`, and only it, needs --language {'|'.join(TEMPLATES)}.")
     if embedded and language is None:
         raise click.UsageError("--embedded applies only to `chaos new driver`.")
+    if protocol is not None and what != "system":
+        raise click.UsageError("--protocol applies only to `chaos new system`.")
+    if protocol is not None and protocol not in list_names("protocols"):
+        raise make_unknown_name_error("protocol", protocol, list_names("protocols"))
     if language is not None:
         return _write_driver(Path("driver" if name is None else name), TEMPLATES[language], embedded=embedded)
     if name is None and what == "system":
         raise click.UsageError("Missing argument 'NAME'.")
     name = "contract" if name is None else name
-    file = Path(name if name.endswith(".py") else f"{name}.py")
+    file = Path(
+        name if name.endswith(".py") else f"{name.removesuffix('.toml')}.toml" if protocol else f"{name}.py"
+    )
     if not re.fullmatch(r"[\w-]+", file.stem):
         raise UserError(f"{name!r} is not a valid name: use only letters, digits, - and _")
     path = with_dot_slash(file)
@@ -46,8 +65,11 @@ def command(what: str, name: str | None, language: str | None, embedded: bool = 
         advice = f"edit it to describe your application, then pass `--contract {file}` to `chaos app`"
     else:
         text = (
-            _read_template("adapters.single_file").replace("./ledger.py", path).replace("ledger", file.stem)
+            PROTOCOL_ADAPTER.replace("PROTOCOL", protocol)
+            if protocol
+            else _read_template("adapters.single_file")
         )
+        text = text.replace("./ledger.py", path).replace("ledger", file.stem)
         advice = f"edit it to define how a node starts, then run `chaos doctor --system {path}`"
     try:
         with file.open("x") as new:

@@ -12,6 +12,7 @@ from ...reports.campaign_text import format_campaign_summary, format_one_line_ru
 from ...reports.hooks import write_unless_valid
 from ...reports.series_junit import list_seed_cases
 from ..api import registry
+from ..api.errors import UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import (
@@ -218,13 +219,21 @@ def run_many_seeds(
         if is_failure(run, expected):
             engine.record_failure()
 
-    with progress:
-        engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
+    obstacle = ""
+    try:
+        with progress:
+            engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
+    except UserError as error:
+        # A seed whose cluster does not start must not hide what an earlier seed has found.
+        if not any(run.verdict == Verdict.INVALID and is_failure(run, expected) for run in lines):
+            raise
+        obstacle = str(error)
     omitted = ""
     if len(lines) < runs:
-        omitted = f"{len(lines)} of {runs} seeds were run: {engine.stop_reason}"
+        omitted = f"{len(lines)} of {runs} seeds were run: {obstacle or engine.stop_reason}"
         click.echo(omitted, err=as_json)
-    series.finish(engine)
+    if not obstacle:
+        series.finish(engine)
     wanted = required_situations(plan.system, spec.nemesis, len(lines), sometimes)
     summary = downgrade_if_unreached(summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis)
     if as_json:

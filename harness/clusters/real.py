@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import random
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -57,6 +58,7 @@ CLIENT_LAG_S = 0.25
 
 READY_MS = 60_000
 LAST_LOG_LINES = 8
+START_BACKOFF_S = 0.5
 PORT_IN_USE_MESSAGE = "address already in use"
 """The operating system's error text for a port that is in use, as it appears in node logs."""
 
@@ -117,6 +119,9 @@ class RealCluster(Generic[Node]):
         self.capabilities = capabilities
         self.run_id = new_run_id()
         """The id that tags all resources of this run."""
+        self.failed_starts: list[str] = []
+        """A remark for each first start that had to be repeated."""
+        self._repeated_starts: Counter[str] = Counter()
         self._system = system
         self._foreign = system.programs is not None
         self._config: dict[str, Any] = config | generate_secrets(system, config) if self._foreign else config
@@ -275,23 +280,61 @@ class RealCluster(Generic[Node]):
                 loop.route = self._network.route
                 loop.create_direct_socket = self._network.create_direct_socket
             self._news.start_polling()
-            await await_all_then_raise_first_error(self._start_node(name) for name in self.members)
-            for node in [self._nodes[name] for name in self.members]:
-                if not await node.wait_until_listening(self._ready_s):
-                    log = await node.last_lines(LAST_LOG_LINES)
-                    state = await node.describe_state()
-                    why = self._network.explain_why_node_is_unreachable(node.name, log)
-                    if PORT_IN_USE_MESSAGE in log.lower():
-                        why = "; one of its ports is already in use"
-                    if node.running:
-                        state += f" at {node.address}:{node.ports['']} after {self._ready_s:g} s"
-                        why = why or "; raise --set ready.timeout.ms if it needs longer"
-                    raise UserError(f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}")
+            in_order = self._system.starts_in_order
+            for group in [(name,) for name in self.members] if in_order else [self.members]:
+                await await_all_then_raise_first_error(self._start_node(name) for name in group)
+                for name in group:
+                    if not await self._wait_for_first_start(name):
+                        raise await self._build_start_error(self._nodes[name])
         except AgentError as error:
             raise UserError(str(error)) from None
         await self.flush_disks()
         if faketime.is_faketime_enabled(self._system, self._config):
             await faketime.verify_libfaketime_affects_nodes(self._system, self, self.members)
+
+    async def _wait_for_first_start(self, name: str) -> bool:
+        node = self._nodes[name]
+        if self._system.start_attempts == 1:
+            return await node.wait_until_listening(self._ready_s)
+        deadline = time.monotonic() + self._ready_s
+        while not await node.wait_until_listening(START_BACKOFF_S):
+            # This node may be waiting for another that has exited.
+            for exited in [each for each in self._files if not self.running(each)]:
+                if not await self.repeat_first_start(exited):
+                    raise await self._build_start_error(self._nodes[exited])
+            if time.monotonic() >= deadline:
+                return False
+        return True
+
+    async def repeat_first_start(self, name: str) -> bool:
+        """Start a node again that has exited before the cluster was ready. Return False if it has had all its
+        attempts.
+        """
+        node = self._nodes[name]
+        # A later start, such as that on a crash state, is under test.
+        is_first = node.incarnation == self._repeated_starts[name]
+        if not is_first or node.incarnation + 1 >= self._system.start_attempts:
+            return False
+        self._repeated_starts[name] += 1
+        self._news.set_expected_running(name, up=False)
+        last_line = (await node.last_lines(1)).strip()
+        self.failed_starts.append(
+            f"{name} exited before the cluster was ready, and was started again: {last_line}"
+        )
+        await asyncio.sleep(START_BACKOFF_S * 4**node.incarnation)
+        await self._start_node(name)
+        return True
+
+    async def _build_start_error(self, node: Node) -> UserError:
+        log = await node.last_lines(LAST_LOG_LINES)
+        state = await node.describe_state()
+        why = self._network.explain_why_node_is_unreachable(node.name, log)
+        if PORT_IN_USE_MESSAGE in log.lower():
+            why = "; one of its ports is already in use"
+        if node.running:
+            state += f" at {node.address}:{node.ports['']} after {self._ready_s:g} s"
+            why = why or "; raise --set ready.timeout.ms if it needs longer"
+        return UserError(f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}")
 
     async def _start_node(self, name: str) -> None:
         node = self._nodes[name]

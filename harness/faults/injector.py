@@ -108,6 +108,7 @@ class Injector:
         simulated: bool = False,
         config: Mapping[str, Any] | None = None,
     ) -> None:
+        self._view = view
         self._observer = None
         if self._always_observes or any(map(_needs_observer, schedule.faults)):
             declared = getattr(administered, "declared_events", ())
@@ -381,6 +382,7 @@ class Injector:
                 "fail", kind.name, what | {"verified": False}, error="no target"
             )
             return
+        self._report_targets(active)
         self._active[position] = active
         if self._observer is not None:
             self._observer.previous = active.targets
@@ -398,6 +400,13 @@ class Injector:
                     return cut.targets
         await self._observe_leaders(fault)
         return active.kind.select_targets(active)
+
+    def _report_targets(self, active: ActiveFault) -> None:
+        record = getattr(self._view, "record_targets", None)  # only a view that may have to guess has it
+        if record and any(
+            role in active.scheduled.selector for role in ("leader", "followers", "coordinator")
+        ):
+            record(active.targets)
 
     async def _observe_leaders(self, fault: Fault) -> None:
         observe = getattr(self.site.cluster, "observe_leaders", None)  # not every backend has it

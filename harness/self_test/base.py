@@ -8,13 +8,14 @@ import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Mapping
 from textwrap import shorten
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 import msgspec
 
 from ..api.capabilities import DefiniteFailure
 from ..api.cluster import Cluster
 from ..api.errors import UserError, find_user_line_in_traceback
+from ..api.request_delay import RESPONSE_LOSS, DelaysRequests, RequestDelay
 from ..api.system import System
 
 ANSWER_S = 3.0
@@ -23,6 +24,8 @@ SETTLE_S = 2.0
 READ_ATTEMPTS = 10
 """The number of reads within `SETTLE_S` for a value that may appear with a delay."""
 MAX_ERROR_CHARS = 160
+MARKED_VALUE = 918_273_645
+"""A value by which the proxy recognizes one write."""
 LEASE_MS = 30_000
 """The lock lease. It is longer than the self-test, so that no lock is released by expiry."""
 
@@ -171,6 +174,8 @@ class AdapterSelfTest:
             found.append(await self._check_assigned_nodes())
         if self._compares and found[0] is not None and found[0].good:
             found.insert(1, await self._check_compare_and_set())
+        if RESPONSE_LOSS in self._cluster.capabilities and not self._system.embedded:
+            found.append(await self._check_lost_response())
         if "pause" in self._cluster.capabilities and len(self._cluster.members) > 2:
             found.append(await self._check_paused_write())
         for client in self._clients:
@@ -338,6 +343,40 @@ class AdapterSelfTest:
         return CheckOutcome(
             f"each client uses its assigned node: {', '.join(dict.fromkeys(at for _, at in pairs))}"
         )
+
+    async def _check_lost_response(self) -> CheckOutcome | None:
+        """Drop the response to a write, and check that the client does not send the write again. Return None
+        if no write can be recognized, as in an encrypted connection.
+        """
+        for slot in range(len(self._clients)):
+            accepted = await self._write_key(slot, f"{self._prefix}-kept-{slot}", next(self._numbers))
+            at = self._get_node_assigned_to_client(slot)
+            if accepted.kind == "ok" and at in self._cluster.members:
+                break
+        else:
+            return None
+        # The key would also match a read or a declaration that precedes the write.
+        drop = RequestDelay(lambda data: str(MARKED_VALUE).encode() in data, 0.0, loses_response=True)
+        links = cast(DelaysRequests, self._cluster)
+        links.set_request_delay(self._hosts[slot], at, drop)
+        key = f"{self._prefix}-dropped"
+        put = await self._write_key(slot, key, MARKED_VALUE)
+        links.set_request_delay(self._hosts[slot], at, None)
+        if not drop.lost:
+            return None
+        if put.kind == "ok":
+            return CheckOutcome(
+                f"{self._write} at {at} succeeded although its response was dropped, so the client sends "
+                "requests again or ignores errors: turn off its retries, unless the server detects repeats",
+                good=None,
+            )
+        if put.kind == "refused" and (shown := await self._describe_false_rejection(key, MARKED_VALUE)):
+            return CheckOutcome(
+                f"{self._write} at {at} {self.rejection} ({put.why}) after its response was dropped, but "
+                f"{shown}: {self.rejection_advice} if the write did not and will not take effect",
+                good=False,
+            )
+        return CheckOutcome(f"{self._write} fails if its response is dropped")
 
     async def _check_paused_write(self) -> CheckOutcome:
         """Write while all other nodes are paused, and check that the reported outcome matches what

@@ -11,10 +11,22 @@ from ..adapters.single_file.adapter import Adapter
 from ..adapters.single_file.client import get_node_address_for_client_host, list_client_facing_nodes
 from ..adapters.single_file.node import LEADER_ROLES
 from ..adapters.single_file.node_info import Node
+from ..adapters.single_file.system import ROLE_ADVICE, SingleFileSystem
 from ..adapters.single_file.threads import DedicatedThread
 from ..api.cluster import Cluster
 from ..api.errors import find_user_line_in_traceback
 from .base import ANSWER_S, CheckOutcome
+
+UNKNOWN_LEADER = CheckOutcome(f"the leader is unknown, so faults take the nodes in turn: {ROLE_ADVICE}", None)
+
+
+def check_leader_is_known(system: object, cluster: Cluster) -> list[CheckOutcome]:
+    """Return a note if an adapter without `role` shows no leader. Call this after writing to every node."""
+    if not isinstance(system, SingleFileSystem) or len(list_client_facing_nodes(cluster)) < 2:
+        return []
+    if system.reports_leaders or system.has_inferred_leader:
+        return []
+    return [UNKNOWN_LEADER]
 
 
 async def check_role_function(

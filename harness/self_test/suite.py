@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ..adapters.single_file.protocol_system import ProtocolSystem
 from ..api import registry
 from ..api.cluster import Cluster
 from ..api.deadlines import await_with_timeout
@@ -17,7 +18,8 @@ from ..run.planning.plan import Plan, resolve_plan
 from .base import PROBES, AdapterSelfTest, CheckOutcome
 from .drivers import DRIVER_PROBES, check_driver
 from .locks import LockSelfTest
-from .roles import check_role_function
+from .protocols import check_protocol
+from .roles import check_leader_is_known, check_role_function
 
 WORKLOADS = {
     "key-value": "register",
@@ -46,7 +48,10 @@ def plan_self_test(
     loaded = registry.load("systems", system)
     found = find_driver(Spec(system=system, driver=driver, settings=dict(settings)), loaded)
     offered = loaded.capabilities if found is None else list_provided(found.declaration)
-    kinds = [kind for kind in (PROBES if found is None else DRIVER_PROBES) if kind in offered]
+    testable = (
+        DRIVER_PROBES if found is not None else WORKLOADS if isinstance(loaded, ProtocolSystem) else PROBES
+    )
+    kinds = [kind for kind in testable if kind in offered]
     if not kinds:
         raise UserError(
             f"--system {system}: the self-test can only check the client interfaces {', '.join(PROBES)}, "
@@ -73,6 +78,12 @@ def list_capabilities(plan: Plan) -> frozenset[str]:
     return offered
 
 
+def can_run(plan: Plan, required: frozenset[str]) -> bool:
+    """Return True if the self-test leaves no doubt that a workload with these requirements can run."""
+    is_missing = isinstance(plan.system, ProtocolSystem) and plan.system.find_missing(required)
+    return required <= list_capabilities(plan) and not is_missing
+
+
 def list_supported_faults(plan: Plan) -> list[str]:
     """Return the fault kinds that can be injected into this system with the plan's backend and settings."""
     kinds = list_injectable_fault_kinds(plan.backend, plan.system, plan.spec.config)
@@ -89,13 +100,19 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         ready_s = int(config["ready.timeout.ms"]) / 1000
         await await_with_timeout(plan.system.ready(cluster), ready_s, simulated=plan.backend.simulated)
         if plan.driver is not None:
-            return await check_driver(plan.driver, plan.system, capabilities, cluster, config)
+            found = await check_driver(plan.driver, plan.system, capabilities, cluster, config)
+            return found + check_leader_is_known(plan.system, cluster)
         adapter = getattr(plan.system, "adapter", None)
         role_result = None if adapter is None else await check_role_function(adapter, cluster, config)
         found = [] if role_result is None else [role_result]
+        if isinstance(plan.system, ProtocolSystem):
+            found += await check_protocol(plan.system, cluster)
+            capabilities = [each for each in capabilities if each not in plan.system.borrowed]
         for capability in capabilities:
             trial = LockSelfTest if capability == "locks" else AdapterSelfTest
             found += await trial(plan.system, cluster, config, capability).run_checks()
+        found += check_leader_is_known(plan.system, cluster)
+        found += [CheckOutcome(each, None) for each in getattr(cluster, "failed_starts", ())]
         # Several capabilities can produce the same finding.
         return list(dict.fromkeys(found))
     except TimeoutError:

@@ -11,7 +11,7 @@ from typing import Any
 from ...harness.api.anomalies import Cause
 from ...harness.api.formatting import DAY_MS
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.results import Blame
+from ..clients.kafka.guarantees import list_consumer_costs, list_isolation_costs, list_producer_costs
 
 REPLICATED_DATA_LOSS = (Cause.GONE, "lso-stuck", "consumer-stuck")
 """The anomalies permitted if even acks=all writes can be lost, which includes the coordinators' logs."""
@@ -27,10 +27,7 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
     yield from _unsafe_internal_topics(config, strain)
     yield from _unsafe_transactions(config, strain)
     yield from _find_unsafe_retention_settings(config, strain)
-    if config["auto.offset.reset"] == "latest":
-        yield Cost("auto.offset.reset", "latest", "earliest", (Cause.PASSED_OVER,))
-    if config["client"] == "aiokafka-plain":
-        yield Cost("client", "aiokafka-plain", "aiokafka", (Cause.REPEATED,), Blame.CLIENT)
+    yield from list_consumer_costs(config)
 
 
 def list_losses_without_elr(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -41,12 +38,7 @@ def list_losses_without_elr(config: Mapping[str, Any], strain: Strain) -> Iterat
 
 
 def _unsafe_replication(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-    acks = str(config["acks"])
-    if acks not in ("all", "-1"):
-        # Idempotence requires acks=all. Otherwise it is off, regardless of enable.idempotence.
-        yield Cost("acks", acks, "all", (Cause.GONE, Cause.REPEATED))
-    elif not config["enable.idempotence"]:
-        yield Cost("enable.idempotence", False, True, (Cause.REPEATED,))
+    yield from list_producer_costs(config)
     if (kept_ms := config["producer.id.expiration.ms"]) < config["delivery.timeout.ms"]:
         # A late retry is treated as a new batch.
         yield Cost("producer.id.expiration.ms", kept_ms, DAY_MS, (Cause.REPEATED,))
@@ -77,9 +69,7 @@ def _unsafe_internal_topics(config: Mapping[str, Any], strain: Strain) -> Iterat
 
 
 def _unsafe_transactions(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-    if config["isolation.level"] == "read_uncommitted":
-        # An aborted delete also hides its key from a read_uncommitted consumer.
-        yield Cost("isolation.level", "read_uncommitted", "read_committed", (Cause.UNCOMMITTED,))
+    yield from list_isolation_costs(config)
     if "log-transactions" not in strain.requires:
         return
     if int(config["transaction.version"]) < 2:

@@ -7,7 +7,6 @@ from typing import Any
 
 from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.adapters.single_leader import SingleLeaderSystem
-from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
 from ...harness.api.failures import IntentionalExit
@@ -16,6 +15,7 @@ from ...harness.api.storage_checks import ReplicaDigest
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
+from ..clients.etcd.settings import CAPABILITIES, CLIENT_SETTINGS, EtcdGuarantees
 from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, ROLE
 from .distribution import ETCD
 from .events import State
@@ -43,31 +43,11 @@ SETTINGS: tuple[Setting, ...] = (
     CATCH_UP_ENTRIES,
     COMPACTION_BATCH,
     BACKEND_BATCH,
-    client(
-        "etcd.reads",
-        "linearizable",
-        "Whether reads are confirmed with the leader (linearizable) or served from a member's "
-        "local state (serializable)",
-        choices=("linearizable", "serializable"),
-    ),
-    client("etcd.timeout.ms", 3_000, "How long a client waits for a response", minimum=1),
-    client(
-        "etcd.requests.per.member",
-        0,
-        "Requests after which a client moves to the next member, "
-        "so that one that has recovered is used again. With 0, a client moves only after a failure",
-        minimum=0,
-    ),
-    client(
-        "etcd.fencing",
-        True,
-        "Whether a write under a lock is a transaction that checks the revision of the lock's key",
-    ),
-    client("etcd.watch.progress", True, "Whether each new watch requests a progress notification"),
+    *CLIENT_SETTINGS,
 )
 
 
-class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
+class EtcdSystem(EtcdGuarantees, HomogeneousSystem, SingleLeaderSystem):
     """Adapter for etcd, registered as `etcd` in the `chaos.systems` entry point group."""
 
     name = "etcd"
@@ -76,9 +56,7 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
     other_client_modules = ("hpack", "google.protobuf")
     clients = "chaos_harness.systems.clients.etcd.client"
     description = "etcd: one Raft group, linearizable by default (cannot be simulated)"
-    capabilities = frozenset(
-        {"key-value", "compare-and-set", "counters", "sets", "locks", "fencing", "watches", "watch-deletes"}
-    )
+    capabilities = CAPABILITIES
     programs: Mapping[str, str] = {"etcd": "etcd-server"}
     intentional_exits = (
         IntentionalExit("permanently removed from the cluster", "Runtime reconfiguration: Remove a member"),
@@ -106,10 +84,6 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
         "defragment": "rewrites the member's database file",
     }
     node = NodeInfo("e", ROLE, 0, PORT, ports={PEER: PEER_PORT})
-    safe: Mapping[str, tuple[Any, str]] = {
-        "etcd.reads": ("linearizable", Cause.STALE_COPY),
-        "etcd.fencing": (True, "stale-token"),
-    }
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)
@@ -168,8 +142,3 @@ class EtcdSystem(HomogeneousSystem, SingleLeaderSystem):
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members
-
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        if config["etcd.reads"] == "serializable":
-            return "linearizable writes; serializable reads may be stale"
-        return "linearizable: every read sees the last acknowledged write"

@@ -7,23 +7,11 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
-from pymysql.constants import ER
-
 from ...harness.api.cluster import Cluster
+from ..clients.mysql.database import MYSQL
 from ..clients.sql.client import SqlClient
-from ..clients.sql.database import ITEMS, Database, Dialect
-from .connection import ERRORS, connect
-
-ABORTED = (ER.LOCK_DEADLOCK, ER.CHECKREAD)
-"""The codes of a deadlock or failed Galera certification, and of a row that changed since the snapshot."""
-_UPSERT = f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?) ON DUPLICATE KEY UPDATE v ="
-MYSQL = Database(
-    errors=ERRORS,
-    is_aborted=lambda error: bool(error.args) and error.args[0] in ABORTED,
-    dialect=Dialect(
-        text_type="LONGTEXT", write=f"{_UPSERT} VALUES(v)", append=f"{_UPSERT} CONCAT(v, VALUES(v))"
-    ),
-)
+from ..clients.sql.database import ITEMS
+from .connection import connect
 
 
 class MySqlClient(SqlClient):

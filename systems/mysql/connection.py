@@ -3,72 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
-from collections.abc import Sequence
 from contextlib import closing
-from typing import Any
 
-import aiomysql
-from pymysql.constants import ER
-
-from ..clients.sql.database import convert_placeholders
+from ..clients.mysql.database import CONNECT_S, MySqlConnection, open_connection
+from ..clients.mysql.database import ERRORS as ERRORS
 from . import DATABASE, USER
-
-CONNECT_S = 2.0
-ERRORS = (aiomysql.MySQLError, EOFError)
-
-
-class MySqlConnection:
-    """An aiomysql connection with the interface of the shared SQL client's `Connection`."""
-
-    def __init__(self, connection: Any) -> None:
-        self._connection = connection
-
-    async def begin(self) -> None:
-        await self._connection.begin()
-
-    async def execute(self, statement: str, *parameters: str) -> int:
-        cursor = await self._run(statement, parameters)
-        return int(cursor.rowcount)
-
-    async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
-        cursor = await self._run(statement, parameters)
-        return list(await cursor.fetchall())
-
-    async def commit(self) -> None:
-        try:
-            await self._connection.commit()
-        except aiomysql.MySQLError as error:
-            # Galera may also report a deadlock if it lost its group after it had sent the transaction, which
-            # the other nodes can then still commit.
-            if error.args and error.args[0] == ER.LOCK_DEADLOCK and not await self._has_quorum():
-                raise ConnectionError(f"the node lost its quorum during COMMIT: {error}") from None
-            raise
-
-    async def _has_quorum(self) -> bool:
-        try:
-            rows = await self.fetch("SHOW GLOBAL STATUS LIKE 'wsrep_cluster_status'")
-        except ERRORS:
-            return False
-        return all(row[1] == "Primary" for row in rows)
-
-    async def rollback(self) -> None:
-        await self._connection.rollback()
-
-    def close(self) -> None:
-        self._connection.close()
-
-    async def _run(self, statement: str, parameters: Sequence[str]) -> Any:
-        cursor = _QuietCursor(self._connection)
-        await cursor.execute(convert_placeholders(statement, "format"), parameters or None)
-        return cursor
-
-
-class _QuietCursor(aiomysql.Cursor):  # type: ignore[misc]
-    """A cursor that does not spend a request on fetching the server's warnings, or print them."""
-
-    async def _show_warnings(self, connection: Any) -> None:
-        return None
 
 
 async def connect(
@@ -78,8 +17,9 @@ async def connect(
     statement cannot take effect after the server has rolled its transaction back.
     """
     level = isolation.replace("-", " ").upper()
-    return await _open_connection(
+    return await open_connection(
         address,
+        user=USER,
         password=password,
         db=DATABASE,
         autocommit=False,
@@ -87,26 +27,13 @@ async def connect(
     )
 
 
-async def _open_connection(address: tuple[str, int], **options: Any) -> MySqlConnection:
-    async with asyncio.timeout(CONNECT_S):
-        try:
-            connection = await aiomysql.connect(host=address[0], port=address[1], user=USER, **options)
-        except RuntimeError:
-            # MySQL needs the first login after its start to be encrypted. Without the package cryptography,
-            # aiomysql can do that only with TLS. The server's certificate is self-signed.
-            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-            connection = await aiomysql.connect(
-                host=address[0], port=address[1], user=USER, ssl=tls, **options
-            )
-    return MySqlConnection(connection)
-
-
 async def read_galera_status(address: tuple[str, int], password: str = "") -> dict[str, str] | None:
     """Return the server's `wsrep_` status variables, or None if the server does not respond."""
     try:
         # No session setup: a node without a quorum rejects the COMMIT that aiomysql sends after it.
-        with closing(await _open_connection(address, password=password, autocommit=None)) as connection:
+        with closing(
+            await open_connection(address, user=USER, password=password, autocommit=None)
+        ) as connection:
             async with asyncio.timeout(CONNECT_S):
                 rows = await connection.fetch("SHOW GLOBAL STATUS LIKE 'wsrep%'")
     except (*ERRORS, OSError):

@@ -11,9 +11,10 @@ from typing import Any
 
 from msgspec import json
 
-from ...harness.api.capabilities import DefiniteFailure, Read
+from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster
-from ...harness.nodes.external import STARTED
+from ..clients.redis.client import find_node_by_address as find_node_by_address
+from ..clients.redis.commands import CounterCommands, KeyValueCommands, SetCommands
 from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
 from . import SENTINEL, SERVER, SERVICE
 
@@ -129,46 +130,17 @@ class RedisClient:
         self._primary = self._reader = None
 
 
-def find_node_by_address(cluster: Cluster, host: str, port: int) -> str | None:
-    """Return the name of the node that listens at this address, or None."""
-    for event in reversed(cluster.events):
-        if event.kind == STARTED and (event.fields["host"], event.fields["port"]) == (host, port):
-            return event.node
-    return None
-
-
-class RedisKeyValue(RedisClient):
-    async def get(self, key: str) -> Read:
-        held = await self.read("GET", key)
-        return Read(None if held is None else json.decode(held))
-
-    async def put(self, key: str, value: Any) -> Any:
-        await self.write("SET", key, json.encode(value))
-
-    async def delete(self, key: str) -> None:
-        await self.write("DEL", key)
-
+class RedisKeyValue(RedisClient, KeyValueCommands):
     async def compare_and_set(self, key: str, old: Any, new: Any) -> bool:
         return bool(await self.write("EVAL", COMPARE_AND_SET, 1, key, json.encode(old), json.encode(new)))
 
 
-class RedisCounters(RedisClient):
-    async def add(self, key: str, delta: int) -> None:
-        await self.write("INCRBY", key, delta)
-
-    async def value(self, key: str) -> int:
-        return int(await self.read("GET", key) or 0)
+class RedisCounters(RedisClient, CounterCommands):
+    pass
 
 
-class RedisSets(RedisClient):
-    async def add(self, key: str, element: str) -> None:
-        await self.write("SADD", key, element)
-
-    async def remove(self, key: str, element: str) -> None:
-        await self.write("SREM", key, element)
-
-    async def members(self, key: str) -> list[str]:
-        return sorted(await self.read("SMEMBERS", key))
+class RedisSets(RedisClient, SetCommands):
+    pass
 
 
 CLIENTS: Mapping[str, type[RedisClient]] = {

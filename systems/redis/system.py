@@ -21,6 +21,7 @@ from ...harness.api.system import Change, ClusterView
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.external import STATE
 from ...harness.nodes.faketime import SETTING as FAKETIME
+from ..clients.redis.settings import CLIENT_SETTINGS
 from . import SENTINEL, SERVER, SERVICE
 from .distribution import REDIS
 from .events import State
@@ -76,8 +77,7 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=1_000,
     ),
     client("redis.wait", 0, "Number of replicas that every write waits for with WAIT", minimum=0),
-    client("redis.reads", "primary", "Which servers handle reads", choices=("primary", "any")),
-    client("redis.timeout.ms", 1_000, "How long a client waits for a connection or a response", minimum=1),
+    *CLIENT_SETTINGS,
 )
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 
 from ...harness.nodes.configuration import get_setting_values, write_if_changed, write_properties_file
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import JavaNode
+from ..clients.zookeeper.status import parse_status, read_status
 from .system import JARS, SERVER_SETTINGS, State
 
 FAST_ELECTION_OPTIONS = (
@@ -58,16 +58,11 @@ class ZooKeeperServer(JavaNode):
         return None if state is not None and state.role == "leader" and state != previous else state
 
     async def _read_state(self) -> State | None:
-        reader, writer = await asyncio.open_connection(*self.file.listen)
-        try:
-            writer.write(b"srvr")
-            answer = (await reader.read()).decode()
-        finally:
-            writer.close()
+        answer = await read_status(self.file.listen)
         if self._previous and "not currently serving" in answer:
             # Otherwise, a server that has left the quorum would keep its role, and count as healthy.
             return State("not serving", self._previous.term)
-        said = dict(line.split(": ", 1) for line in answer.splitlines() if ": " in line)
+        said = parse_status(answer)
         return State(said["Mode"], int(said["Zxid"], 16) >> 32) if "Mode" in said else None
 
 

@@ -16,7 +16,7 @@ import msgspec
 
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.failures import IntentionalExit
-from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system
+from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
 from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
@@ -101,7 +101,14 @@ class Adapter(msgspec.Struct, frozen=True):
         return self.get("image") is not None or self.get("compose") is not None
 
     @property
+    def protocol(self) -> str:
+        """The name of the protocol that provides clients, or an empty string."""
+        given = self.get("protocol")
+        return given if isinstance(given, str) and given in list_names("protocols") else ""
+
+    @property
     def capabilities(self) -> frozenset[str]:
+        """The capabilities of the file's own functions."""
         found = {
             capability
             for capability, functions in FUNCTIONS.items()
@@ -117,6 +124,8 @@ class Adapter(msgspec.Struct, frozen=True):
         """Return False if the workload needs an optional adapter function that the adapter file does not
         define.
         """
+        if self.protocol and "key-value" not in self.capabilities:
+            return True
         return workload not in EXTRA_WORKLOAD_FUNCTIONS or callable(
             self.get(EXTRA_WORKLOAD_FUNCTIONS[workload])
         )
@@ -175,12 +184,16 @@ class Adapter(msgspec.Struct, frozen=True):
         unresponsive node). Its default comes from the adapter file's `failover` variable, which is in
         seconds.
         """
-        given = self.get("failover")
+        return self.read_duration("failover", FAILOVER)
+
+    def read_duration(self, name: str, setting: Setting) -> Setting:
+        """Return a setting in milliseconds whose default is the file's variable `name`, in seconds."""
+        given = self.get(name)
         if given is None or callable(given):  # an unrelated function with the same name
-            return FAILOVER
+            return setting
         if isinstance(given, bool) or not isinstance(given, (int, float)) or not 0 < given <= 3_600:
-            raise UserError(f"{self.path}: 'failover' must be a number of seconds, got {given!r}")
-        return msgspec.structs.replace(FAILOVER, default=round(given * 1000))
+            raise UserError(f"{self.path}: '{name}' must be a number of seconds, got {given!r}")
+        return msgspec.structs.replace(setting, default=round(given * 1000))
 
 
 def load_adapter(path: Path) -> Adapter:
@@ -289,8 +302,16 @@ def _require_functions(adapter: Adapter) -> None:
             f"{where}: does not define how to start a node: add "
             'start = "my-server --listen {address} --peers {peers} --data {data}"'
         )
+    if adapter.protocol:
+        _reject_partial_clients(adapter)
+        return
+    # A file with its own clients may use the name `protocol` for something else.
     if adapter.capabilities:
         return
+    if (protocol := adapter.get("protocol")) is not None:
+        raise UserError(
+            f"{where}: {make_unknown_name_error('protocol', str(protocol), list_names('protocols'))}"
+        )
     halves = [
         (have, lack)
         for functions in FUNCTIONS.values()
@@ -305,8 +326,28 @@ def _require_functions(adapter: Adapter) -> None:
             "because workloads need both"
         )
     raise UserError(
-        f"{where}: defines no client functions: add def get(node, key) and def put(node, key, value)"
+        f"{where}: defines no client functions: add def get(node, key) and def put(node, key, value), "
+        f"or set `protocol` to one of {', '.join(list_names('protocols'))}"
     )
+
+
+def _reject_partial_clients(adapter: Adapter) -> None:
+    """Raise `UserError` for a function that could not take precedence over the protocol's client, because
+    the two may store their values differently.
+    """
+    for capability, functions in (*FUNCTIONS.items(), ("key-value", ("delete", *FUNCTIONS["key-value"]))):
+        own = [
+            name
+            for name in functions
+            if getattr(adapter.get(name), "__module__", "") == adapter.module.__name__
+        ]
+        if own and capability not in adapter.capabilities:
+            needed = (*functions, *FUNCTIONS.get(PREREQUISITES.get(capability, ""), ()))
+            lack = next(name for name in needed if not callable(adapter.get(name)))
+            raise UserError(
+                f"{adapter.path}: defines {own[0]}(…) but not {lack}(…): define both to replace the client "
+                f"of protocol '{adapter.protocol}', or neither"
+            )
 
 
 def _is_valid_start_command(start: Any) -> bool:

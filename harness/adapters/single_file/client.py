@@ -15,7 +15,7 @@ from ...api.node import Address
 from . import zero_token
 from .adapter import Adapter
 from .adapter_client import AdapterClient, decode_bytes, is_integer
-from .containers import ROLE
+from .containers import BESIDE
 from .interactive_client import InteractiveAdapterClient
 from .node_observations import ClientObservations
 from .watch_client import WatchAdapterClient
@@ -165,7 +165,9 @@ CLIENTS: Mapping[str, type[AdapterClient]] = {
 
 def list_client_facing_nodes(cluster: Cluster) -> list[str]:
     """Return the names of the members that clients connect to."""
-    return [node.name for node in cluster.topology.with_role(ROLE) if node.name in cluster.members]
+    return [
+        node.name for node in cluster.topology.nodes if node.role != BESIDE and node.name in cluster.members
+    ]
 
 
 def create_client(

@@ -14,10 +14,10 @@ from ...api.containers import Container, Image
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.masking import mask_secrets_in_text, mask_values_with_secret_names
 from ...api.topology import NodeInfo
-from .adapter import Adapter, fill_command_placeholders
+from .adapter import Adapter
 from .compose import Service, read_compose_services
 from .compose_variables import MACHINE_VARIABLES, find_referenced_variables
-from .node import expand_start_command
+from .node import expand_environment, expand_start_command
 from .node_info import StartingNode
 
 ROLE, BESIDE = "node", "helper"
@@ -65,7 +65,9 @@ def _read_services_cached(path: Path, version: object) -> tuple[Service, ...]:
     return read_compose_services(path)
 
 
-def build_node_definitions(adapter: Adapter, count: int, ports: Mapping[str, int]) -> tuple[NodeInfo, ...]:
+def build_node_definitions(
+    adapter: Adapter, count: int, ports: Mapping[str, int], role: str = ROLE, usual_port: int = PORT
+) -> tuple[NodeInfo, ...]:
     """Return the node definitions for an adapter: `count` nodes, or one node per service if the adapter
     uses a Compose file. Raises `UserError` for an invalid port or service name.
     """
@@ -75,7 +77,7 @@ def build_node_definitions(adapter: Adapter, count: int, ports: Mapping[str, int
     found = load_compose_services(adapter)
     if not found:
         return tuple(
-            NodeInfo(f"n{i + 1}", ROLE, i + 1, port or PORT, ports=dict(ports)) for i in range(count)
+            NodeInfo(f"n{i + 1}", role, i + 1, port or usual_port, ports=dict(ports)) for i in range(count)
         )
     names = [service.name for service in found]
     asked = adapter.get("services", names)
@@ -87,7 +89,7 @@ def build_node_definitions(adapter: Adapter, count: int, ports: Mapping[str, int
     return tuple(
         NodeInfo(
             service.name,
-            ROLE if service.name in asked else BESIDE,
+            role if service.name in asked else BESIDE,
             number,
             port if port and service.name in asked else service.port,
         )
@@ -128,10 +130,5 @@ def configure_container(adapter: Adapter, node: StartingNode) -> Container:
     return msgspec.structs.replace(
         made,
         command=tuple(expand_start_command(adapter, node)) if adapter.get("start") is not None else None,
-        environment={
-            str(name): fill_command_placeholders(
-                adapter, str(value), node.placeholder_values(), "environment"
-            )
-            for name, value in environment.items()
-        },
+        environment=expand_environment(adapter, node),
     )

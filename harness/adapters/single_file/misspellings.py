@@ -18,7 +18,7 @@ OPTIONAL_FUNCTIONS = """
 VARIABLES = """
     admin_actions compose environment exits_when_removed failover image intentional_exits port ports promise
     server_version services settings start stress_settings survives_disk_loss survives_minority syncs_writes
-    watch_deletes
+    watch_deletes init_command protocol ready_seconds start_in_order unprivileged
 """
 NAMES = frozenset(
     {

@@ -17,13 +17,17 @@ from ...api.errors import UserError
 from ...api.events import WITHOUT_EPOCH, Event, Holds, Meaning
 from ...api.node import Address
 from ...api.node_process import NodeFile
-from ...api.registry import is_toml_system
+from ...api.registry import is_toml_system, load
+from ...api.wire_protocol import Monitor, WireProtocol
 from ...files.first_error import WRAPPER_FAILED
 from ...nodes.external import run_external_node
+from ...nodes.server_user import wrap_server_command
 from .adapter import Adapter, fill_command_placeholders, load_adapter, to_adapter_error
+from .data_directory import begin_initialization, initialize
 from .node_info import Node, StartingNode
 from .threads import DedicatedThread
 
+INIT = "init_command"
 LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
 """The values of `role(node)` that identify a leader."""
 
@@ -54,6 +58,12 @@ class AdapterNode:
         self._node = Node(file.name, *(reached or file.listen), self.starting.settings)
         self._thread = DedicatedThread(f"role of {file.name}")
         self._said: RoleReported | None = None
+        self._file = file
+        self._monitor: Monitor | None = None
+        if adapter.protocol and adapter.get("role") is None:
+            protocol: WireProtocol = load("protocols", adapter.protocol)
+            if protocol.has_leaders and file.topology.get_node(file.name).role == protocol.role:
+                self._monitor = protocol.create_monitor(file, Address(self._node.host, self._node.port))
 
     @property
     def version(self) -> str:
@@ -65,9 +75,21 @@ class AdapterNode:
             raise to_adapter_error(error, self._adapter.path, "server_version") from error
 
     def prepare(self) -> Sequence[str]:
-        return build_start_command(self._adapter, self.starting)
+        adapter = self._adapter
+        is_new = adapter.get(INIT) is not None and begin_initialization(self._file)
+        command = build_start_command(adapter, self.starting)
+        # This process is the node's supervisor, whose environment both commands inherit.
+        os.environ.update(expand_environment(adapter, self.starting))
+        if is_new:
+            init = build_start_command(adapter, self.starting, INIT)
+            is_wrapped = adapter.get("unprivileged") is True
+            initialize(self._file, wrap_server_command(self._file, init) if is_wrapped else init)
+        return command
 
-    async def look(self) -> Event | None:
+    async def look(self) -> Event | Sequence[Event] | None:
+        if self._monitor is not None:
+            seen = await self._monitor()
+            return self._report_role(seen) if isinstance(seen, str) else seen
         role = self._adapter.get("role")
         if role is None:
             return None
@@ -79,6 +101,9 @@ class AdapterNode:
         except Exception:
             # The node may be down or partitioned. `chaos doctor` reports bugs in `role`.
             return None
+        return self._report_role(reported)
+
+    def _report_role(self, reported: object) -> RoleReported | None:
         if reported is not None and (self._said is None or self._said.role != str(reported)):
             self._said = RoleReported(str(reported), time.monotonic_ns() // 1_000_000)
         return self._said
@@ -101,56 +126,70 @@ def build_start_function_argument(adapter: Adapter, file: NodeFile) -> StartingN
     )
 
 
-def build_start_command(adapter: Adapter, node: StartingNode) -> list[str]:
+def build_start_command(adapter: Adapter, node: StartingNode, key: str = "start") -> list[str]:
     """Return a node's command line. Raises `UserError` if the executable is missing or the command does
     not use the node's port.
     """
-    words = expand_start_command(adapter, node)
+    words = expand_start_command(adapter, node, key)
     # Resolve files next to the adapter, independently of the working directory.
     # Unlike `Path.is_file`, `isfile` accepts a word that is too long for a file name, such as a script.
     words = [str(path) if os.path.isfile(path := adapter.folder / word) else word for word in words]  # noqa: PTH113
     if shutil.which(words[0]) is None and Path(words[0]).is_file():
         name = Path(words[0]).name
         raise UserError(
-            f"{adapter.path}: start: {name} is not executable: run `chmod +x {shlex.quote(words[0])}`, "
+            f"{adapter.path}: {key}: {name} is not executable: run `chmod +x {shlex.quote(words[0])}`, "
             f"or name its interpreter, as in python3 {name}"
         )
     if shutil.which(words[0]) is None:
         raise UserError(
-            f"{adapter.path}: start: executable '{words[0]}' was not found on the PATH or next to the "
+            f"{adapter.path}: {key}: executable '{words[0]}' was not found on the PATH or next to the "
             "adapter file: install it, or give its path"
         )
-    if not callable(adapter.get("start")) and not any(str(node.port) in word for word in words):
+    told = [*words, *expand_environment(adapter, node).values()]
+    # A function or an `init_command` may write the address to a file.
+    is_hidden = callable(adapter.get(key)) or adapter.get(INIT) is not None
+    if not is_hidden and not any(str(node.port) in word for word in told):
         raise UserError(
-            f"{adapter.path}: start: the command does not tell the node where to listen: "
+            f"{adapter.path}: {key}: the command does not tell the node where to listen: "
             "put {address}, or {port}, into the command line"
         )
     return words
 
 
-def expand_start_command(adapter: Adapter, node: StartingNode) -> list[str]:
-    """Return the adapter's `start` command as a list of arguments, with its placeholders filled in."""
-    start = adapter.get("start")
+def expand_start_command(adapter: Adapter, node: StartingNode, key: str = "start") -> list[str]:
+    """Return the adapter's command `key` as a list of arguments, with its placeholders filled in."""
+    start = adapter.get(key)
     if callable(start):
         try:
             start = start(node)
         except UserError:
             raise
         except Exception as error:
-            raise to_adapter_error(error, adapter.path, "start") from error
+            raise to_adapter_error(error, adapter.path, key) from error
     elif isinstance(start, Sequence) and not isinstance(start, str):
-        return [fill_command_placeholders(adapter, str(word), node.placeholder_values()) for word in start]
+        return [
+            fill_command_placeholders(adapter, str(word), node.placeholder_values(), key) for word in start
+        ]
     if isinstance(start, str):
         try:
             return [
-                fill_command_placeholders(adapter, word, node.placeholder_values())
+                fill_command_placeholders(adapter, word, node.placeholder_values(), key)
                 for word in shlex.split(start)
             ]
         except ValueError as error:
-            raise UserError(f"{adapter.path}: start: {error}: {start}") from None
+            raise UserError(f"{adapter.path}: {key}: {error}: {start}") from None
     if isinstance(start, Sequence) and start:
         return [str(word) for word in start]
-    raise UserError(f"{adapter.path}: start: expected a command line, got {start!r}")
+    raise UserError(f"{adapter.path}: {key}: expected a command line, got {start!r}")
+
+
+def expand_environment(adapter: Adapter, node: StartingNode) -> dict[str, str]:
+    """Return the adapter's `environment` with its placeholders filled in."""
+    given = adapter.get("environment")
+    return {
+        str(name): fill_command_placeholders(adapter, str(value), node.placeholder_values(), "environment")
+        for name, value in (given.items() if isinstance(given, Mapping) else ())
+    }
 
 
 def _format_member_addresses(file: NodeFile, peers: Mapping[str, tuple[str, int]]) -> dict[str, str]:
@@ -163,6 +202,8 @@ if __name__ == "__main__":
         adapter = load_adapter(Path(sys.argv.pop(1)))
         if is_toml_system(adapter.path) and adapter.get("embedded"):
             adapter = adapter.with_embedded_driver(sys.argv.pop(1))
-        run_external_node(lambda file: AdapterNode(adapter, file))
+        run_external_node(
+            lambda file: AdapterNode(adapter, file), unprivileged=adapter.get("unprivileged") is True
+        )
     except UserError as error:
         sys.exit(f"{WRAPPER_FAILED}{error}")

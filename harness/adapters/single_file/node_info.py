@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
 import msgspec
+
+_FIELD = re.compile(r"\b(NAME|ID|ADDRESS|HOST|PORT)\b")
 
 
 class Node(msgspec.Struct, frozen=True):
@@ -63,16 +66,40 @@ class StartingNode(Node, frozen=True, kw_only=True):
             "advertised": self.advertised,
             "data": self.data,
             "peers": ",".join(self.peers),
-            "others": _format_name_address_pairs(
-                {name: at for name, at in self.members.items() if name != self.name}
-            ),
-            "members": _format_name_address_pairs(self.members),
+            "others": Members({name: at for name, at in self.members.items() if name != self.name}),
+            "members": Members(self.members),
         }
         for name, port in self.ports.items():
             found[name] = port
-            found[f"{name}_members"] = _format_name_address_pairs(self.ports_of[name])
-        return {**self.settings, **found}
+            found[f"{name}_members"] = Members(self.ports_of[name])
+        # These came later, so a setting with the same name keeps its meaning.
+        advertised = {
+            f"{name}_advertised": members[self.name]
+            for name, members in self.ports_of.items()
+            if self.name in members
+        }
+        return {**advertised, **self.settings, **found}
 
 
-def _format_name_address_pairs(addresses: Mapping[str, str]) -> str:
-    return ",".join(f"{name}={address}" for name, address in addresses.items())
+class Members(str):
+    """The value of a placeholder that lists nodes, by default as `NAME=ADDRESS`. A format such as that of
+    `{members:ID@HOST:PORT}` gives each entry another form.
+    """
+
+    _addresses: Mapping[str, str]
+
+    def __new__(cls, addresses: Mapping[str, str]) -> Members:
+        members = super().__new__(cls, ",".join(f"{name}={at}" for name, at in addresses.items()))
+        members._addresses = addresses
+        return members
+
+    def __format__(self, form: str) -> str:
+        if not _FIELD.search(form):
+            return super().__format__(form)
+        return ",".join(_format_member(form, name, at) for name, at in self._addresses.items())
+
+
+def _format_member(form: str, name: str, address: str) -> str:
+    host, _, port = address.rpartition(":")
+    fields = {"NAME": name, "ID": name.removeprefix("n"), "ADDRESS": address, "HOST": host, "PORT": port}
+    return _FIELD.sub(lambda field: fields[field[0]], form)

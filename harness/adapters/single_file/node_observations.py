@@ -20,6 +20,8 @@ WRITES = frozenset(
     }
 )
 """The adapter functions that modify state."""
+MAX_HANDOVERS = 10
+"""If writes alternate between nodes more often than this while none rejects them, followers accept writes."""
 
 
 class ClientObservations:
@@ -33,9 +35,15 @@ class ClientObservations:
         self._takes: dict[str, bool] = {}
         """Whether each node accepted its last write, ordered from least to most recent."""
         self._took: set[str] = set()
+        self._handovers = 0
+        self.faults_at_roles = 0
+        self.guessed_faults = 0
+        """How many of the faults that aimed at a role had to guess its holder."""
 
     def record_response(self, function: str, node: str, *, taken: bool) -> None:
         if function in WRITES:
+            if taken and all(self._takes.values()) and next(reversed(self._takes), node) != node:
+                self._handovers += 1
             self._takes.pop(node, None)
             self._takes[node] = taken
             if taken:
@@ -44,11 +52,16 @@ class ClientObservations:
     @property
     def leader(self) -> str | None:
         """The presumed leader: the node that most recently accepted a write. A leader is only inferred if
-        another node rejects writes.
+        another node rejects writes. If followers accept them, a rejection only shows a fault or a conflict.
         """
-        if all(self._takes.values()):
+        if all(self._takes.values()) or self._handovers > MAX_HANDOVERS:
             return None
         return next((node for node, taken in reversed(self._takes.items()) if taken), None)
+
+    @property
+    def has_rejecting_node(self) -> bool:
+        """True if a node has rejected all its writes, and another has accepted one."""
+        return 0 < len(self._took) < len(self._takes)
 
     @property
     def only_node_that_accepted_writes(self) -> str | None:

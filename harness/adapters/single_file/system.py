@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import tempfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -14,16 +15,18 @@ from ...api.capabilities import DefiniteFailure, Indeterminate
 from ...api.cluster import Cluster, Evidence
 from ...api.containers import Container, Image
 from ...api.errors import UserError, find_user_line_in_traceback
+from ...api.events import Leads
 from ...api.formatting import EMPTY_LOG
 from ...api.history.history import History
-from ...api.node import Address, NodeEvent
+from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.results import Anomaly
 from ...api.settings import Scope
 from ...api.spec import Spec
 from ...api.storage_checks import ReplicaDigest
-from ...api.system import Change, ClusterView, RoleUnknownError
+from ...api.system import Change, ClusterView
 from ...api.topology import NodeInfo, Topology, make_client_host_names
+from ...api.wire_protocol import Claim
 from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
 from . import containers, optional_checks, zero_token
@@ -32,13 +35,14 @@ from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
 from .client import create_client, list_client_facing_nodes
 from .cluster_formation import form_cluster
-from .containers import PORT, ROLE
+from .containers import PORT
 from .diagnostics import iter_adapter_bug_hints, iter_suggestions_for_next_run, iter_untested_failover_hints
 from .membership import change_membership, list_supported_changes
 from .misspellings import list_misspellings
-from .node import LEADER_ROLES, AdapterNode, RoleReported, build_start_command
+from .node import INIT, AdapterNode, RoleReported, build_start_command
 from .node_info import StartingNode
 from .node_observations import ClientObservations
+from .view import AdapterClusterView
 
 ANSWER_S = 2.0
 READY = Scope("harness")(
@@ -52,6 +56,7 @@ HOST = "harness"
 REWRITE_PROBE_AFTER_S = 5.0
 """After this time, the last probe value is assumed to be lost and a new one is written."""
 PROBED = ("key-value", "counters", "sets", "transactions", "messages", "locks", "ordered-logs")
+ROLE_ADVICE = "if the system has a leader, define `role(node)` in a Python adapter"
 NO_ANSWER = "the health check has not returned"
 SILENT, REFUSED = object(), object()
 PROBE_CALLS: Mapping[str, tuple[Any, ...]] = {
@@ -69,7 +74,10 @@ class SingleFileSystem(ExternalSystem):
     """The system defined by an adapter file, as in `--system ./ledger.py`."""
 
     programs: Mapping[str, str] = {}
-    declared_events = (RoleReported,)
+    declared_events = (RoleReported, Leads, Claim)
+    start_attempts = 3
+    _role = containers.ROLE
+    _usual_port = PORT
 
     def __init__(self, path: Path) -> None:
         self.adapter: Adapter = load_adapter(path)
@@ -84,7 +92,9 @@ class SingleFileSystem(ExternalSystem):
         self.serves_with = optional_checks.read_needed_nodes(self.adapter)
         self.reports_leaders = callable(self.adapter.get("role"))
         self.admin_actions = describe_admin_actions(self.adapter)
-        self.settings = (*self.adapter.settings, READY, self.adapter.failover_duration_setting)
+        self.starts_in_order = self.adapter.get("start_in_order") is True
+        ready = self.adapter.read_duration("ready_seconds", READY)
+        self.settings = (*self.adapter.settings, ready, self.adapter.failover_duration_setting)
         declared = self.adapter.get(zero_token.NAME)
         if declared is not None and not isinstance(declared, bool):
             raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
@@ -109,12 +119,17 @@ class SingleFileSystem(ExternalSystem):
     def capabilities(self) -> frozenset[str]:  # type: ignore[override]
         return self.adapter.capabilities
 
+    @property
+    def _probed(self) -> frozenset[str]:
+        """The capabilities that the health check of this class can use."""
+        return self.capabilities
+
     def command(self) -> Sequence[str]:
         return ("-m", "chaos_harness.harness.adapters.single_file.node", str(self.adapter.path))
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         ports = {name: PORT + 1 + place for place, name in enumerate(self.adapter.get("ports", ()))}
-        return containers.build_node_definitions(self.adapter, count, ports)
+        return containers.build_node_definitions(self.adapter, count, ports, self._role, self._usual_port)
 
     @property
     def images(self) -> Sequence[Image]:
@@ -131,23 +146,33 @@ class SingleFileSystem(ExternalSystem):
         """Check the start command before any node is started."""
         self._config = config
         members = {node.name: f"127.0.0.1:{PORT + node.id}" for node in topology.nodes}
-        for node in topology.nodes[:1]:
+        node = topology.nodes[0]
+        # `start(node)` may write or delete files in its data directory.
+        with tempfile.TemporaryDirectory(prefix="chaos-trial-") as scratch:
+            data = Path(scratch, "data")
+            data.mkdir()
             trial = StartingNode(
                 name=node.name,
                 host="127.0.0.1",
                 port=PORT + node.id,
                 settings={setting.name: config[setting.name] for setting in self.adapter.settings},
                 id=node.id,
-                data="/tmp",
+                data=str(data),
                 advertised=members[node.name],
                 members=members,
                 ports=node.ports,
                 ports_of=dict.fromkeys(node.ports, members),
             )
             if self.adapter.uses_containers:
+                if self.adapter.get(INIT) is not None:
+                    raise UserError(
+                        f"{self.adapter.path}: {INIT} does not run in containers: use the image's entry point"
+                    )
                 containers.configure_container(self.adapter, trial)
             else:
                 build_start_command(self.adapter, trial)
+                if self.adapter.get(INIT) is not None:
+                    build_start_command(self.adapter, trial, INIT)
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return {"leader": (self.name,)}
@@ -232,8 +257,7 @@ class SingleFileSystem(ExternalSystem):
         return seconds
 
     def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
-        kind = next(kind for kind in PROBED if kind in self.capabilities)
-        return create_client(self.adapter, kind, cluster, HOST, self._config, self._learned, node=node)
+        return create_client(self.adapter, "key-value", cluster, HOST, self._config, self._learned, node=node)
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return str(self.adapter.get("promise", ""))
@@ -244,6 +268,7 @@ class SingleFileSystem(ExternalSystem):
         return (
             *([zero_token.NOTE] if is_inferred and spec.workload == "lock" else ()),
             *list_misspellings(self.adapter),
+            *self._describe_unknown_leader(),
             *containers.describe_shell_variables(self.adapter),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),
             *iter_suggestions_for_next_run(clients, history, anomalies),
@@ -255,6 +280,19 @@ class SingleFileSystem(ExternalSystem):
                 )
             ),
         )
+
+    def _describe_unknown_leader(self) -> Iterator[str]:
+        if guessed := self._learned.guessed_faults:
+            advice = "" if self.adapter.get("role") else f": {ROLE_ADVICE}"
+            yield (
+                f"the leader was unknown for {guessed} of the {self._learned.faults_at_roles} faults that "
+                f"depend on it, so they took the nodes in turn{advice}"
+            )
+
+    @property
+    def has_inferred_leader(self) -> bool:
+        """True if the responses to the writes so far show which node leads."""
+        return self._learned.has_rejecting_node
 
     async def ready(self, cluster: Cluster) -> None:
         # Time out just before the harness does, in order to report a specific reason.
@@ -268,7 +306,7 @@ class SingleFileSystem(ExternalSystem):
                     self.lacking = NO_ANSWER
                 while not await self.is_healthy(cluster):
                     if down := [name for name in cluster.members if not cluster.running(name)]:
-                        raise await self._build_not_ready_error(cluster, down[0], f"node {down[0]} exited")
+                        await self._start_again(cluster, down[0])
                     await asyncio.sleep(POLL_S)
         except TimeoutError:
             why = f"not ready after {limit_s:.0f} s (--set {READY.name}=…): {self.lacking}"
@@ -280,8 +318,13 @@ class SingleFileSystem(ExternalSystem):
         await self._probe_zero_token(cluster)
         self._learned.zero_is_token = bool(self._learned.zero_is_token)
 
+    async def _start_again(self, cluster: Cluster, node: str) -> None:
+        repeat = getattr(cluster, "repeat_first_start", None)  # not every backend has it
+        if repeat is None or not await repeat(node):
+            raise await self._build_not_ready_error(cluster, node, f"node {node} exited")
+
     async def _probe_zero_token(self, cluster: Cluster) -> None:
-        if "locks" not in self.capabilities:
+        if "locks" not in self._probed:
             return
         for node in list_client_facing_nodes(cluster):
             if self._learned.zero_is_token is None and await zero_token.grants_zero(
@@ -311,7 +354,7 @@ class SingleFileSystem(ExternalSystem):
             self._asked_of = cluster
             self._written = None
         asked = self.adapter.get("ready")
-        kind = next(kind for kind in PROBED if kind in self.capabilities)
+        kind = next((kind for kind in PROBED if kind in self._probed), "")
         clients = {
             node: self._create_operator_client(cluster, node) for node in list_client_facing_nodes(cluster)
         }
@@ -418,35 +461,3 @@ class SingleFileSystem(ExternalSystem):
                 why = f"{at}: {why}"
             self.lacking, self._at = f"{function} at {client.node}: {why}", client.node
             return SILENT
-
-
-class AdapterClusterView:
-    """A `ClusterView` that identifies the leader from the latest `role(node)` results, or else from the
-    nodes that accept writes.
-    """
-
-    def __init__(self, topology: Topology, learned: ClientObservations) -> None:
-        self._learned = learned
-        self._members = tuple(node.name for node in topology.nodes if node.role == ROLE)
-        self._roles: dict[str, str] = {}
-
-    def observe(self, event: NodeEvent) -> None:
-        if "role" in event.fields and event.kind == "state":
-            # Reinsert the entry, so that the most recent report is last.
-            self._roles.pop(event.node, None)
-            self._roles[event.node] = str(event.fields["role"]).lower()
-        elif event.kind in ("listening", "exited"):
-            self._roles.pop(event.node, None)
-
-    def select(self, function: str, argument: str) -> tuple[str, ...]:
-        if function in ("isr", "replicas"):
-            return self._members
-        if function in ("outside", "outside-isr"):
-            return ()
-        leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
-        leader = leaders[-1] if leaders else self._learned.leader
-        if leader is None:
-            raise RoleUnknownError(function, candidates=self._members)
-        if function == "followers":
-            return tuple(name for name in self._members if name != leader)
-        return (leader,)

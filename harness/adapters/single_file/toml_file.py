@@ -12,6 +12,7 @@ import msgspec
 
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.masking import mask_secrets_in_config_file, register_file_secrets
+from ...api.registry import list_names
 from ...drivers import embedded
 from ...drivers.command import anchor_command
 from ...files.toml_text import parse_toml
@@ -22,7 +23,7 @@ from .node_info import StartingNode
 class Description(msgspec.Struct, kw_only=True):
     """The keys of the file. All but the first four mean the same as in a single-file adapter."""
 
-    driver: str
+    driver: str | None = None
     embedded: bool = False
     description: str | None = None
     guarantee: str | None = None
@@ -37,6 +38,14 @@ class Description(msgspec.Struct, kw_only=True):
     server_version: str | None = None
     settings: dict[str, Any] | None = None
     intentional_exits: list[str] | None = None
+    protocol: str | None = None
+    init_command: str | list[str] | None = None
+    environment: dict[str, str | int] | None = None
+    start_in_order: bool | None = None
+    ready_seconds: float | None = None
+    unprivileged: bool | None = None
+    syncs_writes: bool | None = None
+    survives_disk_loss: bool | None = None
 
 
 def read_description(text: str, path: Path, folder: Path) -> ModuleType:
@@ -45,10 +54,18 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
         given = parse_toml(text)
         for key in given.keys() - set(Description.__struct_fields__):
             raise make_unknown_name_error("key", key, Description.__struct_fields__)
-        if "driver" not in given:
-            raise UserError('names no driver: add a line such as driver = "node driver.js"')
+        protocols = list_names("protocols")
+        if "driver" not in given and "protocol" not in given:
+            raise UserError(
+                'names no driver: add a line such as driver = "node driver.js", '
+                f"or set `protocol` to one of {', '.join(protocols)}"
+            )
         description = msgspec.convert(given, Description)
-        command = anchor_command(description.driver, folder)
+        if description.protocol is not None and description.protocol not in protocols:
+            raise make_unknown_name_error("protocol", description.protocol, protocols)
+        if description.protocol and description.embedded:
+            raise UserError("an embedded store has no protocol: remove `embedded` or `protocol`")
+        command = "" if description.driver is None else anchor_command(description.driver, folder)
     except (msgspec.ValidationError, UserError) as error:
         raise UserError(f"{path}: {error}") from None
     has_server = bool(description.start or description.image or description.compose)

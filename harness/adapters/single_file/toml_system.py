@@ -61,7 +61,7 @@ class TomlSystem(SingleFileSystem):
     def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
         advice = f"to rule out a bug in the driver, run `chaos doctor --system {spec.system}`"
         # With --driver, the run itself gives this advice.
-        return (advice,) if anomalies and not spec.driver else ()
+        return (*([advice] if anomalies and not spec.driver else ()), *self._describe_unknown_leader())
 
     async def _probe_zero_token(self, cluster: Cluster) -> None:
         """Do nothing: a driver rejects with `fail`, so every value that it returns is a token."""
@@ -119,6 +119,7 @@ class EmbeddedSystem(TomlSystem):
 
     accepts_driver = False
     embedded = True
+    start_attempts = 1
 
     def use_driver(self, command: str, settings: Mapping[str, Any]) -> None:
         """Start the store with `command` instead of the file's driver, unless it is empty."""

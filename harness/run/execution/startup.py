@@ -10,6 +10,7 @@ from ...api.errors import UserError
 from ...api.workload import Test
 from ...drivers.pool import START_TIMEOUT
 from ..planning import high_load
+from ..recording import NODE_EXITED
 from .context import RunContext
 
 
@@ -23,6 +24,8 @@ async def start_cluster(run: RunContext) -> None:
     await _start_nodes(run)
     run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
     await _wait_until_ready(run)
+    _report_failed_starts(run)
+    await _verify_capabilities(run)
     if run.driven is not None:
         run.show_wait("the driver to start", config[START_TIMEOUT.name])
         await run.driven.verify(run.cluster, config)
@@ -59,6 +62,22 @@ async def prepare_high_load(run: RunContext) -> ClientFactory | None:
             f"the client processes did not start within {timeout_ms / 1000:g} s: "
             "increase --set setup.timeout.ms"
         ) from None
+
+
+def _report_failed_starts(run: RunContext) -> None:
+    """Turn the exits of nodes that started at a later attempt into remarks."""
+    failed = getattr(run.cluster, "failed_starts", ())  # not every backend has it
+    run.recording.remarks += failed
+    if failed and all(map(run.cluster.running, run.cluster.members)):
+        run.recording.problems[:] = [each for each in run.recording.problems if each.code != NODE_EXITED]
+
+
+async def _verify_capabilities(run: RunContext) -> None:
+    plan = run.plan
+    required = plan.workload.get_required_capabilities(plan.spec.config)
+    if plan.workload.alternative in plan.system.capabilities and not required <= plan.system.capabilities:
+        required = {plan.workload.alternative}
+    await plan.system.verify_capabilities(run.cluster, frozenset(required))
 
 
 async def _start_nodes(run: RunContext) -> None:

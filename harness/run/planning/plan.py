@@ -156,6 +156,7 @@ def resolve_plan(spec: Spec) -> Plan:
         },
         **choose_absence_defaults(spec, system, workload),
         **choose_late_request_defaults(spec, system, workload),
+        **system.get_size_defaults(spec.nodes),
         **system.get_dependent_defaults(chosen),
         **chosen,
     }

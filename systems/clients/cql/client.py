@@ -74,7 +74,11 @@ class SchemaCreator:
     """
 
     def __init__(
-        self, nodes: Sequence[CqlSession], read_repair: str, gc_grace_seconds: int = GC_GRACE_S
+        self,
+        nodes: Sequence[CqlSession],
+        read_repair: str,
+        gc_grace_seconds: int = GC_GRACE_S,
+        replication: str = COPIES,
     ) -> None:
         """Prepare the statements that create the workloads' tables. They are later sent to the first node
         in `nodes`.
@@ -84,9 +88,9 @@ class SchemaCreator:
         self._further = count()
         self._begun = False
         """Whether the keyspace has been created."""
-        options = f"WITH {read_repair=} AND {gc_grace_seconds=}"
+        options = f"WITH {gc_grace_seconds=}" + (f" AND {read_repair=}" if read_repair else "")
         self._missing = [
-            f"KEYSPACE IF NOT EXISTS chaos WITH replication = {COPIES}",
+            f"KEYSPACE IF NOT EXISTS chaos WITH replication = {replication}",
             f"TABLE IF NOT EXISTS chaos.registers (key text PRIMARY KEY, value text) {options}",
             (
                 "TABLE IF NOT EXISTS chaos.sets (key text, element text, "

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ....harness.adapters.homogeneous import HomogeneousSystem
+from ....harness.adapters.homogeneous import HomogeneousSystem, SafeSettings
 from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
@@ -47,7 +47,42 @@ CLIENT_SETTINGS = (
 )
 
 
-class CqlSystem(HomogeneousSystem):
+class CqlGuarantees(SafeSettings):
+    safe: Mapping[str, tuple[Any, str]] = {
+        "cassandra.clocks.apart.ms": (0, Cause.CLOCK),
+        "cassandra.retries": (0, Cause.REPEATED),
+        "read_repair": ("BLOCKING", Cause.STALE_COPY),
+    }
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        registers = bool(strain.requires) and strain.requires <= REGISTER_CAPABILITIES
+        if registers and config["cassandra.retries"]:
+            yield Cost("cassandra.retries", config["cassandra.retries"], 0, REPEATED_WRITE_ANOMALIES)
+        if registers and config["cassandra.lightweight"]:
+            # Lightweight transactions do not depend on consistency levels, timestamps or read repair.
+            return
+        if strain.clocks_moved:
+            # The nodes stamp the writes, and the latest timestamp wins.
+            yield Cost("cassandra.lightweight", False, True if registers else None, (Cause.CLOCK,))
+        lower, higher = sorted(("cassandra.reads", "cassandra.writes"), key=lambda name: LEVELS[config[name]])
+        if LEVELS[config[lower]] + LEVELS[config[higher]] <= LEVELS["ALL"]:
+            # The level that is safe if the other setting stays unchanged.
+            safe = "ALL" if LEVELS[config[higher]] == LEVELS["ONE"] else "QUORUM"
+            yield Cost(lower, config[lower], safe, (Cause.STALE_COPY,))
+        for cost in super().get_permitted_anomalies(config, strain):
+            if not registers or cost.setting != "cassandra.retries":
+                yield cost
+
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
+        if config["cassandra.lightweight"]:
+            return "linearizable registers"
+        return (
+            "a read returns the write with the latest timestamp, "
+            "provided that it reaches a replica that has that write"
+        )
+
+
+class CqlSystem(CqlGuarantees, HomogeneousSystem):
     """Base class for systems under test that use the Cassandra Query Language (CQL). One of the nodes
     creates the workloads' tables.
     """
@@ -56,11 +91,6 @@ class CqlSystem(HomogeneousSystem):
     clients = "chaos_harness.systems.clients.cql.client"
     extra = "cassandra"
     capabilities = frozenset({"key-value", "compare-and-set", "sets", "counters"})
-    safe: Mapping[str, tuple[Any, str]] = {
-        "cassandra.clocks.apart.ms": (0, Cause.CLOCK),
-        "cassandra.retries": (0, Cause.REPEATED),
-        "read_repair": ("BLOCKING", Cause.STALE_COPY),
-    }
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)
@@ -84,32 +114,5 @@ class CqlSystem(HomogeneousSystem):
         self.lacking = "; ".join(lacking)
         return not lacking
 
-    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-        registers = bool(strain.requires) and strain.requires <= REGISTER_CAPABILITIES
-        if registers and config["cassandra.retries"]:
-            yield Cost("cassandra.retries", config["cassandra.retries"], 0, REPEATED_WRITE_ANOMALIES)
-        if registers and config["cassandra.lightweight"]:
-            # Lightweight transactions do not depend on consistency levels, timestamps or read repair.
-            return
-        if strain.clocks_moved:
-            # The nodes stamp the writes, and the latest timestamp wins.
-            yield Cost("cassandra.lightweight", False, True if registers else None, (Cause.CLOCK,))
-        lower, higher = sorted(("cassandra.reads", "cassandra.writes"), key=lambda name: LEVELS[config[name]])
-        if LEVELS[config[lower]] + LEVELS[config[higher]] <= LEVELS["ALL"]:
-            # The level that is safe if the other setting stays unchanged.
-            safe = "ALL" if LEVELS[config[higher]] == LEVELS["ONE"] else "QUORUM"
-            yield Cost(lower, config[lower], safe, (Cause.STALE_COPY,))
-        for cost in super().get_permitted_anomalies(config, strain):
-            if not registers or cost.setting != "cassandra.retries":
-                yield cost
-
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members
-
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        if config["cassandra.lightweight"]:
-            return "linearizable registers"
-        return (
-            "a read returns the write with the latest timestamp, "
-            "provided that it reaches a replica that has that write"
-        )

@@ -11,8 +11,8 @@ import asyncio
 import contextlib
 import json
 import math
-from collections.abc import AsyncGenerator, Awaitable, Mapping
-from typing import Any
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from typing import Any, Protocol
 
 from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
 from ....harness.api.cluster import Cluster
@@ -27,6 +27,14 @@ LOCK_ROUNDS = 4
 WATCHED_PREFIX = "watched/"
 
 
+class Transport(Protocol):
+    """A connection to one member, with the paths and the messages of the JSON gateway."""
+
+    async def call(self, method: str, **request: Any) -> Any: ...
+    def stream(self, method: str, *requests: Any) -> AsyncGenerator[Any, None]: ...
+    async def close(self) -> None: ...
+
+
 class EtcdClient:
     """Base class of the etcd clients: connection handling and basic requests."""
 
@@ -37,7 +45,8 @@ class EtcdClient:
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._config = config
         self._requests = 0
-        self._gateway: Gateway | None = None
+        self.transport: Callable[[Address, float], Transport] = Gateway
+        self._gateway: Transport | None = None
         self._members = tuple(cluster.members)
         self._gateway_node = ""
         self.node: str | None = None
@@ -48,8 +57,8 @@ class EtcdClient:
         self.node = self._members[self._at % len(self._members)]
         return self._addresses[self._at % len(self._addresses)]
 
-    def _create_gateway(self) -> Gateway:
-        return Gateway(self._get_address(), self._timeout_s)
+    def _create_gateway(self) -> Transport:
+        return self.transport(self._get_address(), self._timeout_s)
 
     async def call(self, method: str, **request: Any) -> Any:
         if self._gateway is None:
@@ -222,17 +231,19 @@ class EtcdLocks(EtcdClient):
 class EtcdWatches(EtcdClient):
     """A client that watches a key prefix. Each new watch goes to the next member."""
 
+    prefix = WATCHED_PREFIX
+
     async def put(self, key: str, value: Any) -> int:
         encoded = encode_base64(json.dumps(value))
-        answer = await self.call("kv/put", key=encode_base64(WATCHED_PREFIX + key), value=encoded)
+        answer = await self.call("kv/put", key=encode_base64(self.prefix + key), value=encoded)
         return int(answer["header"]["revision"])
 
     async def delete(self, key: str) -> int | None:
-        answer = await self.call("kv/deleterange", key=encode_base64(WATCHED_PREFIX + key))
+        answer = await self.call("kv/deleterange", key=encode_base64(self.prefix + key))
         return int(answer["header"]["revision"]) if int(answer.get("deleted", 0)) else None
 
     async def watch(self, start: int) -> AsyncGenerator[WatchEvent | Progress, None]:
-        keys = {"key": encode_base64(WATCHED_PREFIX), "range_end": get_prefix_range_end(WATCHED_PREFIX)}
+        keys = {"key": encode_base64(self.prefix), "range_end": get_prefix_range_end(self.prefix)}
         requests: list[Any] = [{"create_request": {**keys, "start_revision": start}}]
         if self._config["etcd.watch.progress"]:
             requests.append({"progress_request": {}})

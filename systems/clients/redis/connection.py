@@ -20,6 +20,10 @@ DEFINITE_ERROR_PREFIXES = (*(f"{code} " for code in DEFINITE_ERRORS), "NOREPLICA
 """The prefixes of all error replies that mean that the command was not executed."""
 
 
+class ErrorReply(ConnectionError):
+    """An error reply that does not show whether the command was executed."""
+
+
 class RedisConnection:
     """A connection that runs one command at a time and connects on first use."""
 
@@ -28,6 +32,11 @@ class RedisConnection:
         self._timeout_s = timeout_s
         self._greeting = ("AUTH", password) if password else ("PING",)
         self._protocol: _RedisProtocol | None = None
+
+    @property
+    def is_open(self) -> bool:
+        """False if the next command would open a new connection, without the state of this one."""
+        return self._protocol is not None and not self._protocol.closed
 
     async def call(self, *words: str | bytes | int) -> Any:
         """Run a command. Raise `DefiniteFailure` if it was not executed, or `ConnectionError` if the
@@ -43,7 +52,7 @@ class RedisConnection:
             protocol.close()
             raise
         if isinstance(reply, hiredis.ReplyError):
-            raise (DefiniteFailure if str(reply).startswith(DEFINITE_ERROR_PREFIXES) else ConnectionError)(
+            raise (DefiniteFailure if str(reply).startswith(DEFINITE_ERROR_PREFIXES) else ErrorReply)(
                 str(reply)
             )
         return reply

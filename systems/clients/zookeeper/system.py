@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ....harness.adapters.homogeneous import HomogeneousSystem
+from ....harness.adapters.homogeneous import HomogeneousSystem, SafeSettings
 from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
 from ....harness.api.permitted_anomalies import Cost, Strain
@@ -32,11 +32,7 @@ STALE_READS = ("nonlinearizable", "stale-read")
 """The anomalies that `sync` permits. Lost writes are excluded, because the final reads run after recovery."""
 
 
-class KeeperSystem(HomogeneousSystem):
-    client_module = "kazoo"
-    clients = "chaos_harness.systems.clients.zookeeper.client"
-    extra = "zookeeper"
-    capabilities = frozenset({"key-value", "compare-and-set", "sets", "locks", "fencing"})
+class KeeperGuarantees(SafeSettings):
     safe: Mapping[str, tuple[Any, str]] = {
         READS.name: ("quorum", Cause.STALE_COPY),
         FENCING.name: (True, "stale-token"),
@@ -45,6 +41,19 @@ class KeeperSystem(HomogeneousSystem):
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         for cost in super().get_permitted_anomalies(config, strain):
             yield replace(cost, permits=STALE_READS) if cost.value == "sync" else cost
+
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
+        if config[READS.name] == "quorum":
+            return "linearizable"
+        when = " while a deposed leader is running" if config[READS.name] == "sync" else ""
+        return f"linearizable writes; reads may be stale{when}"
+
+
+class KeeperSystem(KeeperGuarantees, HomogeneousSystem):
+    client_module = "kazoo"
+    clients = "chaos_harness.systems.clients.zookeeper.client"
+    extra = "zookeeper"
+    capabilities = frozenset({"key-value", "compare-and-set", "sets", "locks", "fencing"})
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members
@@ -57,9 +66,3 @@ class KeeperSystem(HomogeneousSystem):
             return ReplicaDigest(await keeper.hash_znodes())
         finally:
             await keeper.close()
-
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        if config[READS.name] == "quorum":
-            return "linearizable"
-        when = " while a deposed leader is running" if config[READS.name] == "sync" else ""
-        return f"linearizable writes; reads may be stale{when}"

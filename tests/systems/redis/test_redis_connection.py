@@ -11,7 +11,7 @@ import pytest
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure
 from chaos_harness.harness.api.node import Address
-from chaos_harness.systems.clients.redis.connection import RedisConnection
+from chaos_harness.systems.clients.redis.connection import ErrorReply, RedisConnection
 
 HANG_UP, SILENCE = b"hang up", b""
 
@@ -70,8 +70,8 @@ def test_replies_are_decoded() -> None:
             (f"-{code} no\r\n".encode(), DefiniteFailure)
             for code in ("LOADING", "MASTERDOWN", "OOM", "READONLY", "NOREPLICAS", "MISCONF")
         ),
-        (b"-ERR Error running script: -READONLY no\r\n", ConnectionError),
-        (b"-UNBLOCKED force unblock\r\n", ConnectionError),
+        (b"-ERR Error running script: -READONLY no\r\n", ErrorReply),
+        (b"-UNBLOCKED force unblock\r\n", ErrorReply),
         (b"?", ConnectionError),
         (HANG_UP, ConnectionError),
     ],

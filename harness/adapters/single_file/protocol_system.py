@@ -1,0 +1,206 @@
+"""The `System` implementation for an adapter file that names a protocol."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api import registry
+from ...api.cluster import Cluster
+from ...api.errors import UserError
+from ...api.history.history import History
+from ...api.logs import ReplicatedLog
+from ...api.permitted_anomalies import Cost, Strain
+from ...api.pinning import restrict_cluster
+from ...api.results import Anomaly
+from ...api.settings import Scope, Setting
+from ...api.spec import Spec
+from ...api.system import ClusterView
+from ...api.topology import Topology
+from ...api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, PROTOCOL_SETTING, Feature, WireProtocol
+from ..external_system import require_modules
+from . import containers
+from .adapter import PREREQUISITES
+from .client import list_client_facing_nodes
+from .misspellings import list_misspellings
+from .node import INIT
+from .system import SingleFileSystem
+from .view import ProtocolView
+
+EXTENSIONS = {name: base for name, base in PREREQUISITES.items() if name != "watches"} | {
+    "watch-deletes": "watches"
+}
+"""Maps each capability that only adds operations to a client to the capability of that client."""
+_CLUSTER_PLACEHOLDER = re.compile(r"\{(peers|others|(\w+_)?members)[}:]")
+
+
+class ProtocolSystem(SingleFileSystem):
+    """Servers that the file starts, with the clients of a protocol. The file's functions come first."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path)
+        self.protocol: WireProtocol = registry.load("protocols", self.adapter.protocol)
+        self._role = self.protocol.role
+        self._usual_port = self.protocol.port
+        self.driver = self.adapter.get("driver") if registry.is_toml_system(path) else ""
+        self.reports_leaders |= self.protocol.has_leaders
+        self.request_matchers = self.protocol.request_matchers
+        self.error_injector = self.protocol.error_injector
+        self.settings = self._merge_settings()
+        self._config = {setting.name: setting.default for setting in self.settings}
+        self._missing: list[Feature] = []
+        self._used: frozenset[str] = frozenset()
+
+    def _merge_settings(self) -> tuple[Setting, ...]:
+        """Add the protocol's settings. A setting of the file with the same name changes only the default."""
+        name = self.adapter.protocol
+        recorded = Scope("harness")(PROTOCOL_SETTING, name, "The adapter's protocol", choices=(name,))
+        merged = {setting.name: setting for setting in self.settings}
+        for setting in (*self.protocol.settings, PROBE_TIMEOUT, recorded):
+            try:
+                default = setting.parse(merged.get(setting.name, setting).default)
+            except UserError as error:
+                raise UserError(f"{self.adapter.path}: settings: {error}") from None
+            merged[setting.name] = replace(setting, default=default)
+        return tuple(merged.values())
+
+    @cached_property
+    def borrowed(self) -> frozenset[str]:
+        """The capabilities whose clients come from the protocol."""
+        own = self.adapter.capabilities
+        return frozenset(name for name in self.protocol.capabilities if EXTENSIONS.get(name, name) not in own)
+
+    @cached_property
+    def capabilities(self) -> frozenset[str]:  # type: ignore[override]
+        return self.adapter.capabilities | self.borrowed
+
+    @property
+    def _probed(self) -> frozenset[str]:
+        return self.adapter.capabilities
+
+    @property
+    def is_standalone(self) -> bool:
+        """True if nothing in the file can tell a node about the others."""
+        given = [self.adapter.get(key) for key in ("start", INIT, "environment", "form")]
+        return not (
+            self.adapter.get("compose")
+            or any(map(callable, given))
+            or _CLUSTER_PLACEHOLDER.search(str(given))
+        )
+
+    def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
+        offered = self.borrowed & self.protocol.offers(config)
+        working = (name for name in offered if not self.find_missing({name, EXTENSIONS.get(name, name)}))
+        return self.adapter.capabilities.union(working)
+
+    def get_size_defaults(self, count: int) -> Mapping[str, Any]:
+        serving = sum(node.role == self._role for node in self.nodes(count, {}))
+        return self._without_own_settings(self.protocol.get_size_defaults(serving))
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return self._without_own_settings(self.protocol.get_dependent_defaults(given))
+
+    def _without_own_settings(self, defaults: Mapping[str, Any]) -> Mapping[str, Any]:
+        return {
+            name: value for name, value in defaults.items() if name not in self.adapter.get("settings", {})
+        }
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        require_modules(
+            f"protocol '{self.adapter.protocol}'", self.protocol.client_modules, self.protocol.extra
+        )
+        super().validate(topology, config)
+        self.protocol.validate(topology, config)
+
+    def view(self, topology: Topology) -> ClusterView:
+        if self.adapter.get("role") is not None:
+            return super().view(topology)
+        return ProtocolView(topology, self._learned, self.protocol.view(topology))
+
+    def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
+        return self.protocol.list_logs(topology, config)
+
+    def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
+        return self.protocol.list_timeouts_ms(config, capabilities)
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        if capability not in self.borrowed:
+            return super().client(capability, cluster, host, config)
+        return self.protocol.client(capability, _without_helpers(cluster), host, config)
+
+    def create_pinned_client(
+        self, node: str, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]
+    ) -> Any:
+        if capability not in self.borrowed:
+            return super().create_pinned_client(node, capability, cluster, host, config)
+        return self.protocol.client(capability, restrict_cluster(cluster, [node]), host, config)
+
+    def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        return super().list_read_replicas(cluster, config) if self.protocol.reads_at_each_node else ()
+
+    async def is_healthy(self, cluster: Cluster) -> bool:
+        if (self._probed or self.adapter.get("ready")) and not await super().is_healthy(cluster):
+            return False
+        if "key-value" in self._probed & self.protocol.capabilities:
+            return True  # The server may reject the requests that the file has replaced.
+        check = self.protocol.check_health(_without_helpers(cluster), self._config)
+        if lacking := await cluster.client_host(PROBE_HOST).spawn(check):
+            self.lacking = lacking
+        return not lacking
+
+    async def try_features(self, cluster: Cluster, capabilities: frozenset[str]) -> Sequence[Feature]:
+        """Try these capabilities and their extensions. The missing ones are no longer offered."""
+        wanted = capabilities.union(name for name, base in EXTENSIONS.items() if base in capabilities)
+        wanted &= self.borrowed & self.protocol.offers(self._config)
+        host = cluster.client_host(PROBE_HOST)
+        try:
+            features = await host.spawn(
+                self.protocol.try_features(_without_helpers(cluster), self._config, wanted)
+            )
+        finally:
+            await host.kill()  # The client of a missing feature may still be retrying.
+        self._missing = [each for each in features if each.error]
+        return features
+
+    def find_missing(self, capabilities: Collection[str]) -> Feature | None:
+        """Return a feature that `try_features` found missing, and that these capabilities need."""
+        return next((each for each in self._missing if each.capabilities.issubset(capabilities)), None)
+
+    async def verify_capabilities(self, cluster: Cluster, capabilities: frozenset[str]) -> None:
+        self._used = capabilities
+        await self.try_features(cluster, capabilities)
+        if missing := self.find_missing(capabilities):
+            raise UserError(
+                f"{self.adapter.path}: the workload needs {missing.name}, which did not work on the healthy "
+                f"cluster: {missing.error}. `chaos doctor --system` lists the workloads that can run; if the "
+                f"server is only slow, increase --set {PROBE_TIMEOUT.name}"
+            )
+
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
+        return super().describe_guarantee(config) or self.protocol.describe_guarantee(config)
+
+    def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
+        return self.protocol.guarantees_anything(config)
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
+        return self.protocol.get_permitted_anomalies(config, strain)
+
+    def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
+        if self._used & self.adapter.capabilities:
+            return super().get_verdict_notes(spec, history, anomalies)
+        return (
+            *(f"{each.name} did not work, and went untested: {each.error}" for each in self._missing),
+            *(self.protocol.describe_limits(self._used) if anomalies and history.injected_faults else ()),
+            *list_misspellings(self.adapter),
+            *self._describe_unknown_leader(),
+            *containers.describe_shell_variables(self.adapter),
+        )
+
+
+def _without_helpers(cluster: Cluster) -> Cluster:
+    return restrict_cluster(cluster, list_client_facing_nodes(cluster))

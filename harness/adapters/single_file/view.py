@@ -1,0 +1,87 @@
+"""Finds the leader of a single-file adapter's cluster, and spreads the faults if it is unknown."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from ...api.node import NodeEvent
+from ...api.system import ClusterView, RoleUnknownError
+from ...api.topology import Topology
+from .containers import BESIDE
+from .node import LEADER_ROLES
+from .node_observations import ClientObservations
+
+
+class AdapterClusterView:
+    """A `ClusterView` that identifies the leader from the latest `role(node)` results, or else from the
+    nodes that accept writes. If the leader is unknown, the faults at it visit every node in turn.
+    """
+
+    def __init__(self, topology: Topology, learned: ClientObservations) -> None:
+        self._learned = learned
+        self._members = tuple(node.name for node in topology.nodes if node.role != BESIDE)
+        self._roles: dict[str, str] = {}
+        self._visits = Counter({node.name: 0 for node in topology.founders if node.role != BESIDE})
+        self._has_guessed = False
+        """True if the latest selection found no leader."""
+
+    def observe(self, event: NodeEvent) -> None:
+        if "role" in event.fields and event.kind == "state":
+            # Reinsert the entry, so that the most recent report is last.
+            self._roles.pop(event.node, None)
+            self._roles[event.node] = str(event.fields["role"]).lower()
+        elif event.kind in ("listening", "exited"):
+            self._roles.pop(event.node, None)
+
+    def select(self, function: str, argument: str) -> tuple[str, ...]:
+        self._has_guessed = False
+        try:
+            return self._select(function, argument)
+        except RoleUnknownError:
+            self._has_guessed = len(self._visits) > 1
+            fewest = min(self._visits.values(), default=0)
+            due = [name for name, visits in self._visits.items() if visits == fewest]
+            raise RoleUnknownError(function, candidates=due) from None
+
+    def record_targets(self, targets: Sequence[str]) -> None:
+        """Take note of the nodes that a fault at a role has just selected."""
+        self._learned.faults_at_roles += 1
+        if self._has_guessed:
+            self._learned.guessed_faults += 1
+            self._visits.update(name for name in targets if name in self._visits)
+
+    def _select(self, function: str, argument: str) -> tuple[str, ...]:
+        if function in ("isr", "replicas"):
+            return self._members
+        if function in ("outside", "outside-isr"):
+            return ()
+        leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
+        leader = leaders[-1] if leaders else self._learned.leader
+        if leader is None:
+            raise RoleUnknownError(function)
+        if function == "followers":
+            return tuple(name for name in self._members if name != leader)
+        return (leader,)
+
+
+class ProtocolView(AdapterClusterView):
+    """The view of what a protocol's monitors report. `inner` is the protocol's own view, if it has one."""
+
+    def __init__(self, topology: Topology, learned: ClientObservations, inner: ClusterView | None) -> None:
+        super().__init__(topology, learned)
+        self._inner = inner
+
+    def observe(self, event: NodeEvent) -> None:
+        super().observe(event)
+        if self._inner is not None:
+            self._inner.observe(event)
+
+    def _select(self, function: str, argument: str) -> tuple[str, ...]:
+        if self._inner is not None:
+            return self._inner.select(function, argument)
+        # A server that forwards writes, or has shards, calls every node the leader.
+        is_ambiguous = len(self._roles) > 1 and LEADER_ROLES.issuperset(self._roles.values())
+        if is_ambiguous and function in ("leader", "followers"):
+            raise RoleUnknownError(function)
+        return super()._select(function, argument)

@@ -1,0 +1,120 @@
+"""The interface of a protocol, which an adapter file names with its key `protocol`. Protocols are registered
+in the entry point group `chaos.protocols`.
+
+A protocol has the clients, the health check, the discovery of leaders and the faults at requests. It knows no
+server, so only the settings of its clients can permit an anomaly.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from .cluster import Cluster
+from .error_response import ErrorInjector
+from .events import Event
+from .logs import ReplicatedLog
+from .node import Address
+from .node_process import NodeFile
+from .request_delay import RequestMatcher
+from .settings import Scope, Setting
+from .system_features import ClusterView, Guarantees
+from .topology import Topology
+
+PROTOCOL_SETTING = "adapter.protocol"
+"""The setting that records the protocol, so that a stored run can be checked without its adapter."""
+PROBE_HOST = "harness"
+PROBE_TIMEOUT = Scope("harness")(
+    "probe.timeout.ms", 15_000, "How long to try a feature before it counts as missing", minimum=1
+)
+Monitor = Callable[[], Awaitable[str | Sequence[Event] | None]]
+"""Polls one node, and returns its role or new events. Raises `OSError` if the node does not respond."""
+
+
+class Feature(msgspec.Struct, frozen=True):
+    """The result of trying something on a healthy cluster. A workload needs the feature if it uses all of
+    these `capabilities`.
+    """
+
+    name: str
+    capabilities: frozenset[str]
+    error: str = ""
+    """The request that failed and its response, if the feature is missing."""
+
+
+class Claim(Event, tag="claim"):
+    """A node's report that it has begun or ceased to serve something, where the protocol has no epoch."""
+
+    words = "{node} {action} {subject}"
+    subject: str
+    action: str
+    """`serves` or `gives up`."""
+
+
+class WireProtocol(Guarantees, ABC):
+    """Base class of protocols. A `cluster` argument contains only the nodes that the clients may connect to.
+
+    Members without a description mean the same as those of `System`.
+    """
+
+    capabilities: frozenset[str]
+    port: int
+    """The usual port, which is the default in containers."""
+    settings: tuple[Setting, ...] = ()
+    client_modules: tuple[str, ...] = ()
+    """The optional Python modules that the clients import. The package's `extra` installs them."""
+    extra: str = ""
+    role: str = "node"
+    """The role of the nodes in the topology."""
+    has_leaders: bool = True
+    """False if no request reveals a leader."""
+    reads_at_each_node: bool = True
+    """False if the client chooses the node for each read, so final reads cannot be repeated at others."""
+    request_matchers: Mapping[str, RequestMatcher] = {}
+    error_injector: ErrorInjector | None = None
+
+    @abstractmethod
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any: ...
+
+    @abstractmethod
+    async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        """Return what the cluster lacks to be healthy, or an empty string. Runs on `PROBE_HOST`."""
+
+    @abstractmethod
+    async def try_features(
+        self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
+    ) -> Sequence[Feature]:
+        """Try the features of these capabilities with the workloads' clients. Runs on `PROBE_HOST`."""
+
+    @abstractmethod
+    def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
+        """Return the function that polls the node at `address`."""
+
+    def describe_limits(self, capabilities: Collection[str]) -> Iterable[str]:
+        """Return what the versions that `try_features` has seen cannot guarantee during faults."""
+        return ()
+
+    def view(self, topology: Topology) -> ClusterView | None:
+        """Return the view of the monitors' events, or None if the monitors return roles."""
+        return None
+
+    def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
+        return self.capabilities
+
+    def get_size_defaults(self, count: int) -> Mapping[str, Any]:
+        return {}
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return {}
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        return
+
+    def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
+        return map(ReplicatedLog, topology.subjects.get("leader", ()))
+
+    def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
+        return ()

@@ -1,0 +1,45 @@
+"""The `chaos doctor --system` checks of a server whose clients come from a protocol."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from ..adapters.single_file.client import list_client_facing_nodes
+from ..adapters.single_file.protocol_system import ProtocolSystem
+from ..api.cluster import Cluster
+from ..api.events import Leads, get_event_kind
+from ..api.system import RoleUnknownError
+from .base import SETTLE_S, CheckOutcome
+from .roles import UNKNOWN_LEADER
+
+
+async def check_protocol(system: ProtocolSystem, cluster: Cluster) -> list[CheckOutcome]:
+    """Report which features the server has. A missing one is a failure only if nothing works."""
+    features = await system.try_features(cluster, system.capabilities)
+    is_usable = system.adapter.capabilities or any(not each.error for each in features)
+    found = [
+        CheckOutcome(f"no {each.name}: {each.error}", None if is_usable else False)
+        if each.error
+        else CheckOutcome(each.name)
+        for each in features
+    ]
+    working = {name for each in features if not each.error for name in each.capabilities}
+    found += [CheckOutcome(limit, None) for limit in system.protocol.describe_limits(working)]
+    is_monitored = system.protocol.has_leaders and system.adapter.get("role") is None
+    if is_monitored and len(list_client_facing_nodes(cluster)) > 1:
+        await asyncio.sleep(SETTLE_S)  # Every node must have been polled.
+        found.append(_check_leader(system, cluster))
+    return found
+
+
+def _check_leader(system: ProtocolSystem, cluster: Cluster) -> CheckOutcome:
+    view = system.view(cluster.topology)
+    for event in cluster.events:
+        view.observe(event)
+    led = (event.fields["subject"] for event in cluster.events if event.kind == get_event_kind(Leads))
+    subject = next(led, system.name)
+    with contextlib.suppress(RoleUnknownError):
+        if leaders := view.select("leader", subject):
+            return CheckOutcome(f"{leaders[0]} leads {subject}")
+    return UNKNOWN_LEADER

@@ -1,0 +1,159 @@
+"""The protocol `kafka`, for any broker."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from ....harness.api.cluster import Cluster
+from ....harness.api.errors import UserError
+from ....harness.api.logs import ReplicatedLog
+from ....harness.api.node import Address
+from ....harness.api.node_process import NodeFile
+from ....harness.api.permitted_anomalies import Cost, Strain
+from ....harness.api.settings import Scope
+from ....harness.api.system import ClusterView
+from ....harness.api.topology import Topology
+from ....harness.api.wire_protocol import PROBE_HOST, Feature, Monitor, WireProtocol
+from . import guarantees, health, leaders, request_faults
+from .negotiation import BrokerProbe
+from .settings import CLIENT_SETTINGS
+from .wire.error_injection import KafkaErrorInjector
+from .wire.request_matching import API_KEYS, REQUEST_MATCHERS
+
+topic = Scope("topic")
+REPLICAS = topic(
+    "replication.factor", 3, "Replicas of each topic; by default, at most the number of nodes", minimum=1
+)
+TOPIC_CONFIG = topic(
+    "topic.config", "", "Configuration of each topic, as NAME=VALUE with spaces between entries"
+)
+ABORT_DELAY = Scope("harness")(
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+    10_000,
+    "How long the server may take to abort a transaction after its timeout. It is not sent to the server",
+    minimum=0,
+)
+DELETING = ("retention.ms", "retention.bytes", "cleanup.policy")
+"""The topic configurations that remove records, which the checkers would report as lost."""
+TRIAL_SETTINGS = {"auto.offset.reset": "earliest", "producer.clock.offset.ms": 0, "retries": 1}
+"""With other values, a trial could fail on a broker that has the feature."""
+
+
+class KafkaProtocol(WireProtocol):
+    capabilities = frozenset({"log", "log-transactions", "groups"})
+    port = 9092
+    role = "broker"
+    reads_at_each_node = False
+    settings = (
+        *CLIENT_SETTINGS,
+        REPLICAS,
+        TOPIC_CONFIG,
+        ABORT_DELAY,
+        request_faults.LATE_REQUEST,
+        request_faults.LATE_SENDER,
+    )
+    request_matchers = REQUEST_MATCHERS
+    error_injector = KafkaErrorInjector()
+
+    def __init__(self) -> None:
+        self._names: dict[int, str] = {}
+        self._transaction_version = 0
+
+    def get_size_defaults(self, count: int) -> Mapping[str, Any]:
+        return {REPLICAS.name: min(count, int(REPLICAS.default))}
+
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return request_faults.choose_request_defaults(given)
+
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        request_faults.validate_request_types(config)
+        _parse_topic_config(config)
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        from .aiokafka_client import AiokafkaLog
+
+        addresses = [cluster.address(node, client=host) for node in cluster.members]
+        log = AiokafkaLog(
+            addresses, host, {**config, "transaction.version": self._transaction_version}, self._names
+        )
+        log.adapt_topic_config = lambda given: {**given, **_parse_topic_config(config)}
+        return log
+
+    async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        return await health.check_health(cluster, self._names)
+
+    async def try_features(
+        self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
+    ) -> Sequence[Feature]:
+        from .features import FeatureTrial
+
+        with closing(BrokerProbe(cluster.address(cluster.members[0], client=PROBE_HOST))) as broker:
+            try:
+                versions = await broker.read_versions()
+                if 5 in versions.get(API_KEYS["EndTxn"], ()):
+                    self._transaction_version = await broker.read_feature_level("transaction.version")
+            except OSError as error:
+                raise UserError(f"{cluster.members[0]}: {error}: see the node's log") from None
+        log = self.client("log", cluster, PROBE_HOST, {**config, **TRIAL_SETTINGS})
+        return await FeatureTrial(log, config, versions, partial(self.check_health, cluster, config)).run(
+            capabilities
+        )
+
+    def describe_limits(self, capabilities: Collection[str]) -> Iterator[str]:
+        if "log-transactions" in capabilities and self._transaction_version < 2:
+            yield (
+                "the server does not offer transaction.version 2 (KIP-890), so a request that a fault "
+                "delays can affect the producer's next transaction: an anomaly that also occurs with "
+"`--nemesis none` has another cause"
+            )
+
+    def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
+        return leaders.BrokerMonitor(file, address).poll
+
+    def view(self, topology: Topology) -> ClusterView:
+        return leaders.ClaimsView(topology)
+
+    def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
+        return leaders.list_logs(topology)
+
+    def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
+        names = {"log": "request", "groups": "session", "log-transactions": "transaction"}
+        return [
+            config[f"{name}.timeout.ms"] for capability, name in names.items() if capability in capabilities
+        ]
+
+    def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
+        return str(config["acks"]) != "0"
+
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
+        if config["acks"] != "all":
+            return f"an acknowledged record can be lost (acks={config['acks']})"
+        if not config["enable.idempotence"]:
+            return "no acknowledged record is lost; retries may duplicate and reorder"
+        return (
+            "no acknowledged record is lost or duplicated; "
+            "transactions are all or nothing to read_committed consumers"
+        )
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        yield from guarantees.list_producer_costs(config)
+        yield from guarantees.list_isolation_costs(config)
+        yield from guarantees.list_consumer_costs(config)
+
+
+def _parse_topic_config(config: Mapping[str, Any]) -> dict[str, str]:
+    entries = {}
+    for entry in config[TOPIC_CONFIG.name].split():
+        name, _, value = entry.partition("=")
+        if not name or not value:
+            raise UserError(f"{TOPIC_CONFIG.name}: expected NAME=VALUE, got {entry!r}")
+        if name in DELETING:
+            raise UserError(
+                f"{TOPIC_CONFIG.name}: the records that {name} removes would count as lost: remove it, and "
+                "use the setting topic.retention.ms or the workload compacted-kv"
+            )
+        entries[name] = value
+    return entries

@@ -1,0 +1,120 @@
+"""Tries each feature of a Kafka-compatible cluster once, with the client that the workloads use."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from typing import Any
+
+from ....harness.api.capabilities import Consumer, Groups, TopicPartition
+from ....harness.api.errors import UserError
+from ....harness.api.wire_protocol import PROBE_TIMEOUT, Feature
+from .request_trace import trace_failures
+from .wire.request_matching import API_KEYS
+
+PROBE = "chaos-probe"
+PARTITION = TopicPartition(PROBE, 0)
+POLL_MS = 200
+FENCING_VERSIONS = {"TxnOffsetCommit": 3, "OffsetFetch": 7}
+"""The versions of KIP-447. Without them, the client would fall back to ones that permit duplicates."""
+
+
+class FeatureTrial:
+    """The trials check that requests succeed, and leave it to the workloads to check their results."""
+
+    def __init__(
+        self,
+        log: Groups,
+        config: Mapping[str, Any],
+        versions: Mapping[int, range],
+        check_health: Callable[[], Awaitable[str]],
+    ) -> None:
+        self._log = log
+        self._config = config
+        self._versions = versions
+        self._check_health = check_health
+        self._waiting = ""
+
+    async def run(self, capabilities: frozenset[str]) -> list[Feature]:
+        """Try the features of these capabilities, except those that build on a missing one."""
+        found: list[Feature] = []
+        for name, needs, trial in (
+            ("records", {"log"}, self._try_records),
+            ("consumer groups", {"log", "groups"}, self._try_group),
+            ("transactions", {"log", "log-transactions"}, self._try_transaction),
+            ("offsets in transactions", {"log", "groups", "log-transactions"}, self._try_offsets),
+        ):
+            if needs <= capabilities and not any(each.error and each.capabilities <= needs for each in found):
+                found.append(Feature(name, frozenset(needs), await self._explain(trial())))
+        return found
+
+    async def _explain(self, trial: Coroutine[Any, Any, None]) -> str:
+        """Run a trial, and return why it failed or an empty string."""
+        limit_s = self._config[PROBE_TIMEOUT.name] / 1000
+        with trace_failures() as failures:
+            # Do not await the cancellation: closing a client waits for the requests that keep failing.
+            task = asyncio.ensure_future(trial)
+            await asyncio.wait([task], timeout=limit_s)
+        if not task.done():
+            task.cancel()
+            why = f"{self._waiting or 'no result'} after {limit_s:g} s"
+        elif (error := task.exception()) is None:
+            return ""
+        elif isinstance(error, UserError):
+            raise error
+        else:
+            why = str(error) or type(error).__name__
+        self._waiting = ""
+        return "; ".join(failures.values()) or why
+
+    async def _try_records(self) -> None:
+        await self._log.create_topic(
+            PROBE, partitions=1, replication_factor=self._config["replication.factor"]
+        )
+        while lacking := await self._check_health():
+            self._waiting = lacking
+            await asyncio.sleep(POLL_MS / 1000)
+        self._waiting = ""
+        producer = self._log.producer()
+        await producer.start()
+        await producer.send(PROBE, b"record", key=b"key", partition=0)
+        await producer.close()
+        consumer = await self._log.consumer()
+        await consumer.assign([PARTITION])
+        await self._read(consumer)
+        await consumer.close()
+
+    async def _try_group(self) -> None:
+        member = await self._join(f"{PROBE}-group")
+        await member.commit({PARTITION: 1})
+        await member.close()
+
+    async def _try_transaction(self, member: Consumer | None = None) -> None:
+        producer = self._log.producer(transactional_id=PROBE if member is None else f"{PROBE}-offsets")
+        await producer.start()
+        await producer.begin()
+        await producer.send(PROBE, b"transaction", key=b"key", partition=0)
+        if member is not None:
+            await producer.send_offsets({PARTITION: 1}, member)
+        await producer.commit()
+        await producer.close()
+
+    async def _try_offsets(self) -> None:
+        for name, version in FENCING_VERSIONS.items():
+            if version not in self._versions.get(API_KEYS[name], ()):
+                raise ConnectionError(f"ApiVersions does not list {name} v{version} (KIP-447)")
+        member = await self._join(f"{PROBE}-offsets")
+        await self._try_transaction(member)
+        await member.close()
+
+    async def _join(self, group: str) -> Consumer:
+        member = await self._log.member(group=group)
+        await member.subscribe([PROBE])
+        await self._read(member)
+        return member
+
+    async def _read(self, consumer: Consumer) -> None:
+        self._waiting = "a consumer has received no record"
+        while not await consumer.poll(timeout_ms=POLL_MS):
+            pass
+        self._waiting = ""

@@ -1,0 +1,71 @@
+"""Sends requests to any Kafka-compatible broker, in the versions that it supports."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ....harness.api.node import Address
+from .wire.channel import Channel
+from .wire.messages import build_request
+
+TIMEOUT_MS = 2_000
+API_VERSIONS = 18
+REQUESTS = {
+    "ListOffsets": (2, range(1, 10), 2),
+    "Metadata": (3, range(1, 13), 7),
+    "FindCoordinator": (10, range(4), 1),
+}
+"""For each request: its key, the usable versions, and the first version that has all the needed fields."""
+
+
+class BrokerProbe:
+    """A connection to one broker. Its methods raise `OSError` with the name of the request that failed."""
+
+    def __init__(self, address: Address) -> None:
+        self._channel = Channel(lambda: address, client_id="chaos-probe")
+        self._versions: dict[int, range] = {}
+
+    async def read_versions(self) -> dict[int, range]:
+        """Return the supported versions by API key."""
+        if not self._versions:
+            response = await self._send("ApiVersions", API_VERSIONS, 0)
+            self._versions = {
+                api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys
+            }
+        return self._versions
+
+    async def read_feature_level(self, name: str) -> int:
+        """Return the finalized level of a feature (KIP-584), or 0."""
+        if 3 not in (await self.read_versions()).get(API_VERSIONS, ()):
+            return 0
+        response = await self._send(
+            "ApiVersions", API_VERSIONS, 3, client_software_name="chaos", client_software_version="1"
+        )
+        return next((each.max_version_level for each in response.finalized_features if each.name == name), 0)
+
+    async def read_metadata(self) -> Any:
+        return await self.call(
+            "Metadata",
+            topics=None,
+            allow_auto_topic_creation=False,
+            include_cluster_authorized_operations=False,
+            include_topic_authorized_operations=False,
+        )
+
+    async def call(self, name: str, /, **fields: Any) -> Any:
+        """Send one of `REQUESTS`. Fields that the negotiated version lacks are left out."""
+        key, usable, preferred = REQUESTS[name]
+        common = [version for version in (await self.read_versions()).get(key, ()) if version in usable]
+        if not common:
+            raise ConnectionError(f"ApiVersions lists none of {name} v{usable[0]} to v{usable[-1]}")
+        version = next((each for each in common if each >= preferred), common[-1])
+        return await self._send(name, key, version, **fields)
+
+    async def _send(self, name: str, key: int, version: int, /, **fields: Any) -> Any:
+        try:
+            return await self._channel.call(build_request(key, version, **fields), timeout_ms=TIMEOUT_MS)
+        except OSError as error:
+            raise ConnectionError(f"{name} v{version}: {str(error) or 'no response'}") from None
+
+    def close(self) -> None:
+        self._channel.close()

@@ -1,0 +1,142 @@
+"""Adapters without client code, on real servers."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+import chaos_harness
+from chaos_harness import UserError
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.cli.group import chaos
+
+EXAMPLES = Path(__file__).parents[4] / "examples" / "adapters"
+REDIS = "redis-server --bind {host} --port {port}"
+pytestmark = pytest.mark.real
+
+
+def run(tmp_path, text, workload="register", **options):
+    (file := tmp_path / "server.toml").write_text(f'protocol = "redis"\n{text}')
+    return chaos_harness.run(
+        system=str(file),
+        workload=workload,
+        on="local",
+        nemesis="none",
+        time_limit="2s",
+        rate=100,
+        out=tmp_path,
+        **options,
+    )
+
+
+def doctor(file, *options):
+    return json.loads(CliRunner().invoke(chaos, ["doctor", "--system", str(file), "--json", *options]).stdout)
+
+
+def test_failed_first_start_and_missing_feature_are_remarks(tmp_path):
+    script = f"rm $FLAG && echo not yet && exit 1; exec {REDIS} --rename-command WATCH HIDDEN"
+    result = run(
+        tmp_path,
+        f"""start = "sh -c '{script}'"\ninit_command = "touch n1 kept"\nenvironment.FLAG = "{{name}}" """,
+    )
+    assert result.verdict == "valid", result
+    assert "was started again: not yet" in str(result.remarks)
+    assert "untested: WATCH: ERR unknown command" in str(result.remarks)
+
+
+@pytest.mark.campaign
+def test_missing_feature_is_an_error(tmp_path):
+    with pytest.raises(UserError, match="INCRBY: ERR unknown command"):
+        run(tmp_path, f'start = "{REDIS} --rename-command INCRBY HIDDEN"', "counter")
+
+
+@pytest.mark.campaign
+def test_separate_servers_are_no_cluster(tmp_path):
+    with pytest.raises(UserError, match="may not form one cluster"):
+        run(tmp_path, f'start = "{REDIS}"\nready_seconds = 10', nodes=2)
+
+
+@pytest.mark.campaign
+def test_nodes_start_in_order(tmp_path):
+    (file := tmp_path / "ordered.py").write_text(f"""
+import pathlib, time
+protocol = "redis"
+start_in_order = True
+def start(node):
+    time.sleep(node.id == 1)
+    pathlib.Path(__file__).with_name("last").write_text(node.name)
+    return "{REDIS}" + (node.id > 1) * (" --replicaof " + node.members["n1"].replace(":", " "))
+""")
+    assert "register" in doctor(file, "--nodes", "2")["workloads"]
+    assert (tmp_path / "last").read_text() == "n2"
+
+
+@pytest.mark.parametrize("retries", [1, pytest.param(0, marks=pytest.mark.campaign)])
+def test_doctor_notices_a_client_that_retries(tmp_path, retries):
+    (file := tmp_path / "own.py").write_text(f"""
+import json, redis, redis.backoff, redis.retry
+start = "{REDIS}"
+def connect(node):
+    retry = redis.retry.Retry(redis.backoff.NoBackoff(), {retries})
+    return redis.Redis(node.host, node.port, retry=retry, retry_on_error=[redis.ConnectionError])
+def get(server, key):
+    return json.loads(server.get(key) or "null")
+def put(server, key, value):
+    server.set(key, value)
+""")
+    outcomes = [each["good"] for each in doctor(file, "--nodes", "1")["found"] if "dropped" in each["what"]]
+    assert outcomes == [None if retries else True]
+
+
+@pytest.mark.campaign
+def test_failed_start_keeps_the_finding_of_an_earlier_seed(tmp_path):
+    (file := tmp_path / "once.py").write_text(f"""
+init_command = "mkdir {tmp_path}/started"
+start = "{REDIS}"
+ready = put = lambda *arguments: True
+get = lambda node, key: -1
+""")
+    options = f"--system {file} --nodes 1 --nemesis none --time-limit 2s --seeds 2 --jobs 1 --out {tmp_path}"
+    done = CliRunner().invoke(chaos, ["test", *options.split()])
+    assert done.exit_code == 1, done.output
+    assert "1 of 2 seeds were run" in done.output
+
+
+def test_etcd_has_every_feature_over_grpc():
+    found = doctor(EXAMPLES / "etcd.toml", "--nodes", "1")["found"]
+    assert {each["what"] for each in found if each["good"]} == registry.load("protocols", "etcd").capabilities
+
+
+@pytest.mark.campaign
+@pytest.mark.heavy
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize(
+    ("name", "workload", "jars"),
+    [
+        ("apache_kafka.py", "eos", "kafka"),
+        ("redis_replicas.py", "append", ""),
+        ("etcd.toml", "watch", ""),
+        ("postgres.toml", "append", ""),
+        ("mariadb.toml", "bank", ""),
+        ("zookeeper.py", "register", "zookeeper"),
+    ],
+)
+def test_original_server_is_valid(tmp_path, monkeypatch, name, workload, jars):
+    for directory in Path("/usr/lib/postgresql").glob("*/bin"):
+        monkeypatch.setenv("PATH", str(directory), prepend=os.pathsep)
+    if jars:
+        release = registry.load("systems", jars).jars
+        monkeypatch.setenv(
+            "CLASSPATH", f"{release.locate_directory({release.setting.name: release.setting.default})}/*"
+        )
+    result = chaos_harness.run(
+        system=str(EXAMPLES / name),
+        workload=workload,
+        on="local",
+        nemesis="partition+kill",
+        time_limit="30s",
+        out=tmp_path,
+    )
+    assert result.verdict == "valid", result

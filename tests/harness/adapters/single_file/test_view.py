@@ -1,0 +1,43 @@
+"""Faults at a leader that is unknown."""
+
+import random
+from pathlib import Path
+
+from chaos_harness.harness.adapters.single_file.node_observations import ClientObservations
+from chaos_harness.harness.adapters.single_file.system import SingleFileSystem
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.selectors import parse_node_selector, resolve_selector_to_hosts
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.topology import Topology
+
+
+def strike_leader(tmp_path: Path, nodes: int) -> tuple[list[str], str]:
+    """Return the targets of six faults at the leader, and the notes of the verdict."""
+    (file := tmp_path / "store.py").write_text("start = 'true {port}'\nget = put = print")
+    system = SingleFileSystem(file)
+    topology = Topology(nodes=system.nodes(nodes, {}), clients=(), subjects=system.subjects({}))
+    view, hit = system.view(topology), []
+    for _ in range(6):
+        leader = parse_node_selector("leader(store)", topology)
+        targets = resolve_selector_to_hosts(leader, topology, view, random.Random(0))
+        view.record_targets(targets)
+        hit += targets
+    return hit, "".join(system.get_verdict_notes(Spec(), History([]), ()))
+
+
+def test_faults_visit_every_node_and_the_verdict_says_so(tmp_path: Path) -> None:
+    hit, notes = strike_leader(tmp_path, 3)
+    assert sorted(hit[:3]) == sorted(hit[3:]) == ["n1", "n2", "n3"]
+    assert "unknown for 6 of the 6 faults" in notes
+
+
+def test_the_only_node_is_no_guess(tmp_path: Path) -> None:
+    assert strike_leader(tmp_path, 1) == (["n1"] * 6, "")
+
+
+def test_a_rejection_shows_no_leader_if_followers_accept_writes() -> None:
+    learned = ClientObservations()
+    for node in ["n1", "n2", "n3"] * 5:
+        learned.record_response("put", node, taken=True)
+    learned.record_response("put", "n1", taken=False)
+    assert learned.leader is None

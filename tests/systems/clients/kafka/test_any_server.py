@@ -1,0 +1,108 @@
+"""The protocol `kafka` on the simulated broker, whose responses are changed to those of other brokers."""
+
+from types import SimpleNamespace
+
+import pytest
+from aiokafka.conn import AIOKafkaConnection
+from msgspec.structs import replace
+
+from chaos_harness import UserError
+from chaos_harness.harness.api.events import get_event_kind
+from chaos_harness.harness.api.node import NodeEvent
+from chaos_harness.harness.api.pinning import restrict_cluster
+from chaos_harness.harness.api.system import RoleUnknownError
+from chaos_harness.harness.api.topology import NodeInfo, Topology
+from chaos_harness.harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT
+from chaos_harness.systems.clients.kafka.any_server import KafkaProtocol
+from chaos_harness.systems.clients.kafka.leaders import ClaimsView
+from chaos_harness.systems.clients.kafka.negotiation import BrokerProbe
+from chaos_harness.systems.clients.kafka.wire.request_matching import API_KEYS
+
+from .simulated import simulate
+
+CONFIG = {each.name: each.default for each in (*KafkaProtocol.settings, PROBE_TIMEOUT)}
+
+
+def on_brokers(work):
+    """Run `work` with a cluster of the brokers that describes its nodes as a real one does."""
+
+    async def scenario(simulated):
+        names = [node.name for node in simulated.cluster.topology.with_role("broker")]
+        cluster = restrict_cluster(simulated.cluster, names)
+        peers = {name: cluster.address(name, client=PROBE_HOST) for name in names}
+        topology = replace(cluster.topology, subjects={"coordinator": ("t",)})
+        cluster.started_with = lambda name: SimpleNamespace(name=name, peers=peers, topology=topology)
+        return await simulated.on(PROBE_HOST, work(cluster, simulated))
+
+    return simulate(scenario)
+
+
+def find_errors():
+    protocol = KafkaProtocol()
+    features = on_brokers(lambda cluster, _: protocol.try_features(cluster, CONFIG, protocol.capabilities))
+    return [each.error for each in features]
+
+
+def limit_versions(monkeypatch, **highest):
+    read = BrokerProbe.read_versions
+
+    async def read_limited(self):
+        return await read(self) | {API_KEYS[name]: range(version + 1) for name, version in highest.items()}
+
+    monkeypatch.setattr(BrokerProbe, "read_versions", read_limited)
+
+
+@pytest.mark.long
+def test_old_versions_lack_only_fenced_offsets(monkeypatch):
+    limit_versions(monkeypatch, Metadata=4, EndTxn=3, TxnOffsetCommit=2)
+    assert find_errors() == ["", "", "", "ApiVersions does not list TxnOffsetCommit v3 (KIP-447)"]
+
+
+@pytest.mark.long
+def test_error_that_the_client_retries_is_named(monkeypatch):
+    send = AIOKafkaConnection.send
+
+    async def reject_joins(self, request, expect_response=True):
+        response = await send(self, request, expect_response)
+        if API_KEYS["JoinGroup"] == request.API_KEY:
+            response.error_code = 14
+        return response
+
+    monkeypatch.setattr(AIOKafkaConnection, "send", reject_joins)
+    records, groups, transactions = find_errors()
+    assert (records, transactions) == ("", "")
+    assert groups.startswith("JoinGroup v")
+    assert groups.endswith("returned COORDINATOR_LOAD_IN_PROGRESS")
+
+
+@pytest.mark.long
+def test_monitors_find_leaders_and_unknown_addresses_are_rejected():
+    async def work(cluster, simulated):
+        protocol, view = KafkaProtocol(), ClaimsView(cluster.topology)
+        features = await protocol.try_features(cluster, CONFIG, protocol.capabilities)
+        assert [each.error for each in features] == [""] * 4
+        for name in cluster.members:
+            file = cluster.started_with(name)
+            for event in await protocol.create_monitor(file, file.peers[name])():
+                view.observe(NodeEvent(0, name, get_event_kind(type(event)), event.fields()))
+        assert view.select("leader", "input/1") == (simulated.leader_of("input/1"),)
+        assert len(view.select("coordinator", "t")) == 1
+        file.peers[name] = ("elsewhere", 1)
+        with pytest.raises(UserError, match="bypasses network faults"):
+            await protocol.check_health(cluster, CONFIG)
+
+    on_brokers(work)
+
+
+@pytest.mark.parametrize(
+    ("claims", "leader"), [("a2 b1", "a"), ("a0 b0", "b"), ("a0 b1 c2", "c"), ("a0 b0 c0", None), ("", None)]
+)
+def test_highest_epoch_leads_unless_all_claim_it(claims, leader):
+    view = ClaimsView(Topology(tuple(NodeInfo(name, "broker", 1, 1) for name in "abc"), ()))
+    for node, epoch in claims.split():
+        view.observe(NodeEvent(0, node, "leads", {"subject": "t/0", "epoch": int(epoch)}))
+    if leader is None:
+        with pytest.raises(RoleUnknownError):
+            view.select("leader", "t/0")
+    else:
+        assert view.select("leader", "t/0") == (leader,)
