@@ -84,7 +84,9 @@ def test_wrapped_text_fits_and_marks_what_it_omits(text: str, width: int) -> Non
 @pytest.mark.long
 def test_steps_of_earlier_releases_are_labelled() -> None:
     diagrams = []
-    for path in sorted(RELEASED.glob("**/data/run/result.json")):
+    for path in sorted(RELEASED.glob("**/result.json")):
+        if '"story"' not in path.read_text():
+            continue
         page = build_report_template_data(read_run_directory(path.parent))
         own = [each.diagram for group in page.violations for each in group.witnesses if each.diagram]
         assert render_report(page).count('class="space-time desktop"') >= len(own)
