@@ -13,7 +13,7 @@ from .diagnosis import Diagnoser, sample_findings
 from .duplicates import measure_missing_commit
 from .resumptions import would_skip
 from .selection import Fit, select_cause
-from .table import Cause
+from .table import Cause, load_table
 
 ON_PURPOSE = "left-out"
 """The cause of losses that an undeclared filter has too."""
@@ -46,17 +46,19 @@ def list_remarks(
 
 
 def drop_repeated(remarks: Sequence[Advice], given: Sequence[Advice]) -> list[Advice]:
-    """Return the remarks without those whose cause the advice for a violation names, and without guesses at
-    a cause that was observed elsewhere in the run.
+    """Return the remarks without those whose cause the advice for a violation names. If a cause of needless
+    duplicates was observed, guesses at others are dropped too, because they may be its side effects.
     """
     advised = {each.name for each in given if each.name}
-    observed = advised | {each.name for each in remarks}
-    return [
-        each
-        for each in remarks
-        if each.name not in advised
-        and (each.name or observed.isdisjoint(row.name for row in each.candidates))
-    ]
+    needless = {row.name for row in load_table().causes.values() if row.needless}
+    is_explained = any(each.name in needless for each in (*given, *remarks))
+
+    def is_repeated(remark: Advice) -> bool:
+        if remark.name:
+            return remark.name in advised
+        return any(is_explained or each.name in advised for each in remark.candidates)
+
+    return [each for each in remarks if not is_repeated(each)]
 
 
 def is_tail_skipped(diagnoser: Diagnoser) -> bool:
