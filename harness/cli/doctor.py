@@ -24,6 +24,9 @@ from . import options
 from .help_sections import SectionedCommand
 from .unused_options import warn_about_ineffective_flags
 
+CHECKED_SETTINGS = {compose_settings.NAME: compose_settings.HELPER_IMAGE.name, "ssh": "ssh.inventory"}
+"""The setting that each backend's check takes as its argument."""
+
 
 @click.command(
     "doctor",
@@ -70,9 +73,9 @@ def command(
     """
     if driver and system is None:
         system = "broker"
-    helper_image = options.parse_key_value_settings(settings).get(compose_settings.HELPER_IMAGE.name, "")
+    given = options.parse_key_value_settings(settings)
     if system is None:
-        is_used = helper_image and len(settings) == 1
+        is_used = given and set(given) <= set(CHECKED_SETTINGS.values())
         warn_about_ineffective_flags("--nodes" if is_used else "--nodes --set", "without --system")
     if system is not None:
         warn_about_ineffective_flags("--clean --build-base", "with --system: run it separately")
@@ -91,7 +94,10 @@ def command(
         if backend not in names:
             raise make_unknown_name_error("backend", backend, names)
         names = (backend,)
-    found = {name: _check_backend_requirements(name, str(helper_image)) for name in names}
+    found = {
+        name: _check_backend_requirements(name, str(given.get(CHECKED_SETTINGS.get(name, ""), "")))
+        for name in names
+    }
     usable = [name for name, rows in found.items() if all(met for _, met, _ in rows)]
     if as_json:
         click.echo(
@@ -104,6 +110,8 @@ def command(
         click.secho(name, bold=True)
         for what, met, fix in rows:
             click.echo(f"  {'ok     ' if met else 'missing'}  {what}" + ("" if met else f": {fix}"))
+        if name in usable and (reminder := registry.get_backend(name).describe_leftovers()):
+            click.echo(f"  note     {reminder}")
     if backend is None:
         _print_c_library_status()
         click.secho("disk layer (optional: crash states and disk errors need it)", bold=True)
@@ -187,8 +195,8 @@ def _print_c_library_status() -> None:
             click.echo(textwrap.indent(problem, " " * 11))
 
 
-def _check_backend_requirements(name: str, helper_image: str) -> list[tuple[str, bool, str]]:
-    arguments = [helper_image] if name == compose_settings.NAME else []
+def _check_backend_requirements(name: str, setting: str) -> list[tuple[str, bool, str]]:
+    arguments = [setting] if setting else []
     try:
         rows: list[tuple[str, bool, str]] = registry.load("backends", name).check(*arguments)
         return rows

@@ -93,13 +93,13 @@ def find_fault_intervals(history: History) -> list[Outage]:
     found: list[Outage] = []
     active: dict[tuple[object, str], int] = {}
     missed: set[int] = set()
-    invoked: dict[tuple[object, str], int] = {}
+    invoked: dict[tuple[str, str], int] = {}
     for op in injected:
         fault = op.value.get("fault")
         if op.type == "invoke":
-            invoked[fault, op.f] = op.time
+            invoked[str(fault), op.f] = op.time
             continue
-        took_ns = op.time - invoked.pop((fault, op.f), op.time)
+        took_ns = op.time - invoked.pop((str(fault), op.f), op.time)
         if op.f in kinds:
             hit = op.value.get("targets") and op.value.get("verified") is not False
             if op.type == "ok" and not kinds[op.f].only_arms and hit:

@@ -177,12 +177,12 @@ def fault_entries(
 
 
 def _heals_while_down(fault: Outage, faults: Sequence[Outage]) -> bool:
-    """Return True if each link that the fault cut has a stopped node at the heal, so that nothing changes."""
+    """Return True if the nodes that were cut off are down at the heal, which therefore changes nothing."""
     if not fault.links or fault.end is None:
         return False
     stops = (f for f in faults if f.is_certain_at(fault.end) and f.fault_kind_definition.leaves == "stopped")
     down = {target for stop in stops for target in stop.targets}
-    return all(down.intersection(link) for link in fault.links)
+    return down.issuperset(fault.targets) and all(down.intersection(link) for link in fault.links)
 
 
 def build_fault_steps(fault: Outage) -> list[TimelineEntry]:

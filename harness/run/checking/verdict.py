@@ -326,7 +326,14 @@ def run_checker(history: History, checker: Checker, context: CheckContext) -> Re
                 found,
                 summary=replace_null_with_initial_value(found.summary),
                 story=tuple(
-                    msgspec.structs.replace(moment, text=replace_null_with_initial_value(moment.text))
+                    msgspec.structs.replace(
+                        moment,
+                        **{
+                            name: replace_null_with_initial_value(text)
+                            for name in ("text", "label", "note")
+                            if (text := getattr(moment, name))
+                        },
+                    )
                     for moment in found.story
                 ),
             )

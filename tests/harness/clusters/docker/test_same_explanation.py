@@ -11,6 +11,7 @@ from chaos_harness.harness.api.results import Anomaly, StepKind, StepRole
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.reports.run_directory import read_run_directory
 
 
 class Case(NamedTuple):
@@ -77,10 +78,26 @@ def explain(workload: str, backend: str, root: Path) -> list[list[str]]:
     return [list_decisive_steps(found) for found in result.anomalies if found.name == case.anomaly]
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("workload", CASES)
+def test_simulation_shows_the_decisive_steps(workload: str, tmp_path: Path) -> None:
+    assert explain(workload, "sim", tmp_path)[0] == CASES[workload].steps
+
+
+@pytest.mark.real
+def test_real_nodes_know_their_clients_by_name(tmp_path: Path) -> None:
+    spec = Spec(system="quorum", workload="counter", backend="local", nemesis="none", time_limit_ms=1_000)
+    folder = execute_spec(spec, root=tmp_path).folder
+    assert folder is not None
+    clients = {str(event.fields.get("client")) for event in read_run_directory(folder).events}
+    assert any(client.startswith("client-") for client in clients)
+
+
+@pytest.mark.campaign
 @pytest.mark.real
 @pytest.mark.heavy
 @pytest.mark.usefixtures("engine")
-@pytest.mark.parametrize("workload", [pytest.param(name, marks=pytest.mark.campaign) for name in CASES])
+@pytest.mark.parametrize("workload", CASES)
 def test_containers_explain_a_failure_like_the_simulation(workload: str, tmp_path: Path) -> None:
     assert explain(workload, "sim", tmp_path)[0] == CASES[workload].steps
     assert explain(workload, "docker", tmp_path)[0] == CASES[workload].steps
