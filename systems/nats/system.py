@@ -19,6 +19,7 @@ from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
+from ...harness.api.versions import parse_numbers
 from . import DISTRIBUTION, MONITOR, ROUTE
 from .events import State
 
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
 server, client, harness = Scope("server"), Scope("client"), Scope("harness")
 
 SYNC_INTERVAL = re.compile(r"always|(\d+(\.\d+)?(ms|s|m|h))+")
+FIRST_WITH_SYNCED_RAFT = (2, 10, 23)
+"""Earlier releases do not pass `sync_interval` to the stores of their Raft logs (`createRaftGroup`)."""
 
 SETTINGS: tuple[Setting, ...] = (
     DISTRIBUTION.setting,
@@ -148,9 +151,25 @@ class NatsSystem(HomogeneousSystem, SingleLeaderSystem):
         return self._get_administrator(cluster).replicas
 
     def get_verdict_notes(self, spec: Spec, history: History, anomalies: Sequence[Anomaly]) -> Sequence[str]:
-        if self._administrator is None or not self._administrator.is_stream_deleted:
-            return ()
-        return ("the stream no longer exists although no client deleted it, so the final reads are empty",)
+        notes = []
+        if self._administrator is not None and self._administrator.is_stream_deleted:
+            notes.append(
+                "the stream no longer exists although no client deleted it, so the final reads are empty"
+            )
+        if self._skips_raft_syncs(spec.config) and any(
+            op.f in ("power", "power-at-file") for op in history.ops
+        ):
+            notes.append(
+                "NATS before 2.10.23 has a known flaw: sync_interval=always does not apply to its Raft logs, "
+                "so a power loss can drop their latest entries"
+            )
+        return tuple(notes)
+
+    def _skips_raft_syncs(self, config: Mapping[str, Any]) -> bool:
+        selected = str(config.get(DISTRIBUTION.setting.name, ""))
+        # The path of an installation does not show its version.
+        version = () if "/" in selected else parse_numbers(selected)
+        return self.is_syncing(config) and bool(version) and version < FIRST_WITH_SYNCED_RAFT
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         if config["sync_interval"] != "always" and strain.without_power:

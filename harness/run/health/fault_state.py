@@ -39,7 +39,7 @@ class FaultState:
         self._ops = ops
         self._read = 0
         self._tolerated = TRANSIENT.union(
-            ["power", "power-at-file"] if is_syncing or system.syncs_writes or node_count == 1 else (),
+            ["power", "power-at-file"] if is_syncing or node_count == 1 else (),
             ["wipe"] if system.survives_disk_loss else (),
         )
         self._active: dict[_Step, _ActiveFault] = {}

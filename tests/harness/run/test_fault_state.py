@@ -8,13 +8,14 @@ from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
 from chaos_harness.harness.nodes.cpu_time import measure_fair_time
 from chaos_harness.harness.run.health.fault_state import FaultState
+from chaos_harness.systems.nats.system import NatsSystem
 
 NODES = ("a", "b", "c")
 
 
 def follow(*events, syncs_writes=False):
     writer = HistoryWriter(None, lambda: len(writer.ops))
-    state = FaultState(writer.ops, SimpleNamespace(syncs_writes=syncs_writes, survives_disk_loss=False), 3)
+    state = FaultState(writer.ops, SimpleNamespace(survives_disk_loss=False), 3, is_syncing=syncs_writes)
     for kind, f, value in events:
         writer.append(NEMESIS, kind, f, value={"fault": 0, "verified": True} | value)
     state.update()
@@ -57,13 +58,14 @@ def test_tolerated_faults(kind, syncs_writes, is_tolerated):
     assert state.untolerated == ([] if is_tolerated else [kind])
 
 
-def test_a_power_loss_is_tolerated_with_the_settings_that_sync_every_write():
+@pytest.mark.parametrize(("interval", "untolerated"), [("always", []), ("2m", ["power"])])
+def test_a_power_loss_is_tolerated_with_the_settings_that_sync_every_write(interval, untolerated):
     writer = HistoryWriter(None, lambda: 0)
     writer.append(NEMESIS, "ok", "power", value={"fault": 0, "targets": ["a"]})
-    system = SimpleNamespace(syncs_writes=False, survives_disk_loss=False)
-    state = FaultState(writer.ops, system, 3, is_syncing=True)
+    system = NatsSystem()
+    state = FaultState(writer.ops, system, 3, is_syncing=system.is_syncing({"sync_interval": interval}))
     state.update()
-    assert state.untolerated == []
+    assert state.untolerated == untolerated
 
 
 @pytest.mark.parametrize(

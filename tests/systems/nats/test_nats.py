@@ -18,6 +18,7 @@ from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.systems.nats import administration, client
 from chaos_harness.systems.nats.administration import Administrator
 from chaos_harness.systems.nats.connection import NO_MESSAGE, NO_STREAM, Connection, JetStreamError
+from chaos_harness.systems.nats.system import NatsSystem
 from tests.systems.foreign_runs import run
 
 NODES = ("n1", "n2", "n3")
@@ -148,3 +149,20 @@ def test_every_replica_has_the_whole_log_after_a_server_is_replaced(tmp_path: Pa
     code, output = run(tmp_path, "nats", "log", fault, settings="spares=1 final.reads=leaders", timeout_s=590)
     assert code == 0, output
     assert "n1, n2, n3, each as the leader" in output
+
+
+@pytest.mark.parametrize(
+    ("version", "fault", "is_named"),
+    [
+        ("2.10.22", "power", True),
+        ("2.10.23", "power", False),
+        ("2.10.22", "kill", False),
+        ("", "power", False),
+    ],
+)
+def test_a_release_that_does_not_sync_its_raft_logs_is_named(
+    version: str, fault: str, is_named: bool
+) -> None:
+    spec: Any = SimpleNamespace(config={"nats.version": version, "sync_interval": "always"})
+    history: Any = SimpleNamespace(ops=[SimpleNamespace(f=fault)])
+    assert bool(NatsSystem().get_verdict_notes(spec, history, ())) is is_named
