@@ -79,8 +79,9 @@ def _list_harms(
     name = dropped.transactional_id
     listed = (op for op in history.ops if (op.f, op.type, op.key) == ("list-open", "ok", dropped.partition))
     # This comes first, because the workload then ends the transaction with a marker of its own.
-    if any(each["transactional_id"] == name for op in listed for each in op.value):
-        return ("lso-stuck",)
+    if own_open := [each for op in listed for each in op.value if each["transactional_id"] == name]:
+        # A lost marker does not explain why a coordinator has not timed out its current transaction.
+        return () if own_open[0].get("state") == "Ongoing" else ("lso-stuck",)
     ending = [
         each
         for each in markers

@@ -123,3 +123,9 @@ def test_only_complete_new_lines_of_the_log_are_read(tmp_path):
     found = [(each.partition, each.transactional_id, each.wall_ms) for each in log.take_events()]
     assert found == [(name, "txn-1.7", event.wall_ms) for name in ("my-topic/0", "b/12")]
     assert CoordinatorLog(0, tmp_path / "absent").take_events() == []
+
+
+def test_a_dropped_marker_does_not_explain_an_overdue_timeout():
+    value = [{"transactional_id": "txn-1", "state": "Ongoing"}]
+    listed = Op(index=0, time=0, process=0, type="ok", f="list-open", key="a/1", value=value)
+    assert find(DROPPED, replace(ABORT, epochs_later=0), ops=[listed]) == []
