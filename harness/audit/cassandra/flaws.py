@@ -1,26 +1,26 @@
-"""The flaws of Cassandra that the model lacks, and the inputs that show that a team can meet them.
-
-The audit names them without a run. `advice.toml` has the source, the workaround and the test of each.
-"""
+"""Finds the inputs that show that a team can meet a flaw of `flaws.toml`. No run tests these flaws."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from ...api.advice import Advice
-from ..experiments.failures import Harm
-from ..experiments.flaws import Flaw
+from ...api.releases import Difference
+from ..experiments.flaws import Flaw, describe_flaw
+from ..quorum.scenarios import WRITE_HARMS
 from .advice import ADVICE
 from .config import Configuration, Files, build_for_keyspaces
 from .config.formats.spring import SCHEMA_ACTION
 from .config.resolution import find_entries
 from .config.schema import Member
 
-RELEASE = "Cassandra 5.0.9"
-"""The release on which the tests show the flaws. No other is known to be free of them."""
+_TABLE = Path(__file__).with_suffix(".toml")
+FLAWS = msgspec.toml.decode(_TABLE.read_bytes(), type=dict[str, list[Difference]])["differences"]
 
 
 class Group(NamedTuple):
@@ -37,16 +37,6 @@ class Group(NamedTuple):
     @property
     def shows_nodes(self) -> bool:
         return bool(self.configuration.data_centers[0].racks) or "nodes" in self.files.overrides
-
-
-class KnownFlaw(NamedTuple):
-    name: str
-    harms: tuple[Harm, ...]
-    effect: str
-    precondition: str
-    """Empty if nearly every team can meet it, which leaves it out of the summary."""
-    find_evidence: Callable[[Group], Iterator[str]]
-    """Yields the facts in the inputs because of which the tables can meet it."""
 
 
 def _find_counters(group: Group) -> Iterator[str]:
@@ -98,64 +88,27 @@ def _find_unrepaired_expiry(group: Group) -> Iterator[str]:
         yield f"{group.configuration.find_origin(name)} sets {name}"
 
 
-FLAWS = (
-    KnownFlaw(
-        "counter-rollback",
-        ("lost",),
-        "A restarted node overwrites increments that every replica has with its own, older count.",
-        "a node is killed right after it has led an increment of a counter",
-        _find_counters,
-    ),
-    KnownFlaw(
-        "table-created-twice",
-        ("lost",),
-        "The second table replaces the first on every node, whose rows are then only in a snapshot.",
-        "a node that has missed the creation of a table gets the same statement",
-        _find_repeatable_creations,
-    ),
-    KnownFlaw(
-        "expired-cell-purged",
-        ("resurrected",),
-        "A value that was overwritten with a TTL returns, although tombstones wait for a repair.",
-        "a replica misses an overwrite with a TTL, and gets no repair within the grace period",
-        _find_unrepaired_expiry,
-    ),
-    KnownFlaw(
-        "decommission-skips-ranges",
-        ("lost", "resurrected"),
-        "The new owners lack the writes and deletes since the first attempt.",
-        "a decommission fails, the node restarts, and it is decommissioned later",
-        _find_spare_nodes,
-    ),
-    KnownFlaw(
-        "replay-after-purge",
-        ("resurrected",),
-        "After a crash, a node replays writes whose tombstones it has purged, if a rarely written table has "
-        "kept their segment of the commit log for the whole grace period.",
-        "",
-        _find_commit_log,
-    ),
-)
+_FIND_EVIDENCE: Mapping[str, Callable[[Group], Iterator[str]]] = {
+    "counter-rollback": _find_counters,
+    "table-created-twice": _find_repeatable_creations,
+    "expired-cell-purged": _find_unrepaired_expiry,
+    "decommission-skips-ranges": _find_spare_nodes,
+    "replay-after-purge": _find_commit_log,
+}
+"""For each flaw, yields the facts in the inputs because of which the tables can meet it."""
 
 
 def list_flaws(groups: Sequence[Group]) -> Iterator[Flaw]:
     """Yield the flaws that some group can meet. None has been tested on ScyllaDB."""
     for flaw in FLAWS if groups[0].configuration.product == "cassandra" else ():
-        found = [(group, facts) for group in groups if (facts := list(flaw.find_evidence(group)))]
+        found = [(group, facts) for group in groups if (facts := list(_FIND_EVIDENCE[flaw.name](group)))]
         if not found:
             continue
         first, *others = dict.fromkeys(fact for _, facts in found for fact in facts)
         evidence = first + f" (and {len(others):,} more)" * bool(others)
         advice = replace(_advise(flaw.name, [group for group, _ in found]), evidence=(evidence,))
-        yield Flaw(
-            name=flaw.name,
-            release=RELEASE,
-            effect=flaw.effect,
-            precondition=flaw.precondition,
-            workaround=advice.describe_steps(),
-            harms=flaw.harms,
-            advice=advice,
-        )
+        release, _ = flaw.list_ranges()[0]
+        yield describe_flaw(flaw, f"Cassandra {release}", WRITE_HARMS, advice)
 
 
 def _advise(name: str, groups: Sequence[Group]) -> Advice:

@@ -11,12 +11,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from ...api.advice import Advice
-from ...api.releases import Difference, includes_anomaly, matches_any
+from ...api.releases import Difference, matches_any
 from ...api.spec import Spec
 from ...api.versions import Version, parse_version
 from ..advice_table import add_warnings
 from ..experiments.failures import Harm, Scenario, ScenarioGroup
-from ..experiments.flaws import Flaw, FlawTest
+from ..experiments.flaws import Flaw, FlawTest, describe_flaw
 from .config import Configuration
 from .config.advice import ADVICE
 from .config.defaults import RULES
@@ -130,21 +130,12 @@ def _describe(
         workaround = Advice(steps=difference.list_steps(_get_audited(configuration, release), config))
     removal = ADVICE.combine(upgrade) if upgrade else None
     advice = replace(workaround, alternative=removal) if workaround.steps else removal or workaround
-    anomalies = (difference.test and difference.test.expect) or difference.expect
-    harms = dict.fromkeys(harm for name, harm in HARMS.items() if includes_anomaly(anomalies, name))
+    harms = HARMS
     # A consumer without transactions repeats records after any rebalance.
     if GROUPS in difference.needs and not configuration.has_exactly_once_consumer:
-        harms.pop("duplicated", None)
-    return Flaw(
-        name=difference.name,
-        release=f"Kafka {release}",
-        effect=difference.effect,
-        precondition=difference.precondition,
-        workaround=workaround.describe_steps(),
-        fixed_in=fixed_in,
-        harms=tuple(harms),
-        advice=advice,
-    )
+        harms = {name: harm for name, harm in HARMS.items() if harm != "duplicated"}
+    flaw = describe_flaw(difference, f"Kafka {release}", harms, workaround)
+    return replace(flaw, advice=advice, fixed_in=fixed_in)
 
 
 def _can_run(difference: Difference, configuration: Configuration) -> bool:
