@@ -170,7 +170,11 @@ def raise_limits(tests: Sequence[LimitTest], needs: Mapping[str, Need], accepted
         # One setting can limit several parties, and the largest need decides.
         if amount >= wanted.get(limit.setting, (0, {}))[0]:
             wanted[limit.setting] = amount, test.raise_to(int(amount * HEADROOM))
-    return {key: value for _, change in wanted.values() for key, value in change.items()}
+    raised = {key: value for _, change in wanted.values() for key, value in change.items()}
+    # The change for one limit can include the setting of another, which a smaller need must not lower.
+    for _, change in sorted(wanted.values(), key=lambda pair: pair[0]):
+        raised |= change
+    return raised
 
 
 def verify_limits(

@@ -229,6 +229,14 @@ def apply_fix(patches, advice, overrides):
     return overrides
 
 
+def can_lag(configuration):
+    """Return True if a write succeeds without some replica that a read can depend on."""
+    factors = [each.replicas for each in configuration.data_centers]
+    if configuration.read_consistency == configuration.write_consistency == "LOCAL_QUORUM" and factors[0] > 1:
+        factors = factors[:1]
+    return can_miss(factors, "ONE", configuration.write_consistency)
+
+
 @pytest.mark.usefixtures("all_commands")
 @examples(100)
 @given(draw_weak_files(), st.sampled_from([1, 24, 30, 60]), st.data())
@@ -253,7 +261,22 @@ def test_a_fix_applies_is_legal_and_gives_the_configuration_that_was_verified(de
     assert product == "cassandra" or not any(step.command for step in advice.steps)
     assert change.get("tombstone_gc", "repair") == "repair"
     assert found.unresolved == ()
-    assert list_runs(after.list_failures({})) == list_runs(before.list_failures(change))
+    verified = list_runs(before.list_failures(change))
+    if not can_lag(found):
+        for name in ("lagging-replacement", "crash-while-lagging"):
+            assert verified.pop(name, ({}, [])) == ({}, [])
+    assert list_runs(after.list_failures({})) == verified
     if days * DAY_MS <= LONGEST_WINDOW_MS[product]:
         limits = [test.limit for test in after.list_limits({})]
         assert [each for each in limits if falls_short(each, find_need(each, needs, accepted)[0])] == []
+
+
+def test_the_larger_of_two_needs_decides_the_grace_period():
+    table = "CREATE TABLE k.t (id int PRIMARY KEY) WITH gc_grace_seconds = 0;"
+    files = {
+        "cassandra.yaml": "hinted_handoff_enabled: false",
+        "k.cql": write_keyspace("CREATE", [("east", 3)]) + table,
+    }
+    with in_directory(files):
+        change = raise_limits(load(files).list_limits({}), {"node-away": Need(24 * DAY_MS)}, ())
+    assert 1000 * int(change["gc_grace_seconds"]) >= 24 * DAY_MS
