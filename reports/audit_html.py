@@ -17,6 +17,7 @@ from ..harness.audit.run import AuditResult
 from ..harness.files.atomic_write import write_atomically
 from . import audit_advice, audit_flaws, audit_limits, audit_text
 from .audit_advice import name_topics
+from .audit_goals import describe_goals
 from .audit_verdict import find_cause_and_remedy, list_limits
 from .html import REPORT, _read_report_asset_file, get_jinja_environment, render_report
 from .page import build_report_template_data
@@ -103,6 +104,7 @@ def render_audit_html_page(result: AuditResult) -> str:
             title=TITLES[verdict],
             cause=cause,
             remedy=remedy,
+            goals=describe_goals(result),
             limits=list(list_limits(result)),
             text=audit_text,
             flaws=audit_flaws,

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ..harness.api.registry import is_simulated
 from ..harness.api.results import Verdict
-from ..harness.audit.experiments.assessment import TopicResult
+from ..harness.audit.experiments.assessment import RiskResult, TopicResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
 from ..harness.audit.experiments.limits import Limit
 from ..harness.audit.experiments.table import Cell, Row
@@ -38,6 +38,7 @@ from .audit_advice import (
 )
 from .audit_advice import describe_fix as describe_fix
 from .audit_advice import describe_risk as describe_risk
+from .audit_goals import describe_goals
 from .audit_verdict import (
     describe_side_effect,
     find_leading_limit,
@@ -149,6 +150,7 @@ def format_audit_summary(
     # With unresolved settings, the table describes a guess.
     table = [] if result.unresolved else [describe_runs(result), *_format_table(result, brief=True)]
     closing = ["", *table, GENERAL_CAVEATS, f"report  {_shorten_path(page)}"]
+    lines -= len(_format_goals(result))
     first, rest = _list_findings(result)
     findings = [*first, *rest]
     room = lines - 1 - sum(len(finding.lines) for finding in findings)
@@ -181,7 +183,7 @@ def _list_findings(result: AuditResult) -> tuple[list[_Finding], list[_Finding]]
             f"Unresolved: {describe_unresolved(item)}"
             for item in result.unresolved[result.verdict is Verdict.UNKNOWN :]
         ),
-        *(f"Risk {risk.name} ({RISK_STATES[risk.state]}): {risk.origin}" for risk in risks),
+        *(_summarize_risk(risk, format_headline(result)) for risk in risks),
     ]
     fixed = {name for fix in required for name in fix.change}
     # The first line or a fix already has the advice of the other risks.
@@ -208,6 +210,15 @@ def _list_findings(result: AuditResult) -> tuple[list[_Finding], list[_Finding]]
         *(() if result.verdict is Verdict.VALID else flaws),
     ]
     return first, rest
+
+
+def _summarize_risk(risk: RiskResult, headline: str) -> str:
+    problem = "" if risk.problem in headline else f": {risk.problem}"
+    return f"Risk {risk.name} ({RISK_STATES[risk.state]}): {risk.origin}{problem}"
+
+
+def _format_goals(result: AuditResult) -> list[str]:
+    return _wrap_text(describe_goals(result), "Goal: ")
 
 
 def _format_flaws(result: AuditResult) -> list[_Finding]:
@@ -294,7 +305,7 @@ def _describe_limits(result: AuditResult) -> list[str]:
 def _add_verdict(result: AuditResult, lines: Sequence[str], colour: bool) -> str:
     verdict = result.verdict.value
     label = f"{COLOURS[verdict]}{verdict}{RESET}" if colour else verdict
-    return f"{label}: {_join_lines_for_terminal([format_headline(result), *lines])}"
+    return f"{label}: {_join_lines_for_terminal([format_headline(result), *_format_goals(result), *lines])}"
 
 
 def select_columns(result: AuditResult) -> list[str]:
@@ -336,12 +347,23 @@ def _format_patch(patch: Patch) -> list[str]:
     return ["", *patch.diff.splitlines(), *_wrap_text(patch.note)]
 
 
+def _format_fix(fix: Fix, result: AuditResult) -> list[str]:
+    return [
+        *_format_block(build_fix_block(fix)),
+        *(line for text in list_fix_facts(fix, result) for line in _wrap_text(text, "- ")),
+        *(line for patch in fix.patches if patch.diff for line in _format_patch(patch)),
+    ]
+
+
 def format_audit_result_for_terminal(
     result: AuditResult, page: Path, *, colour: bool = False, show_settings: bool = False
 ) -> str:
-    """Return the terminal text of an audit: the verdict, the table and the fixes, followed by the details."""
+    """Return the terminal text of an audit: the verdict and what it requires, followed by the details."""
     lines = [line for text in list_limits(result) for line in _wrap_text(text)]
     lines += _format_section("Unresolved", map(describe_unresolved, result.unresolved))
+    lines += [line for fix in result.fixes if fix.required for line in _format_fix(fix, result)]
+    lines += [line for block in list_loss_blocks(result) for line in _format_block(block)]
+    lines += _format_blocks("Risks", map(build_risk_block, result.risks))
     lines += _format_section(
         name_members(result.inputs).title(),
         (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics),
@@ -359,18 +381,13 @@ def format_audit_result_for_terminal(
         if cell is not row.loss and cell.state == "inconclusive"
     )
     lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
-    lines += _format_blocks("Risks", map(build_risk_block, result.risks))
     lines += _format_blocks("Side effects", list_side_effect_blocks(result))
     for first in result.flaws[:1]:
         lines += _format_blocks(
             audit_flaws.choose_heading(first),
             (Block(audit_flaws.describe_fully(flaw), audit_flaws.read_advice(flaw)) for flaw in result.flaws),
         )
-    for fix in result.fixes:
-        lines += _format_block(build_fix_block(fix))
-        lines += [line for text in list_fix_facts(fix, result) for line in _wrap_text(text, "- ")]
-        lines += [line for patch in fix.patches if patch.diff for line in _format_patch(patch)]
-    lines += [line for block in list_loss_blocks(result) for line in _format_block(block)]
+    lines += [line for fix in result.fixes if not fix.required for line in _format_fix(fix, result)]
     if result.unfixed:
         lines += ["", *_wrap_text(describe_unfixed(result), indent="")]
     for row in result.rows:
@@ -416,8 +433,11 @@ def describe_runs(result: AuditResult) -> str:
 
 
 def describe_verdict(result: AuditResult) -> str:
-    """Return the verdict's cause, remedy and limits as one line."""
-    return "; ".join([format_headline(result), *list_limits(result)])
+    """Return the verdict's cause, remedy, goals and limits as one line."""
+    goals = describe_goals(result).rstrip(".")
+    return "; ".join(
+        filter(None, [format_headline(result), goals and f"goal: {goals}", *list_limits(result)])
+    )
 
 
 def describe_topics(group: TopicResult, limit: int | None = None) -> str:

@@ -42,7 +42,7 @@ class Headline(NamedTuple):
 def find_cause_and_remedy(result: AuditResult) -> Headline:
     """Return a clause that explains the verdict, and one that says what to do."""
     if result.verdict is Verdict.VALID:
-        if any(name in result.tolerated for name in (row.failure for row in result.rows)):
+        if any(row.failure in result.tolerated and row.loss.state != "not-tested" for row in result.rows):
             scenarios = "the selected scenarios" if result.omitted else "the scenarios"
             return Headline(cause=f"no acknowledged data was lost in {scenarios} that must be tolerated")
         return Headline(cause="no scenario that must be tolerated was tested")
@@ -242,7 +242,11 @@ def list_limits(result: AuditResult, *, brief: bool = False) -> Iterator[str]:
         if limit.outcome in ("unmet", "unknown") and not is_hidden:
             first.setdefault((limit.name, limit.outcome), limit)
     yield from (describe_shortfall(limit) for limit in first.values() if limit is not leading)
-    yield from (describe_side_effect(each) for each in result.side_effects if each.cause not in general)
+    for effect in result.side_effects:
+        if effect.cause not in general:
+            # Its remedy must not pass for the fix of the loss.
+            is_aside = result.verdict is Verdict.INVALID and "resurrected" not in effect.harms
+            yield "apart from the loss, " * is_aside + describe_side_effect(effect)
     advisory = {risk.name: risk for risk in result.risks if risk.advisory and risk.state != "accepted"}
     for name, risk in advisory.items():
         if not (brief and get_risk_kind(result, risk).is_general):

@@ -57,6 +57,7 @@ class AdviceRow(Entry, frozen=True, kw_only=True):
     cause: str = ""
     basis: Basis = "fact"
     question: str = ""
+    goal: str = ""
     steps: tuple[StepRow, ...] = ()
     warnings: tuple[str, ...] = ()
     """The rows whose preconditions and costs the first step has too."""
@@ -118,6 +119,7 @@ class AdviceTable(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
             basis=row.basis,
             evidence=tuple(evidence),
             question=_fill(row.question, values),
+            goal=_fill(row.goal, values),
             steps=tuple(steps),
             verified=self._describe_tests("the steps" if is_followed else "each command", [name], steps),
             link=row.link,

@@ -57,6 +57,8 @@ class Product(NamedTuple):
     members: str = "topics"
     """The product's word for what `topic_groups` holds."""
     risks: Mapping[RiskName, RiskKind] = MappingProxyType({})
+    conditional_scenarios: Mapping[str, str] = MappingProxyType({})
+    """For each scenario that only some configurations have, what it needs."""
     general: Collection[str] = ()
     """The conditions, untested operations, causes of side effects and optional scenarios with a loss that
     almost every configuration gets. The summary leaves them to the report, and shows all others.

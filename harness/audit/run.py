@@ -32,7 +32,7 @@ from .experiments.assessment import (
 )
 from .experiments.failures import ALL, SINGLE_NODE, select_failure_types_by_name
 from .experiments.fixes import Fix, FixSearch, add_limit_fix
-from .experiments.flaw_checks import FlawFindings, FlawResult, check_flaws, judge_flaws
+from .experiments.flaw_checks import FlawFindings, FlawResult, check_flaws, judge_flaws, mark_shown
 from .experiments.limits import LimitResult, merge_limits
 from .experiments.needs import check_needs, split_needs
 from .experiments.runner import AuditProgress, Runner
@@ -133,12 +133,22 @@ class Audit:
         self._flaws = self.subject.list_flaws()
         own = self.subject.list_failures({})
         self._every = (*own, *(test.failure for test in self._flaws if test.failure))
-        chosen = self._chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
+        named = [word.strip() for text in (*request.only, *scenarios) for word in text.split(",")]
         known = [failure.name for failure in self._every]
+        for name in named:
+            if name not in known and (need := self._product.conditional_scenarios.get(name)):
+                raise UserError(f"the scenario {name} does not apply, because it needs {need}")
+        chosen = self._chosen = select_failure_types_by_name(request.only or (ALL,), self._every)
         self._notes = tuple(
             f"the verdict does not cover --tolerate {name}, because --only leaves it out"
             for name in dict.fromkeys(scenarios)
             if name in known and name not in chosen
+        )
+        group = " to the first group" if self._others else ""
+        self._notes += tuple(
+            f"the scenario {failure.name} does not apply{group}, because {failure.skipped}"
+            for failure in own
+            if failure.name in named and failure.skipped
         )
         self._failures = [failure for failure in own if failure.name in chosen]
         untested = [
@@ -187,6 +197,7 @@ class Audit:
             effects = self._explain(assessments[0], runner, seeds)
         runner.lift_budget()  # The few runs that trace a cause belong to the verdict.
         rows = assessments[0].rows
+        flaws = mark_shown(known.flaws, effects)
         fixed = {name for fix in fixes for name in fix.prevents}
         has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
         result = AuditResult(
@@ -194,7 +205,7 @@ class Audit:
                 [
                     Verdict.UNKNOWN if runner.is_stopped else Verdict.VALID,
                     *(each.verdict for each in assessments),
-                    judge_flaws(known.flaws),
+                    judge_flaws(flaws),
                 ]
             ),
             risks=self._merge_risks(assessments),
@@ -225,7 +236,7 @@ class Audit:
             omitted=tuple(failure.name for failure in self._every if failure.name not in self._chosen),
             rows=(*rows, *known.rows),
             fixes=(*fixes, *known.fixes),
-            flaws=tuple(known.flaws),
+            flaws=flaws,
             unfixed=tuple(
                 row.failure for row in rows if has_searched and row.loses_data and row.failure not in fixed
             ),

@@ -12,7 +12,7 @@ from chaos_harness.harness.audit.experiments.table import Cell, Row
 from chaos_harness.harness.audit.model import Patch
 from chaos_harness.harness.audit.run import AuditResult
 from chaos_harness.reports.audit_html import render_audit_html_page
-from chaos_harness.reports.audit_text import format_audit_result_for_terminal
+from chaos_harness.reports.audit_text import format_audit_result_for_terminal, format_audit_summary
 
 MARKUP = "<b>bold</b>\x1b[2J"
 
@@ -91,3 +91,12 @@ def test_a_cost_is_stated_only_for_the_failures_that_were_measured() -> None:
 
     assert "Cost in availability: none (measured for crash)." in render("crash")
     assert "Cost" not in render()
+
+
+def test_the_goal_follows_the_verdict_even_without_room_for_the_steps() -> None:
+    page = Path("/audit/audit.html")
+    short, full = format_audit_summary(RESULT, page, lines=11), format_audit_result_for_terminal(RESULT, page)
+    assert short.splitlines()[1] == full.splitlines()[1] == "  Goal: set acks=all."
+    assert len(short.splitlines()) <= 11
+    assert full.index("Fix for crash") < full.index("YES 2/4")
+    assert "Goal:</strong> set acks=all." in render_audit_html_page(RESULT)

@@ -13,6 +13,7 @@ from ..product import Product, Target
 from . import config
 from .advice import ADVICE
 from .risks import GENERAL_CONDITIONS, RISKS
+from .scenarios import CONDITIONAL
 from .subject import UNTESTED_OPERATIONS, CassandraSubject
 
 
@@ -44,6 +45,7 @@ CASSANDRA = Product(
     result_key="cassandra",
     members="tables",
     risks=RISKS,
+    conditional_scenarios=CONDITIONAL,
     general=(*GENERAL_CONDITIONS, *UNTESTED_OPERATIONS, "two-nodes-down", "power-loss-everywhere"),
     advice=ADVICE,
 )

@@ -151,6 +151,8 @@ def name_grace_setting(configuration: Configuration) -> str:
 
 
 def list_conditions(configuration: Configuration, cluster: Cluster) -> Iterator[str]:
+    if cluster.deletes_at_all:
+        yield ADVICE.state("deletes-at-all")
     if _find_weak_commit_log(configuration) and cluster.size > 1:
         yield ADVICE.state("repairs-after-crashes")
     if cluster.replicas[1:] and configuration.write_consistency in (

@@ -19,6 +19,19 @@ from .risks import SKEW_MS
 from .translation import describe_real_cluster
 
 LATE_REPAIR, CRASH_WHILE_LAGGING = "late-repair", "crash-while-lagging"
+CONDITIONAL = {
+    "network-split": "levels that leave several replicas on each side of a split",
+    LATE_REPAIR: "the time between repairs: pass --repair-interval",
+    **dict.fromkeys(
+        ("lagging-replacement", CRASH_WHILE_LAGGING),
+        "at least three replicas, and writes that succeed without one",
+    ),
+    "seeds-join": "the file of a node that lists itself as a seed",
+    "rack-loss": "several local racks: pass the output of nodetool status",
+    "datacenter-loss": "replicas in several data centers",
+    "datacenter-failover": "a driver that can use a local level in another data center",
+}
+"""For each scenario that only some configurations have, what it needs."""
 
 
 def list_failures(

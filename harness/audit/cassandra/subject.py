@@ -14,8 +14,9 @@ from ..experiments.limits import LimitTest
 from ..experiments.observation import Observation
 from ..experiments.subject import Subject
 from ..model import Change, Patch, RiskName
-from ..quantities import DAY_MS, RATE_FORM, format_duration, parse_rate
+from ..quantities import DAY_MS, HOUR_MS, RATE_FORM, format_duration, parse_rate
 from ..quorum.cluster import Cluster
+from ..quorum.limits import NODE_AWAY, can_miss_deletes
 from ..quorum.operations import USUAL_REPLICAS
 from .advice import ADVICE
 from .config import (
@@ -27,7 +28,17 @@ from .config import (
     build_patches,
     choose_bound,
 )
-from .config.rules import READS, REPAIRS, REPLICATION, STRATEGY, WEAK_LEVELS, WRITE_KIND, WRITE_RATE, WRITES
+from .config.rules import (
+    DELETES,
+    READS,
+    REPAIRS,
+    REPLICATION,
+    STRATEGY,
+    WEAK_LEVELS,
+    WRITE_KIND,
+    WRITE_RATE,
+    WRITES,
+)
 from .flaws import Group, list_flaws
 from .limits import GRACE, ROW_AGE, list_limits, list_row_limits, list_size_limits
 from .risks import (
@@ -127,7 +138,10 @@ class CassandraSubject(Subject):
         configuration, cluster = self._apply(change)
         risks = [risk.name for risk in configuration.risks if self._tests_risks and not risk.accepted]
         failures = list_failures(configuration, cluster, risks)
-        if any(risk.name == RiskName.SHORT_GRACE and risk.accepted for risk in configuration.risks):
+        is_accepted = any(risk.name == RiskName.SHORT_GRACE and risk.accepted for risk in configuration.risks)
+        # These runs delete at the level of the other writes, so only the test of `repair-gap` is faithful.
+        is_protected = cluster.deletes_at_all and not can_miss_deletes(cluster)
+        if is_accepted or (is_protected and cluster.config["gc.grace.ms"] < HOUR_MS):
             failures = map(_ignore_deletes, failures)
         rows = {failure.name: failure for failure in failures}
         # A fix reports every row of the audit, also one that its settings make impossible.
@@ -210,7 +224,20 @@ class CassandraSubject(Subject):
         return build_patches(self._files, change, self._table)
 
     def advise(self, change: Change) -> Advice:
-        return advise_change(self._files, change, self._table)
+        advice = advise_change(self._files, change, self._table)
+        # Hints expire with the grace period too, which no level of the deletes changes.
+        is_for_deletes = change.keys() - {REPAIRS} == {GRACE} and NODE_AWAY not in self._files.options.needs
+        return replace(advice, alternative=self._advise_deletes_at_all()) if is_for_deletes else advice
+
+    def _advise_deletes_at_all(self) -> Advice | None:
+        """Return the steps that make the current grace period safe."""
+        if not self.configuration.keyspace.durable_writes:
+            return None
+        is_periodic = self.configuration.server.commitlog_sync == "periodic"
+        advice = ADVICE.build("deletes-at-all", sync=" with commitlog_sync=batch" * is_periodic)
+        if is_periodic:
+            advice = replace(advice, steps=(*ADVICE.build("sync-writes").steps, *advice.steps))
+        return advice
 
     def _list_level_edits(self) -> list[tuple[str, str, bool]]:
         """Return the quorum levels for those that are weaker, and `EACH_QUORUM` if only it is left."""
@@ -248,7 +275,9 @@ class CassandraSubject(Subject):
         key = tuple(sorted(change.items()))
         if key not in self._known:
             configuration = build_configuration(self._files, change, self._table)
-            cluster = build_cluster(configuration)
+            cluster = replace(
+                build_cluster(configuration), deletes_at_all=DELETES in self._files.options.assumed
+            )
             accepted = self._files.options.accepted
             found = find_risks(configuration, cluster, self._files, self._table, change)
             risks = (replace(risk, accepted=risk.name in accepted) for risk in found)
@@ -267,8 +296,14 @@ def _list_open_risks(configuration: Configuration) -> set[RiskName]:
 
 def _check_assumptions(assumed: Mapping[str, str]) -> None:
     for name in assumed:
-        if name not in (WRITE_RATE, WRITE_KIND):
-            raise make_unknown_name_error("--assume fact for Cassandra", name, [WRITE_RATE, WRITE_KIND])
+        if name not in (WRITE_RATE, WRITE_KIND, DELETES):
+            raise make_unknown_name_error(
+                "--assume fact for Cassandra", name, [WRITE_RATE, WRITE_KIND, DELETES]
+            )
+    if (level := assumed.get(DELETES, "ALL")).upper() != "ALL":
+        raise UserError(
+            f"--assume {DELETES}={level}: expected ALL; pass any other level with --write-consistency"
+        )
     if (kind := assumed.get(WRITE_KIND, "plain")) != "plain":
         raise UserError(
             f"--assume {WRITE_KIND}={kind}: expected plain, because chaos does not model transactions"

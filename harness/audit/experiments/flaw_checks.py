@@ -16,6 +16,7 @@ from .failures import ScenarioGroup
 from .fixes import Cost, Fix, add_advice
 from .flaws import Flaw, FlawTest
 from .runner import Runner, Trial
+from .side_effects import SideEffect
 from .table import Row, State, build_result_row_for_failure
 
 
@@ -59,6 +60,14 @@ def check_flaws(
         fields = msgspec.structs.asdict(flaw)
         found.flaws.append(FlawResult(**fields, state=state, decides=flaw.name in tolerated))
     return found
+
+
+def mark_shown(flaws: Iterable[FlawResult], effects: Iterable[SideEffect]) -> tuple[FlawResult, ...]:
+    """Mark the flaws as found that have caused a side effect in the runs of another scenario."""
+    shown = {effect.advice.name for effect in effects if effect.advice}
+    return tuple(
+        msgspec.structs.replace(flaw, state="found") if flaw.name in shown else flaw for flaw in flaws
+    )
 
 
 def judge_flaws(flaws: Iterable[FlawResult]) -> Verdict:

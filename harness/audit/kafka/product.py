@@ -71,6 +71,7 @@ KAFKA = Product(
     detect_snapshot=lambda snapshot: (BUNDLED, None) if isinstance(snapshot, Snapshot) else None,
     configuration_type=Configuration,
     risks=RISKS,
+    conditional_scenarios={"lost-rack": "the racks of the brokers: pass --assume racks=N"},
     general=(
         *UNTESTED_OPERATIONS,
         ADVICE.advice["redelivery"].cause,

@@ -53,7 +53,7 @@ from .config.racks import Racks, read_racks
 from .config.reading import build_configuration
 from .config.releases import RELEASES
 from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT
-from .config.steps import list_steps
+from .config.steps import describe_goal, list_steps
 from .explanations import UNTESTED_OPERATIONS, describe_purposes, explain_harm
 from .flaws import list_flaw_tests
 from .limit_scenarios import use_settings
@@ -258,7 +258,12 @@ class KafkaSubject(Subject):
         changed = self._apply(change)
         after = build_configuration(changed.after)
         remaining = (
-            ADVICE.build("accept-risk", risk=risk.name, problem=risk.problem)
+            ADVICE.build(
+                "accept-risk",
+                risk=risk.name,
+                problem=risk.problem,
+                goal=(risk.full_advice and risk.full_advice.goal) or f"remove {risk.name}",
+            )
             for risk in after.risks
             if not (risk.accepted or risk.advisory) and risk.name not in self._risks
         )
@@ -271,7 +276,13 @@ class KafkaSubject(Subject):
             for item in after.unresolved
             if item.weaker or item.is_unread
         )
-        return ADVICE.combine([*list_steps(changed.actions, after), *remaining, *unresolved])
+        needs_both = after.brokers == int(after.chaos_settings["min.insync.replicas"]) == 2
+        stops_writes = needs_both and change.keys() & {"acks", "min.insync.replicas", "replication.factor"}
+        return msgspec.structs.replace(
+            ADVICE.combine([*list_steps(changed.actions, after), *remaining, *unresolved]),
+            goal=describe_goal(change),
+            alternative=ADVICE.build("third-broker") if stops_writes else None,
+        )
 
     def _apply(self, change: Change) -> ChangedFiles:
         return apply_to_copies(self._files, self._complete(change), self.topics)

@@ -23,6 +23,8 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     """The backend, the profile and the settings, apart from those that place the replicas."""
     config: Mapping[str, Any] = {}
     """The value of every setting in `base`."""
+    deletes_at_all: bool = False
+    """True if deletes wait for every replica, whatever the level of other writes."""
 
     @property
     def size(self) -> int:

@@ -28,7 +28,8 @@ def can_miss_deletes(cluster: Cluster) -> bool:
     config = cluster.config
     is_purged = config["tombstone.gc"] == "time" and config["conflict"] != "raft"
     can_forget = config["commitlog.sync"] == "periodic"
-    return is_purged and cluster.size > 1 and (can_miss_writes(cluster) or can_forget)
+    can_skip = can_miss_writes(cluster) and not cluster.deletes_at_all
+    return is_purged and cluster.size > 1 and (can_skip or can_forget)
 
 
 def is_self_repairing(cluster: Cluster) -> bool:
@@ -83,6 +84,8 @@ def delay_repair(cluster: Cluster, gap_ms: int) -> Scenario:
         if not can_miss_writes(cluster) and cluster.config["commitlog.sync"] == "periodic":
             # The absence stands for a crash that takes the unsynced end of the commit log with it.
             settings["write.quorum"] = "ONE"
+        elif cluster.deletes_at_all and cluster.config["commitlog.sync"] != "periodic":
+            settings["write.quorum"] = "ALL"
     return build_scenario(
         f"a node misses deletes and gets no hints for them, "
         f"and its next repair is {format_duration(gap_ms)} later",

@@ -143,7 +143,7 @@ class _Migration:
         if not (editable and patches):
             lines = (": ".join(spell_setting(name, value, has_units=False)) for name, value in values.items())
             ways.append(f"set {', '.join(f'`{each}`' for each in lines)} in {before.files.product}.yaml")
-            ways += ["remove commitlog_sync_period"] * is_synced
+            ways += ["remove commitlog_sync_period or commitlog_sync_period_in_ms"] * is_synced
         if not self._is_scylla:
             if is_synced and not any(map(uses_units, editable)):
                 ways.append("on Cassandra 3 also set `commitlog_sync_batch_window_in_ms: 2`")

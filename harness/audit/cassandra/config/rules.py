@@ -27,7 +27,7 @@ WEAK_LEVELS = ("ANY", "ONE", "LOCAL_ONE", "TWO", "THREE")
 """The levels that do not grow with the number of replicas."""
 OPTIONS = {READS: "--read-consistency", WRITES: "--write-consistency", REPAIRS: "--repair-interval"}
 """The settings that have an option of their own."""
-WRITE_RATE, WRITE_KIND = "write-rate", "writes"
+WRITE_RATE, WRITE_KIND, DELETES = "write-rate", "writes", "deletes"
 """The facts that `--assume` takes."""
 _UNITS_MS = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1_000, "ms": 1}
 _BOOLEANS = {"yes": "true", "on": "true", "no": "false", "off": "false"}

@@ -11,10 +11,20 @@ from types import MappingProxyType
 from typing import Literal, NamedTuple, get_args
 
 from ....api.advice import Advice, Step
+from ....api.formatting import join_names_as_english_list
 from ...advice_table import Verbatim, add_warnings
 from ...quantities import format_duration
 from .advice import ADVICE
-from .defaults import DELETE_RETENTION, MIN_ISR, RETENTION_BYTES, RETENTION_MS, TRANSACTIONS_MIN_ISR, UNCLEAN
+from .defaults import (
+    DELETE_RETENTION,
+    MIN_ISR,
+    OFFSETS_REPLICATION,
+    RETENTION_BYTES,
+    RETENTION_MS,
+    TRANSACTIONS_MIN_ISR,
+    TRANSACTIONS_REPLICATION,
+    UNCLEAN,
+)
 from .document import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from .model import Configuration
 
@@ -67,6 +77,25 @@ class Action(NamedTuple):
 def list_steps(actions: Iterable[Action], after: Configuration) -> Iterator[Advice]:
     """Yield the ordered advice for the actions that lead to the configuration `after`."""
     return order_steps(actions, after.brokers, is_unclean=after.chaos_settings.get(UNCLEAN) == "true")
+
+
+def describe_goal(change: Mapping[str, str]) -> str:
+    """Return the goal of a change. Its replicas come first, because a minimum needs them."""
+    owners = {
+        "replication.factor": "the topics",
+        OFFSETS_REPLICATION: OFFSETS_TOPIC,
+        TRANSACTIONS_REPLICATION: TRANSACTIONS_TOPIC,
+    }
+    by_factor: dict[str, list[str]] = {}
+    for name, owner in owners.items():
+        if name in change:
+            by_factor.setdefault(change[name], []).append(owner)
+    goals = [
+        f"give {join_names_as_english_list(names)} {factor} replicas" for factor, names in by_factor.items()
+    ]
+    if others := [f"{name}={value}" for name, value in change.items() if name not in owners]:
+        goals.append(f"set {', '.join(others)}")
+    return ", and then ".join(goals)
 
 
 def order_steps(actions: Iterable[Action], brokers: int, *, is_unclean: bool = False) -> Iterator[Advice]:

@@ -129,7 +129,7 @@ def test_fix_on_an_old_version_keeps_commits_working_and_names_its_limit(audit):
 def test_printed_fix_names_what_the_next_audit_needs(audit):
     files = {"s": SAFE, "producer.properties": "acks=1"}
     for version, option in (
-        ("3.9", "remove last-replica or pass --accept last-replica"),
+        ("3.9", "enable eligible leader replicas, or pass --accept last-replica"),
         (None, "pass --kafka-version"),
     ):
         text = format_audit_result_for_terminal(audit(files, kafka_version=version), Path("audit.html"))
@@ -283,7 +283,11 @@ def test_summary_is_short_and_details_use_the_topic_name(audit):
     topics = [(f"t{n}-{least}", (1, 2, 3)[:n], str(least)) for n in (1, 2, 3) for least in range(1, n + 1)]
     result = audit({"producer.properties": "acks=1"}, snapshot=make_snapshot(topics), only="all")
     lines = summarize(result)
-    assert len(lines) <= 30 and "steps are in the report" in "".join(lines) and "audit.html" in lines[-1]
+    assert (
+        len(lines) <= 30
+        and "steps are in the report" in " ".join(map(str.strip, lines))
+        and "audit.html" in lines[-1]
+    )
     assert "min.insync.replicas=2" not in "".join(line for line in lines if not line.startswith("  "))
     details = format_audit_result_for_terminal(result, Path("audit.html"))
     assert "a record of t1-1/0" in " ".join(details.split()) and "record of orders/0" not in details
