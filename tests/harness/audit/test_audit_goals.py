@@ -61,7 +61,6 @@ def test_the_defaults_of_an_image_get_their_goal_before_any_other_change():
     result = audit(DEFAULTS, "all")
     for render in (format_audit_summary, format_audit_result_for_terminal):
         text = render(result, Path("audit.html"))
-        print(text[:5000])
         assert "3 replicas, and then set min.insync.replicas=2" in text.splitlines()[1]
         assert "committed offsets have one replica" in " ".join(text.split())
     seen = {effect.advice.name for effect in result.side_effects}
@@ -80,7 +79,6 @@ def test_two_brokers_can_get_a_third_instead(brokers):
 def test_with_the_third_broker_writes_continue_while_one_is_down():
     options = {"only": "lost-disk,broker-crash", "kafka_version": "3.9"}
     result = audit(TWO_REPLICAS, brokers=2, **options)
-    print(format_audit_summary(result, Path("audit.html")))
     assert "third broker" in describe_goals(result)
     assert "broker-crash" in result.fixes[0].cost.unavailable
     fix = audit(TWO_REPLICAS, brokers=3, **options).fixes[0]
@@ -91,11 +89,9 @@ def test_with_the_third_broker_writes_continue_while_one_is_down():
 @pytest.mark.long
 def test_deletes_at_all_are_the_other_way_to_keep_rows_deleted():
     result = audit(write_ledger(), "late-repair", overrides=REPAIRED)
-    print(format_audit_summary(result, Path("audit.html")))
     assert result.verdict.value == "invalid"
     assert "--assume deletes=ALL" in describe_goals(result)
     result = audit(write_ledger(), "late-repair", overrides=REPAIRED, assumed={"deletes": "ALL"})
-    print(format_audit_summary(result, Path("audit.html")))
     assert (result.verdict.value, describe_goals(result)) == ("valid", "")
     assert any("late-repair does not apply" in note for note in result.notes)
 
@@ -105,7 +101,6 @@ def test_deletes_at_all_are_the_other_way_to_keep_rows_deleted():
 def test_deletes_at_all_need_no_grace_period_only_if_they_are_synced(sync, verdict):
     files = write_ledger(sync, grace=0)
     result = audit(files, "late-repair,node-crash", overrides=REPAIRED, assumed={"deletes": "ALL"})
-    print(format_audit_summary(result, Path("audit.html")))
     assert result.verdict.value == verdict
 
 
