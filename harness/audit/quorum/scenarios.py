@@ -173,7 +173,7 @@ def _isolate_node() -> tuple[Scenario, ...]:
             cut,
             workload="register",
             harms=ORDER_HARMS,
-            settings={"register.keys": 2, "register.cas.share": 0},
+            settings={"register.keys": 2, "register.cas.share": 0, "register.rereads": 0},
             victims=1,
         ),
         build_scenario(description, cut, victims=1, outage=0),

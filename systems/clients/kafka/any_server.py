@@ -107,7 +107,7 @@ class KafkaProtocol(WireProtocol):
             yield (
                 "the server does not offer transaction.version 2 (KIP-890), so a request that a fault "
                 "delays can affect the producer's next transaction: an anomaly that also occurs with "
-"`--nemesis none` has another cause"
+                "`--nemesis none` has another cause"
             )
 
     def create_monitor(self, file: NodeFile, address: Address) -> Monitor:

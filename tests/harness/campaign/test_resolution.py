@@ -210,7 +210,11 @@ def test_nemeses_combine(words: str, nemesis: str) -> None:
 
 def test_leader_kill_targets_only_leaders() -> None:
     faults = resolve_plan(Spec(nemesis="leader-kill")).schedule.faults
-    assert {(fault.kind, fault.selector.partition("(")[0]) for fault in faults} == {("kill", "leader")}
+    assert {(fault.kind, fault.selector.partition("(")[0]) for fault in faults} == {
+        ("kill", "leader"),
+        ("partition", "leader"),
+    }
+    assert all("before_crash_ms" in fault.params for fault in faults if fault.kind == "partition")
     with pytest.raises(UserError, match="reports no leaders"):
         resolve_plan(Spec(system="quorum", workload="register", nemesis="leader-kill"))
 
