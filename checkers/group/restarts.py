@@ -17,7 +17,9 @@ def count_restarts(turns: Sequence[Turn], history: History) -> dict[str, int]:
     """Return for each member ID how often the generations had begun again when it joined."""
     current = sorted((turn for turn in turns if turn.member and turn.generation >= 0), key=_get_end)
     restarts = dict.fromkeys((turn.member for turn in current), 0)
-    for fault_ns in sorted({fault.start for fault in find_fault_intervals(history)}):
+    faults = find_fault_intervals(history)
+    at_servers = (fault for fault in faults if any(not name.startswith("client-") for name in fault.targets))
+    for fault_ns in sorted({fault.start for fault in at_servers}):
         if later := _list_turns_after_restart(current, fault_ns):
             current = later
             restarts |= {turn.member: restarts[turn.member] + 1 for turn in later}

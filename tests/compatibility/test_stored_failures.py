@@ -88,6 +88,8 @@ def test_a_specification_keeps_its_defaults_when_it_is_stored_again(version, set
 
 @pytest.mark.long
 def test_every_former_default_names_a_setting():
-    components = [each for group in ("systems", "workloads") for _, each in registry.load_available(group)]
-    declared = {setting.name for each in components for setting in list_declared_settings(each, each)}
+    systems, workloads = (dict(registry.load_available(group)) for group in ("systems", "workloads"))
+    pairs = [(each, workloads["produce"]) for each in systems.values()]
+    pairs += [(systems["broker"], each) for each in workloads.values()]
+    declared = {setting.name for pair in pairs for setting in list_declared_settings(*pair)}
     assert get_former_defaults("0.1.0").keys() <= declared

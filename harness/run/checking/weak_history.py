@@ -12,10 +12,11 @@ from ..recording import Problem
 MAX_ERROR_LENGTH = 300
 MAX_RELOADED_OPERATIONS = 100_000
 """A larger file that a fast loader has read is not loaded again just to quote its errors."""
-_NEED_VALUES: Final = frozenset(
-    ("read", "get", "write", "put", "append", "enqueue", "dequeue", "push", "pop", "send", "poll")
-)
-"""Unlike the operations of a lock, these say nothing without values."""
+MIN_EMPTY_READS = 10
+"""A few reads of an object that nobody wrote are weak evidence, but no sign of a broken recorder."""
+# Unlike the operations of a lock, these say nothing without values.
+_READS: Final = frozenset({"read", "get", "dequeue", "pop", "poll"})
+_WRITES: Final = frozenset({"write", "put", "append", "enqueue", "push", "send"})
 
 
 def find_missing_values(history: History, normalized: History) -> list[Problem]:
@@ -24,7 +25,10 @@ def find_missing_values(history: History, normalized: History) -> list[Problem]:
     Normalization gives operations their standard names, and replaces an initial value with null.
     """
     names = {f.lower() for f, _ in normalized.outcome_counts}
-    if not names & _NEED_VALUES or normalized.has_values or history.has_values:
+    needs_values = names & _WRITES or (
+        names & _READS and normalized.outcome_counts.total() >= MIN_EMPTY_READS
+    )
+    if not needs_values or normalized.has_values or history.has_values:
         return []
     reason = (
         "no operation has a value, so nothing was checked: "
