@@ -283,7 +283,8 @@ class SingleFileSystem(ExternalSystem):
 
     def _describe_unknown_leader(self) -> Iterator[str]:
         if guessed := self._learned.guessed_faults:
-            advice = "" if self.adapter.get("role") else f": {ROLE_ADVICE}"
+            is_discovered = self.reports_leaders and guessed < self._learned.faults_at_roles
+            advice = "" if is_discovered or self.adapter.get("role") else f": {ROLE_ADVICE}"
             yield (
                 f"the leader was unknown for {guessed} of the {self._learned.faults_at_roles} faults that "
                 f"depend on it, so they took the nodes in turn{advice}"

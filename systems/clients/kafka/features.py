@@ -34,6 +34,7 @@ class FeatureTrial:
         self._versions = versions
         self._check_health = check_health
         self._waiting = ""
+        self._advice = ""
 
     async def run(self, capabilities: frozenset[str]) -> list[Feature]:
         """Try the features of these capabilities, except those that build on a missing one."""
@@ -65,7 +66,8 @@ class FeatureTrial:
         else:
             why = str(error) or type(error).__name__
         self._waiting = ""
-        return "; ".join(failures.values()) or why
+        advice, self._advice = self._advice, ""
+        return ("; ".join(failures.values()) or why) + advice
 
     async def _try_records(self) -> None:
         await self._log.create_topic(
@@ -76,7 +78,10 @@ class FeatureTrial:
             await asyncio.sleep(POLL_MS / 1000)
         self._waiting = ""
         producer = self._log.producer()
+        if self._config["enable.idempotence"]:
+            self._advice = " (for a broker without idempotence, pass --set enable.idempotence=false)"
         await producer.start()
+        self._advice = ""
         await producer.send(PROBE, b"record", key=b"key", partition=0)
         await producer.close()
         consumer = await self._log.consumer()

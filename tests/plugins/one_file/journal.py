@@ -23,7 +23,7 @@ def start(node):
         f"import socket; s = socket.create_server(('{node.host}', {node.port}))\n"
         "while True: s.accept()[0].close()"
     )
-    if node.data != "/tmp":
+    if "chaos-trial-" not in node.data:
         with Path(f"{node.settings['file']}.starts").open("a") as starts:
             print(node.name, node.joining, *node.members, file=starts)
     return [sys.executable, "-c", listen]

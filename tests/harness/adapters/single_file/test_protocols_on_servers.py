@@ -8,7 +8,6 @@ import pytest
 from click.testing import CliRunner
 
 import chaos_harness
-from chaos_harness import UserError
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.cli.group import chaos
 
@@ -17,18 +16,24 @@ REDIS = "redis-server --bind {host} --port {port}"
 pytestmark = pytest.mark.real
 
 
-def run(tmp_path, text, workload="register", **options):
+def run(tmp_path, text):
     (file := tmp_path / "server.toml").write_text(f'protocol = "redis"\n{text}')
     return chaos_harness.run(
         system=str(file),
-        workload=workload,
+        workload="register",
         on="local",
         nemesis="none",
         time_limit="2s",
         rate=100,
         out=tmp_path,
-        **options,
     )
+
+
+def reject(tmp_path, text, option):
+    (file := tmp_path / "server.toml").write_text(f'protocol = "redis"\n{text}')
+    done = CliRunner().invoke(chaos, ["test", "--system", str(file), "--out", str(tmp_path), option])
+    assert done.exit_code == 2, done.output
+    return done.stderr
 
 
 def doctor(file, *options):
@@ -48,14 +53,15 @@ def test_failed_first_start_and_missing_feature_are_remarks(tmp_path):
 
 @pytest.mark.campaign
 def test_missing_feature_is_an_error(tmp_path):
-    with pytest.raises(UserError, match="INCRBY: ERR unknown command"):
-        run(tmp_path, f'start = "{REDIS} --rename-command INCRBY HIDDEN"', "counter")
+    error = reject(tmp_path, f'start = "{REDIS} --rename-command INCRBY HIDDEN"', "--workload=counter")
+    assert "INCRBY: ERR unknown command" in error
 
 
 @pytest.mark.campaign
 def test_separate_servers_are_no_cluster(tmp_path):
-    with pytest.raises(UserError, match="may not form one cluster"):
-        run(tmp_path, f'start = "{REDIS}"\nready_seconds = 10', nodes=2)
+    assert "may not form one cluster" in reject(
+        tmp_path, f'start = "{REDIS}"\nready_seconds = 10', "--nodes=2"
+    )
 
 
 @pytest.mark.campaign

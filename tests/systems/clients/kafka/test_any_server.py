@@ -37,9 +37,9 @@ def on_brokers(work):
     return simulate(scenario)
 
 
-def find_errors():
+def find_errors(config=CONFIG):
     protocol = KafkaProtocol()
-    features = on_brokers(lambda cluster, _: protocol.try_features(cluster, CONFIG, protocol.capabilities))
+    features = on_brokers(lambda cluster, _: protocol.try_features(cluster, config, protocol.capabilities))
     return [each.error for each in features]
 
 
@@ -73,6 +73,23 @@ def test_error_that_the_client_retries_is_named(monkeypatch):
     assert (records, transactions) == ("", "")
     assert groups.startswith("JoinGroup v")
     assert groups.endswith("returned COORDINATOR_LOAD_IN_PROGRESS")
+
+
+@pytest.mark.long
+def test_advice_for_a_broker_without_idempotence_works(monkeypatch):
+    connect = AIOKafkaConnection.connect
+
+    async def hide_request(self):
+        connected = await connect(self)
+        self._versions[API_KEYS["InitProducerId"]] = (-1, -1)
+        return connected
+
+    monkeypatch.setattr(AIOKafkaConnection, "connect", hide_request)
+    missing = "ApiVersions does not list InitProducerId"
+    [error] = find_errors()
+    assert error.startswith(missing)
+    assert "enable.idempotence=false" in error
+    assert find_errors(CONFIG | {"enable.idempotence": False}) == ["", "", missing]
 
 
 @pytest.mark.long
