@@ -49,6 +49,7 @@ nav:
       - Supported servers: guides/servers.md
       - Transaction isolation: guides/transactions.md
       - Kafka's guarantees: guides/kafka.md
+      - Quorums, clocks and counters: guides/quorum-store.md
       - Your own system: guides/your-system.md
       - Client libraries and embedded stores: guides/drivers.md
       - Releases of Kafka in simulation: guides/kafka-releases.md
@@ -68,6 +69,7 @@ nav:
       - Audit Kafka: guides/audit.md
       - Audit Cassandra: guides/audit-cassandra.md
       - Compare settings: guides/sweeps.md
+      - Which settings lose data: reference/hazards.md
   - Automate:
       - CI: guides/ci.md
       - pytest and Python: guides/python.md

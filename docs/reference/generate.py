@@ -24,7 +24,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import TABLE, checker_anomalies
 from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.published_bugs import PublishedBug
-from chaos_harness.harness.api.settings import Setting
+from chaos_harness.harness.api.settings import Setting, format_setting_value
 from chaos_harness.harness.api.spec import list_user_settable_spec_fields
 from chaos_harness.harness.campaign import exit_codes
 from chaos_harness.harness.campaign.definition import Test
@@ -50,6 +50,7 @@ def render_pages() -> dict[str, str]:
     }
     pages = {name: f"{NOTE}\n{text.rstrip()}\n" for name, text in pages.items()}
     blocks = {"bugs-found.md": _render_bug_tables(), "features.md": {"series": _render_series_options()}}
+    blocks["hazards.md"] = {name: _render_hazards(name) for name in ("broker", "quorum")}
     blocks["app-causes.md"] = {"causes": _render_causes()}
     blocks["kafka-differences.md"] = {kind: _render_differences(kind) for kind in ("flaw", "safeguard")}
     return pages | {name: _fill_in((HERE / name).read_text(), tables) for name, tables in blocks.items()}
@@ -595,6 +596,24 @@ def _make_bug_row(bug: PublishedBug) -> tuple[str, ...]:
         f"{measured.seconds} s" if measured else "",
         bug.match,
     )
+
+
+def _render_hazards(name: str) -> str:
+    system = registry.load("systems", name)
+    rows = []
+    for row in system.hazards.rows:
+        value = row.settings.get(row.setting)
+        command = row.format_command(name)
+        rows.append(
+            (
+                f"`{row.setting}` (default)"
+                if value is None
+                else f"`{row.setting}={format_setting_value(value)}`",
+                f"`{row.expect[0]}`: {row.effect}",
+                f"`{command}`" if command else "No nemesis is known to show it.",
+            )
+        )
+    return _format_table(("Setting", "Anomaly", "Command"), rows)
 
 
 def _render_differences(kind: str) -> str:

@@ -23,18 +23,18 @@ class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """One consequence of an unsafe setting. Its test has neither a schedule nor a tuned load."""
 
     setting: str
-    permits: str = ""
-    """The hazard applies if a `Cost` or an `Expiry` of `setting` permits this cause or anomaly, or if
-    this is empty, anything.
-    """
+    permits: str
+    """The hazard applies if a `Cost` or an `Expiry` of `setting` permits this cause or anomaly."""
     unless: dict[str, Any] = {}
     """Values of settings, each of which rules the hazard out."""
     effect: str
     """What happens, as a clause."""
     expect: tuple[str, ...]
-    """The names that checkers give to the effect."""
+    """The names that checkers give to the effect. The test shows the first."""
     workloads: tuple[str, ...] = ()
     """The workloads that can show it, if not all whose checkers know one of those names."""
+    immune: tuple[str, ...] = ()
+    """The workloads that do not use the setting."""
     workload: str
     nemesis: str = ""
     """The nemesis of the test. Empty if none is known to show the hazard."""
@@ -74,9 +74,13 @@ class UnshownHazard(msgspec.Struct, frozen=True, kw_only=True):
     effect: str = ""
     command: str = ""
     """A command that shows it, if one is known."""
+    shown_as: str = ""
+    """The name that the anomaly has in the workload of `command`."""
 
     def describe(self) -> str:
         claim = f"{' with '.join(self.settings)} permits {self.anomalies[0]}"
+        if self.shown_as not in ("", self.anomalies[0]):
+            claim += f" ({self.shown_as} in the following test)"
         return f"{claim}: {self.effect}" if self.effect else claim
 
 

@@ -61,6 +61,8 @@ def format_summary_json(summary: Summary, **more: Any) -> str:
         for inner in ("cleanup", "interrupted", "reached"):
             encoded.pop(inner)
         runs.append(encoded)
+    if summary.not_shown:
+        more["not_shown"] = summary.not_shown
     return msgspec.json.encode(
         {"verdict": summary.verdict, "reason": summary.reason, "runs": runs, **more}
     ).decode()

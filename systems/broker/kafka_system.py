@@ -23,7 +23,11 @@ from .catalogue import HAZARDS
 from .expiries import FREQUENT_CHECKS, list_expiries
 from .guarantee import describe_guarantee
 from .observation.view import BrokerView, list_logs, list_voters
-from .permitted_anomalies import list_losses_without_elr, list_permitted_anomalies
+from .permitted_anomalies import (
+    list_late_requests_of_client,
+    list_losses_without_elr,
+    list_permitted_anomalies,
+)
 from .profiles import PROFILES
 from .releases import RELEASES
 from .settings import AS_KAFKA
@@ -119,6 +123,8 @@ class KafkaSystem(System):
         yield from list_permitted_anomalies({**AS_KAFKA, **config}, strain)
         if self.get_release(config) is not None:
             yield from list_losses_without_elr(config, strain)
+        else:
+            yield from list_late_requests_of_client(config, strain)
 
     def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:
         return list_expiries(config)

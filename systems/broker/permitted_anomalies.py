@@ -11,6 +11,7 @@ from typing import Any
 from ...harness.api.anomalies import Cause
 from ...harness.api.formatting import DAY_MS
 from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.results import Blame
 from ..clients.kafka.guarantees import list_consumer_costs, list_isolation_costs, list_producer_costs
 
 REPLICATED_DATA_LOSS = (Cause.GONE, "lso-stuck", "consumer-stuck")
@@ -35,6 +36,12 @@ def list_losses_without_elr(config: Mapping[str, Any], strain: Strain) -> Iterat
     setting = "eligible.leader.replicas.version"
     if strain.without_power and int(config[setting]) < 1 and int(config["log.flush.interval.messages"]) != 1:
         yield Cost(setting, config[setting], 1, REPLICATED_DATA_LOSS)
+
+
+def list_late_requests_of_client(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+    """Transaction version 2 does not protect a client without KIP-890. In a release, this is a known flaw."""
+    if config["client"] == "aiokafka-plain" and "log-transactions" in strain.requires:
+        yield Cost("client", "aiokafka-plain", "aiokafka", (Cause.LATE_REQUEST,), Blame.CLIENT)
 
 
 def _unsafe_replication(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:

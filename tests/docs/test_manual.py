@@ -103,6 +103,19 @@ def test_a_simulated_application_prints_what_the_guide_shows(command, tmp_path):
     assert_prints(done, APP_SESSIONS[command])
 
 
+STORE_SESSIONS = dict(re.findall(r"```console\n\$ (.+)\n((?:.+\n)+?)```", GUIDES["quorum-store"].read_text()))
+
+
+@pytest.mark.campaign
+@pytest.mark.may_skip
+@pytest.mark.parametrize("command", STORE_SESSIONS)
+def test_the_quorum_store_prints_what_the_guide_shows(command, tmp_path):
+    done = subprocess.run(
+        command, shell=True, cwd=tmp_path, env=get_forking_environment(), capture_output=True, text=True
+    )
+    assert_prints(done, STORE_SESSIONS[command])
+
+
 def resolves(reference: str) -> bool:
     path, _, anchor = reference.partition("#")
     if not (ROOT / path).is_file():

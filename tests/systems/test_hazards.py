@@ -52,7 +52,7 @@ def test_every_setting_that_permits_an_anomaly_has_a_row(name):
         for workload in list_workloads(system)
         for config in vary_settings(system, workload)
         for cost in list_costs(system, workload, config, 3)
-        for each in ("", *cost.permits)
+        for each in cost.permits
     }
     listed = {(row.setting, row.permits) for row in system.hazards.rows}
     assert {setting for setting, _ in permitted} == {setting for setting, _ in listed}
@@ -80,7 +80,7 @@ def test_the_settings_of_a_row_get_its_remark(name, row):
     effects = [each.effect for each in list_hazards(plan.spec, plan.system, plan.workload.checkers)]
     assert (row.effect in effects) is bool(row.settings)
     assert set(row.expect) <= set(registry.list_anomaly_names())
-    assert set(row.workloads) <= set(registry.list_names("workloads"))
+    assert {*row.workloads, *row.immune} <= set(registry.list_names("workloads"))
     assert set(row.unless) <= set(plan.spec.config)
 
 
@@ -94,7 +94,7 @@ def test_the_command_of_a_row_shows_its_anomaly(name, row, tmp_path):
     def is_shown(seed):
         _, output = spawn(*words, "--seed", str(seed), "--json", "--out", tmp_path)
         [run] = json.loads(output.splitlines()[0])["runs"]
-        return any(each["name"] in row.expect and each["blame"] != ["server"] for each in run["anomalies"])
+        return any(each["name"] == row.expect[0] and each["blame"] != ["server"] for each in run["anomalies"])
 
     # The seeds run one at a time, so that those after the first finding cost nothing.
     assert any(map(is_shown, range(int(seeds))))

@@ -51,11 +51,13 @@ def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]], unused: Seque
     parts += (
         [f"the results are inconclusive for {_join_quoted_configuration_names(unknown)}"] if unknown else []
     )
-    permitted: dict[str, dict[str, None]] = {}
-    for hazard in list_unshown_by_rows([cell for cells in by_row.values() for cell in cells]):
-        permitted.setdefault(" with ".join(hazard.settings), {})[hazard.anomalies[0]] = None
-    claims = [f"{settings} permits {_join_with_and(list(names))}" for settings, names in permitted.items()]
-    caveats = [f"{_join_with_and(claims)}, which these runs did not show"] if claims else []
+    hazards = list_unshown_by_rows([cell for cells in by_row.values() for cell in cells])
+    settings = list(dict.fromkeys(each.settings[0] for each in hazards))
+    caveats = []
+    if hazards:
+        permitted = " or ".join(dict.fromkeys(each.anomalies[0] for each in hazards))
+        verb = "permits" if len(settings) == 1 else "permit"
+        caveats.append(f"{_join_with_and(settings)} {verb} {permitted}, which these runs did not show")
     if unused and len(silent) == len(by_row):
         caveats.insert(0, f"no run tested {' or '.join(unused)}")
     parts += [f"however, {', and '.join(caveats)}"] if caveats else []

@@ -55,6 +55,7 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
                     anomalies=names,
                     effect=row.effect,
                     command=row.format_command(table.system),
+                    shown_as=row.expect[0] if row.nemesis else "",
                 )
                 hazards.setdefault((row.setting, row.permits, names[0]), hazard)
     return sorted(hazards.values(), key=lambda each: severity_sort_key(each.anomalies[0]))
@@ -97,8 +98,8 @@ def find_table(setting: str, system: System, workload: Workload) -> HazardTable:
 
 def _applies(row: Hazard, cost: Cost, workload: str, config: Mapping[str, Any]) -> bool:
     is_ruled_out = any(config.get(name, value) == value for name, value in row.unless.items())
-    is_permitted = not row.permits or row.permits in cost.permits
-    return is_permitted and not is_ruled_out and workload in (row.workloads or (workload,))
+    can_show = workload in (row.workloads or (workload,)) and workload not in row.immune
+    return row.permits in cost.permits and can_show and not is_ruled_out
 
 
 def _measure_distance(row: Hazard, workload: str, config: Mapping[str, Any]) -> tuple[int, bool]:
