@@ -124,7 +124,7 @@ def list_candidates(fits: Sequence[Fit]) -> Advice:
     """Return the most common facts and the possible causes, without a change."""
     example, rows = fits[find_example(fits, None)], rank_possibilities(fits)
     conditions = _list_predictions(row for row in rows if row in example.causes)
-    conditions = conditions or [*load_table().facts, *example.case.habits]
+    conditions = conditions or [*load_table().facts, SUMMARY]
     evidence = _list_habits(example, conditions)
     if names := _list_facts(example, conditions):
         evidence.append(_describe(names, sum(fit.case.facts.issuperset(names) for fit in fits), fits))
@@ -138,11 +138,13 @@ def list_candidates(fits: Sequence[Fit]) -> Advice:
 
 def word_steps(cause: Cause, library: str, *, is_http_sink: bool = False) -> tuple[Step, ...]:
     """Return the steps of an observed cause for an application's client library and sink."""
-    first, *others = cause.steps
-    text = first.text.format(deduplicate=IDEMPOTENCY_KEY_ADVICE if is_http_sink else UNIQUE_KEY_ADVICE)
+    deduplicate = IDEMPOTENCY_KEY_ADVICE if is_http_sink else UNIQUE_KEY_ADVICE
+    first, *others = (row.build(lambda text: text.format(deduplicate=deduplicate)) for row in cause.steps)
     if library in cause.libraries:
-        text += f" (in {library}: {cause.libraries[library]})"
-    return msgspec.structs.replace(first, text=text), *others
+        first = msgspec.structs.replace(
+            first, text=f"{first.text} (in {library}: {cause.libraries[library]})"
+        )
+    return first, *others
 
 
 def _merge_groups(fits: Sequence[Fit]) -> Fit:

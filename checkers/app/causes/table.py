@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from ....harness.api.advice import Step
+from ....harness.api.advice_rows import StepRow
 
 
 class Cause(msgspec.Struct, frozen=True, eq=False, kw_only=True, forbid_unknown_fields=True):
@@ -21,7 +21,7 @@ class Cause(msgspec.Struct, frozen=True, eq=False, kw_only=True, forbid_unknown_
     shown_by: tuple[str, ...] = ()
     explains: tuple[str, ...] = ()
     cause: str
-    steps: tuple[Step, ...] = ()
+    steps: tuple[StepRow, ...] = ()
     libraries: dict[str, str] = {}
     test: str
     broad: bool = False

@@ -3,6 +3,9 @@
 import os
 import pkgutil
 
+# The simulator reloads only the modules that this one imports. A look-alike combines classes of several,
+# which must all derive from the same copy of `loops`.
+from .look_alikes import LastOffset  # noqa: F401
 from .loops import Setup
 
 
