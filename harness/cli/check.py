@@ -263,7 +263,13 @@ def command(
         reject_unused_options(context, dict(zip(checkers, judges, strict=True)))
         with mapping_options.proposing_mapping(what, draft, to_stderr=as_json):
             history, result, read_as = check_history(
-                what, checkers, context, mapping=mapping, ignore=ignore, strict=strict
+                what,
+                checkers,
+                context,
+                mapping=mapping,
+                ignore=ignore,
+                strict=strict,
+                notify=lambda text: click.echo(f"chaos: {text}", err=True),
             )
         result.remarks += tuple(read_as.format_lines())
         outcome = Outcome(Spec(system="", workload="", config=dict(config)), result, None)

@@ -1,87 +1,193 @@
-"""Loads a file of standard events with a checker's own loader, if `sampling` shows that this is safe."""
+"""Loads a file of events with a checker's own loader, if `sampling` shows that this is safe.
+
+A large file that the loader cannot read as it is gets a temporary copy in the native format.
+"""
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
+from .. import native
 from ..api.checker import CheckContext, Checker
 from ..api.errors import UserError
-from ..api.history.history import History
-from ..api.history.limits import MAX_IN_MEMORY_FILE_BYTES, TooLarge
-from . import reading, sampling
-from .formats import translation
+from ..api.history.file_history import FileHistory
+from ..api.history.history import FIELDS, History
+from ..api.history.limits import MAX_IN_MEMORY_FILE_BYTES, MEGABYTE, TooLarge
+from ..api.history.strict_lines import NeedsGeneralReader
+from . import reading, rewriting, sampling
+from .formats import compression, translation
+from .formats.temporary import open_copy
 from .importing import Reading
 from .mapping.model import HistoryMapping
 from .mapping.report import MappingReport
 from .mapping.vocabulary import NORMALIZED_FIELDS
+from .sampling import Sample
+
+MIN_NOTICE_BYTES: Final = 8 * MEGABYTE
+"""The general reader takes a few seconds for a file of this size."""
 
 
-def load_quickly(
-    path: Path, checker: Checker, context: CheckContext, stated: HistoryMapping, *, is_run: bool
-) -> Reading | None:
-    """Return the history in a file, or None if it needs the general reader. `is_run` means that chaos wrote
-    it.
-    """
-    is_native = reading.starts_in_chaos_format(path)
-    if is_run and is_native:
-        history = _load(path, checker, context, MappingReport(), is_run=True)
-        return None if history is None else Reading(history, MappingReport())
-    sample = sampling.read_sample(path, stated)
-    if sample is not None:
-        if (history := _load(path, checker, context, sample.report, is_run=is_run)) is not None:
-            return Reading(history, sample.report, sample=sample, is_provisional=sample.is_provisional)
-    elif is_native and path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
-        checker.read(path, context)  # reports a malformed line, which says more than the size limit
-    return None if is_native or stated.format else _load_translation(path, checker, context, stated)
+@dataclass
+class FastLoader:
+    """The loader of one file. `notify` receives one message if the file is large and slow to read."""
 
+    path: Path
+    checker: Checker
+    context: CheckContext
+    stated: HistoryMapping
+    notify: Callable[[str], None] | None = None
+    size: int = 0
+    """The size of the file after decompression, once `load` was called."""
 
-def _load(
-    path: Path, checker: Checker, context: CheckContext, report: MappingReport, *, is_run: bool = False
-) -> History | None:
-    """Return the history if the checker's own loader reads it exactly as the general reader would."""
-    skippable = None if is_run else sampling.ignorable_fields(report)
-    load = checker.read if reading.starts_in_chaos_format(path) else checker.read_external_format
-    try:
-        history = load(path, msgspec.structs.replace(context, skippable_fields=skippable))
-    except TooLarge:
-        raise
-    except UserError:
-        # The general reader accepts more spellings. If the line is really invalid, it raises the same error.
-        if path.stat().st_size > MAX_IN_MEMORY_FILE_BYTES:
+    def load(self, *, is_run: bool) -> Reading | None:
+        """Return the history, or None if it needs the general reader. `is_run` means that chaos wrote it."""
+        kind = type(self.checker)
+        has_loader = (
+            kind.read is not Checker.read or kind.read_external_format is not Checker.read_external_format
+        )
+        is_native = reading.starts_in_chaos_format(self.path)
+        if not has_loader or not self.path.is_file():
+            return None
+        self.size = self.path.stat().st_size
+        try:
+            if is_run and is_native and self.stated == HistoryMapping():
+                return Reading(self._read(self.path, None), MappingReport())
+            return self._load_file(self._decompress(), self.stated)
+        except NeedsGeneralReader as reason:
+            self.report_slow(str(reason))
+        if is_native and not self.fits_in_memory:
+            # This reports a malformed line, which says more than the size limit.
+            self.checker.read(self.path, self.context)
+        return None
+
+    @property
+    def fits_in_memory(self) -> bool:
+        return self.size <= MAX_IN_MEMORY_FILE_BYTES
+
+    def report_slow(self, reason: str) -> None:
+        if self.notify is not None and self.size >= MIN_NOTICE_BYTES:
+            text = "".join(c if c.isprintable() else repr(c)[1:-1] for c in reason)
+            self.notify(f"{self.path} needs a slower reader: {text}")
+            self.notify = None
+
+    def _decompress(self) -> Path:
+        if not self.fits_in_memory or (codec := compression.detect_codec(self.path)) is None:
+            return self.path
+        plain = self.path.with_suffix("") if self.path.suffix.lower() in compression.SUFFIXES else self.path
+        with open_copy(plain.suffix) as (copy, target):
+            try:
+                codec.copy(self.path.read_bytes(), target, MAX_IN_MEMORY_FILE_BYTES)
+            except UserError as error:
+                raise type(error)(f"{self.path}: {error}") from None
+            self.size = target.tell()
+            if self.size < translation.MIN_FILE_BYTES:
+                raise NeedsGeneralReader("it is small")
+        return copy
+
+    def _load_file(self, path: Path, stated: HistoryMapping) -> Reading | None:
+        sample = sampling.read_sample(path, stated)
+        if sample is None:
+            return None
+        if type(self.checker).read is Checker.read or not translation.is_worth_translating(path):
+            return self._load_directly(path, sample)
+        if sample.mapping.format != "json":
+            with contextlib.suppress(NeedsGeneralReader):
+                return self._load_directly(path, sample)
+            return self._load_translation(path, sample)
+        if sample.is_plain and reading.starts_in_chaos_format(path):
+            with contextlib.suppress(NeedsGeneralReader):
+                return self._load_directly(path, sample, compiled_only=True)
+        try:
+            return self._load_rewritten(path, sample)
+        except NeedsGeneralReader as reason:
+            # The loaders accept a few files that cannot be rewritten, such as transactions without `f`.
+            is_last_resort = not self.fits_in_memory or native.library(rewriting.SOURCE) is None
+            if is_last_resort:
+                self.report_slow(str(reason))
+            if is_last_resort or not reading.starts_in_chaos_format(path):
+                with contextlib.suppress(NeedsGeneralReader):
+                    return self._load_directly(path, sample)
             raise
-        return None
-    if history is None or not (is_run or sampling.matches_general_reader(history, report)):
-        return None
-    return history
 
+    def _load_directly(self, path: Path, sample: Sample, *, compiled_only: bool = False) -> Reading:
+        sample.require_standard_events()
+        if sample.mapping.format == "csv":
+            raise NeedsGeneralReader("it is a table")
+        return self._load(path, sample, compiled_only=compiled_only)
 
-def _load_translation(
-    path: Path, checker: Checker, context: CheckContext, stated: HistoryMapping
-) -> Reading | None:
-    """Load a large EDN or CSV file through the checker's loader for JSON lines."""
-    if type(checker).read is Checker.read or not translation.is_worth_translating(path):
-        return None
-    sample = sampling.read_sample(path, stated, ("edn", "csv"))
-    if sample is None:
-        return None
-    translated = translation.translate_to_json_lines(
-        path,
-        str(sample.report.applied.format),
-        sets="add" in checker.operations,  # Checkers of lists must be able to reject a set.
-        dropped=sampling.ignorable_fields(sample.report)
-        - {*checker.checked_fields, *NORMALIZED_FIELDS, "node"},
-    )
-    json_report = translated and sampling.inspect_first_records(translated)
-    if not (translated and json_report):
-        return None
-    try:
-        history = _load(translated, checker, context, json_report)
-    except UserError:
-        return None  # Its message would name the temporary file.
-    if history is None or history.warnings:
-        return None
-    return Reading(
-        history, sample.report, is_translated=True, sample=sample, is_provisional=sample.is_provisional
-    )
+    def _load_rewritten(self, path: Path, sample: Sample) -> Reading:
+        sample.require_flat_events()
+        rewritten = rewriting.rewrite_events(path, sample, self.checker.checked_fields)
+        try:
+            loaded = self._load(rewritten.path, sample, compiled_only=True)
+        except NeedsGeneralReader as reason:
+            self.report_slow(str(reason))
+            loaded = self._load(rewritten.path, sample)
+        if not isinstance(loaded.history, FileHistory):
+            raise NeedsGeneralReader("this check reads every field")
+        loaded.history.warnings = tuple(map(str, rewritten.warnings))
+        constant = rewritten.constant_fields
+        blank = {name for name in constant if sample.constants[name] in (None, "")}
+        is_provisional = sample.is_provisional and not blank.issuperset(sample.reading.report.unused_fields)
+        return replace(
+            loaded, report=rewritten.report, constant_fields=constant, is_provisional=is_provisional
+        )
+
+    def _load_translation(self, path: Path, sample: Sample) -> Reading:
+        """Load an EDN or CSV file through the checker's loader for JSON lines."""
+        sample.require_standard_events()
+        checked = self.checker.checked_fields
+        copy = translation.translate(
+            path,
+            str(sample.mapping.format),
+            sets="add" in self.checker.operations,  # Checkers of lists must be able to reject a set.
+            dropped=sample.list_skippable_fields(checked) - {*checked, *NORMALIZED_FIELDS, "node"},
+        )
+        try:
+            loaded = self._load_file(copy, HistoryMapping())
+        except NeedsGeneralReader as reason:
+            raise NeedsGeneralReader(f"{reason} (counting only the lines with events)") from None
+        if loaded is None or loaded.report.inferred != HistoryMapping():
+            raise NeedsGeneralReader("'time' is not an integer that never decreases")
+        for warning in loaded.history.warnings:  # It would name a line of the copy.
+            raise NeedsGeneralReader(f"{warning} (counting only the lines with events)")
+        return replace(
+            loaded, report=sample.reading.report, sample=sample.reading, is_provisional=sample.is_provisional
+        )
+
+    def _load(self, path: Path, sample: Sample, *, compiled_only: bool = False) -> Reading:
+        """Return the history if the checker's own loader reads it exactly as the general reader would."""
+        report = sample.reading.report
+        skippable = sample.list_skippable_fields(self.checker.checked_fields) - FIELDS
+        history = self._read(path, skippable, compiled_only=compiled_only)
+        sampling.require_same_history(history, report)
+        return Reading(
+            history,
+            report,
+            is_translated=path != self.path,
+            sample=sample.reading,
+            is_provisional=sample.is_provisional,
+        )
+
+    def _read(self, path: Path, skippable: frozenset[str] | None, *, compiled_only: bool = False) -> History:
+        checker = self.checker
+        read = checker.read if reading.starts_in_chaos_format(path) else checker.read_external_format
+        context = msgspec.structs.replace(
+            self.context, skippable_fields=skippable, compiled_only=compiled_only
+        )
+        try:
+            history = read(path, context)
+        except UserError as error:
+            if isinstance(error, TooLarge) and path == self.path:
+                raise
+            # The general reader accepts more spellings. It raises the same error for an invalid line.
+            raise NeedsGeneralReader(str(error).removeprefix(f"{path}: ")) from None
+        if history is None:
+            raise NeedsGeneralReader("the checker's own loader does not accept its operations or values")
+        return history

@@ -79,6 +79,8 @@ class Reading:
     """The first records with all their fields, if a fast loader read the file."""
     is_provisional: bool = False
     """True if a field that the fast loader skipped may be a key or a result, and so explain an anomaly."""
+    constant_fields: frozenset[str] = frozenset()
+    """The fields that the rest of the file uses just as the `sample` does, with one value."""
 
     def get_record(self, event: Op | None) -> Record:
         """Return the record that an event was converted from. A standard event has only its other fields."""
@@ -256,6 +258,11 @@ class HistorySource:
         else:
             questions += [unmapped.ask(mapping) for unmapped in _list_missing_roles(catalog, mapping, unused)]
         return format_draft(catalog, mapping, unused, questions, alternatives, known)
+
+    def propose(self, stated: HistoryMapping) -> HistoryMapping:
+        """Return the complete mapping that `read` applies, including the standard fields."""
+        source, _, given = self._prepare(stated)
+        return propose_mapping(source.field_catalog, given)[0]
 
     def _prepare(self, stated: HistoryMapping) -> tuple[HistorySource, HistoryMapping, HistoryMapping]:
         """Return this source without the records that `stated` skips, `stated` in the spelling of the file,

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, Final
+from typing import Any, BinaryIO, Final, Literal
 
 import msgspec
 
@@ -21,6 +21,7 @@ from ....harness.api.history.history import is_truncated_line, parse_line
 from ....harness.api.history.limits import MAX_LINE_BYTES
 from ....harness.api.history.ops import NEMESIS, Op, OpType, Process
 from ....harness.api.history.strict_lines import (
+    NeedsGeneralReader,
     make_strict_json_line_decoder,
     reject_ok_with_error,
 )
@@ -69,26 +70,36 @@ class EventLine(msgspec.Struct):
     value: msgspec.Raw = msgspec.Raw(b"null")
 
 
+class _ImportedLine(EventLine):
+    """An event of another tool, whose serializer may write a zero value for the key."""
+
+    key: Literal["", 0] | None = None
+
+
 def make_event_decoder(skippable: Collection[str] | None) -> Callable[[bytes], EventLine]:
     """Return a function that decodes one JSON line into an event. It raises `msgspec.ValidationError` for
     a nonstandard field that is not listed in `skippable`.
     """
-    decode = make_strict_json_line_decoder(EventLine, skippable).decode
+    decode = make_strict_json_line_decoder(
+        EventLine if skippable is None else _ImportedLine, skippable
+    ).decode
 
     def decode_strict_line(line: bytes) -> EventLine:
         event: Any = decode(line)
         if event.error is not None:
             reject_ok_with_error([event])
+        if event.process in ("", f":{NEMESIS}"):
+            raise msgspec.ValidationError(f"'process' is {event.process!r}")
         return event  # type: ignore[no-any-return]
 
     return decode if skippable is None else decode_strict_line
 
 
 def read_history_file_with_c_parser(
-    path: Path, model: Model, skippable: Collection[str] | None = None
+    path: Path, model: Model, skippable: Collection[str] | None = None, *, explain: bool = False
 ) -> LoadedHistory | None:
     """Load the file with the C parser. Return None if its format is unusual or the C code is unavailable.
-    Raises `OSError`.
+    With `explain`, an unusual format raises `NeedsGeneralReader` instead. Raises `OSError`.
     """
     kernels = load_parser_libraries()
     if kernels is None or model == "kafka":
@@ -101,7 +112,9 @@ def read_history_file_with_c_parser(
             return _parse_and_join_chunks(
                 path, file, lambda: ChunkParser(parser, lists, skippable), joining, unusual
             )
-        except FALLBACK_ERRORS:
+        except FALLBACK_ERRORS as error:
+            if explain:
+                raise NeedsGeneralReader(str(error) or "a transaction has an unusual form") from None
             return None
 
 
@@ -168,5 +181,5 @@ def _parse_nonstandard_line(decode: Callable[[bytes], EventLine], line: bytes) -
     if event.process == NEMESIS:
         return parse_line(line, 0)
     if event.f != "txn":
-        raise UnsupportedInputError
+        raise UnsupportedInputError(f"the operation with index {event.index} is {event.f!r:.60}, not 'txn'")
     return msgspec.json.encode({name: getattr(event, name) for name in EventLine.__struct_fields__}) + b"\n"

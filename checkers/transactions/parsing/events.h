@@ -12,6 +12,8 @@ enum { INDEX = 1, TIME = 2, PROCESS = 4, TYPE = 8, F = 16, VALUE = 32, ERROR = 6
 
 /* Marks a packed name of up to 7 characters; smaller values are integers. */
 #define NAME_TAG ((int64_t)1 << 62)
+/* Marks the number of a longer name: in `names` after parsing, and in the whole file before joining. */
+#define LONG_NAME_TAG (NAME_TAG | (int64_t)1 << 61)
 #define NIL (INT64_MIN + ((int64_t)1 << 40)) /* a null value, as in micro_operations.py */
 #define NEMESIS (NAME_TAG | 0x6e656d65736973)
 
@@ -30,6 +32,10 @@ typedef struct {
     int8_t *type, *kind;
     /* The nonstandard fields that may be skipped, each followed by a newline, or NULL if all may. */
     const char *skippable;
-    const char *end; /* the end of the text; this field and the next are private to the parser */
+    /* The long names, each followed by a newline. A name may occur more than once. */
+    char *names;
+    int64_t names_size, names_count;
+    const char *end; /* the end of the text; this field and the following are private to the parser */
     struct CachedList *known;
+    struct CachedName *known_names;
 } Events;

@@ -75,14 +75,15 @@ class TransactionHistory(FileHistory):
 
 
 def read_transactions(
-    path: Path, model: Model, skippable: Collection[str] | None = None
+    path: Path, model: Model, skippable: Collection[str] | None = None, *, compiled_only: bool = False
 ) -> TransactionHistory:
     """Load a `history.jsonl` file, using memory in proportion to the micro-operations and not the events.
 
     Raise `UserError` with the line number for invalid input. An incomplete last line produces only a warning.
+    With `compiled_only`, raise `NeedsGeneralReader` if the C parser rejects the file.
     """
     try:
-        usual = bulk_loading.read_history_file_with_c_parser(path, model, skippable)
+        usual = bulk_loading.read_history_file_with_c_parser(path, model, skippable, explain=compiled_only)
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}") from None
     if usual is None:

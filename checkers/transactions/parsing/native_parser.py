@@ -29,9 +29,10 @@ MAX_PARSER_THREADS: Final = 4
 third as long as parsing.
 """
 _TEXT: Final = 1 << 62
+_LONG_NAME: Final = _TEXT | 1 << 61
 _SHORTEST_EVENT: Final = len("{:process 0 :type :ok :f :txn}")
 _SHORTEST_MICRO: Final = len("[:r 0 0]")
-_INT8_COLUMNS: Final = frozenset({"type", "kind", "outcome"})
+_INT8_COLUMNS: Final = frozenset({"type", "kind", "outcome", "names"})
 """The columns that hold 8-bit integers. All others hold 64-bit integers."""
 
 
@@ -71,7 +72,9 @@ class _Events(ctypes.Structure):
         ),
         *_declare_pointer_fields(*OF_EVENTS, *OF_MICROS, "element", "type", "kind"),
         ("skippable", ctypes.c_char_p),
-        *_declare_pointer_fields("end", "known"),
+        ("names", ctypes.c_void_p),
+        *_declare_int64_fields("names_size", "names_count"),
+        *_declare_pointer_fields("end", "known", "known_names"),
     )
 
 
@@ -82,8 +85,8 @@ class _NameTable(ctypes.Structure):
         ("name", ctypes.POINTER(ctypes.c_int64)),
     )
 
-    def decode_names(self) -> list[int | str]:
-        return [_decode_packed_number_or_string(code) for code in self.name[: self.count]]
+    def decode_names(self, long_names: list[bytes]) -> list[int | str]:
+        return [_decode_name(code, long_names) for code in self.name[: self.count]]
 
 
 class _JoinerState(ctypes.Structure):
@@ -184,13 +187,27 @@ class ChunkParser:
             found = unusual(bytes(text[begun:end]))
             if isinstance(found, bytes):
                 if not self._run_c_parser(found, 0):
-                    raise UnsupportedInputError
+                    event = found.decode(errors="replace").strip()
+                    raise UnsupportedInputError(
+                        f"this event has other values than integers, or other names than ASCII: {event:.200}"
+                    )
             else:
                 if found is not None:
                     self.faults.append((self.events.line, found))
                 self.events.line += 1
             begun = end
         return self
+
+    def renumber_long_names(self, numbers: dict[bytes, int]) -> None:
+        """Replace this chunk's numbers of long names with those of the whole file, which `numbers` holds."""
+        if names := self._room["names"][: self.events.names_size].tobytes().splitlines():
+            codes = np.array([numbers.setdefault(name, len(numbers)) for name in names]) + _LONG_NAME
+            for column in (
+                self._room["process"][: self.events.events],
+                self._room["key"][: self.events.micros],
+            ):
+                is_long = column >= _LONG_NAME
+                column[is_long] = codes[column[is_long] - _LONG_NAME]
 
     def _grow_buffers_if_needed(self, size: int) -> None:
         if size <= self._size:
@@ -200,6 +217,7 @@ class ChunkParser:
             **dict.fromkeys((*_Events.OF_EVENTS, "type"), size // _SHORTEST_EVENT + 2),
             **dict.fromkeys((*_Events.OF_MICROS, "kind"), size // _SHORTEST_MICRO + 2),
             "element": size // 2 + 2,
+            "names": size,
         }
         self._room = {name: _allocate_column_array(name, room) for name, room in rooms.items()}
 
@@ -252,6 +270,7 @@ class TransactionJoiner:
         self.state = _JoinerState(index=-1)
         self.faults: list[tuple[int, Op]] = []
         self._columns: dict[str, Any] = {}
+        self._long_names: dict[bytes, int] = {}
         self._read = 0
 
     def append_events_of_parsed_chunk(self, piece: ChunkParser, size: int) -> None:
@@ -259,10 +278,13 @@ class TransactionJoiner:
         preallocate the columns.
         """
         self._read += len(piece.text)
+        piece.renumber_long_names(self._long_names)
         self._grow_columns_if_needed(piece.events, size)
         self.faults += [(self.state.line + place, fault) for place, fault in piece.faults]
         if not self._joiner.chaos_join(ctypes.byref(piece.events), ctypes.byref(self.state)):
-            raise UnsupportedInputError
+            raise UnsupportedInputError(
+                f"the event with index {self.state.index} or the next does not match the events before it"
+            )
 
     def _grow_columns_if_needed(self, more: _Events, size: int) -> None:
         state = self.state
@@ -293,9 +315,9 @@ class TransactionJoiner:
             **{name: columns[name][: state.txns] for name in (*_JoinerState.OF_TXNS, "outcome")},
             **{name: columns[name][: state.micros] for name in (*_JoinerState.OF_MICROS, "kind")},
             elements=columns["element"][: state.elements],
-            keys=state.keys.decode_names(),
+            keys=state.keys.decode_names([*self._long_names]),
             others=[],
-            processes=state.processes.decode_names(),
+            processes=state.processes.decode_names([*self._long_names]),
             where=where,
         )
 
@@ -310,7 +332,9 @@ def _allocate_column_array(name: str, size: int) -> Any:
     return np.empty(size, np.int8 if name in _INT8_COLUMNS else np.int64)
 
 
-def _decode_packed_number_or_string(code: int) -> int | str:
+def _decode_name(code: int, long_names: list[bytes]) -> int | str:
+    if code >= _LONG_NAME:
+        return long_names[code - _LONG_NAME].decode("ascii")
     if code < _TEXT:
         return code
     return (code - _TEXT).to_bytes(7, "big").lstrip(b"\0").decode("ascii")

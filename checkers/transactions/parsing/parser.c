@@ -1,6 +1,6 @@
 /* A fast parser from a transaction history in JSON or EDN to integer columns.
  *
- * It accepts only the common forms: integers, short names and strings without escapes. It stops before any
+ * It accepts only the common forms: integers, names and strings without escapes. It stops before any
  * other event, which the caller (native_parser.py) handles. The text must be followed by a NUL byte. No token
  * matches NUL, so the parser never reads past it. The caller sizes the output columns from the length of the
  * text. */
@@ -15,6 +15,7 @@
 #define MAX_DEPTH 20
 #define MAX_HEADER_LENGTH 160 /* upper bound on the fields before "value" in the standard layout */
 #define CACHE_BITS 6
+#define NAME_CACHE_BITS 10
 
 typedef struct {
     const char *start;
@@ -28,6 +29,11 @@ typedef struct CachedList {
     const char *text;
     int64_t length;
 } CachedList;
+
+typedef struct CachedName {
+    Name name;
+    int64_t number;
+} CachedName;
 
 /* The caller must ensure that at least strlen(word) bytes remain. */
 #define STARTS_WITH(p, word) (!memcmp(p, word, sizeof word - 1))
@@ -107,12 +113,30 @@ static const char *skip_number(const char *p) {
     return *p == 'e' || *p == 'E' ? NULL : p;
 }
 
-/* Parse a key or process: an integer, or a name of up to seven characters packed into an integer. */
-static const char *parse_identifier(const char *p, int64_t *out, const Events *chunk) {
+/* Return the number of a name in `chunk->names`, and append it unless it was used recently. */
+static int64_t number_long_name(Name name, Events *chunk) {
+    uint64_t hash = 0;
+    for (int64_t at = 0; at < name.length; at++) hash = hash * 31 + (uint64_t)name.start[at];
+    CachedName *cached = &chunk->known_names[hash * 0x9E3779B97F4A7C15u >> (64 - NAME_CACHE_BITS)];
+    if (cached->name.length != name.length || memcmp(cached->name.start, name.start, (size_t)name.length)) {
+        *cached = (CachedName){name, chunk->names_count++};
+        memcpy(chunk->names + chunk->names_size, name.start, (size_t)name.length);
+        chunk->names_size += name.length;
+        chunk->names[chunk->names_size++] = '\n';
+    }
+    return cached->number;
+}
+
+/* Parse a key or process: an integer or a name. A name of up to seven characters is packed into an integer. */
+static const char *parse_identifier(const char *p, int64_t *out, Events *chunk) {
     Name name;
     int64_t letters = 0;
     if (*p == '-' || is_digit(*p)) return parse_integer(p, out);
-    if (!(p = parse_name(p, &name, chunk)) || name.length > MAX_NAME_LENGTH) return NULL;
+    if (!(p = parse_name(p, &name, chunk))) return NULL;
+    if (name.length > MAX_NAME_LENGTH) {
+        *out = LONG_NAME_TAG | number_long_name(name, chunk);
+        return name_equals(name, ":nemesis") ? NULL : p;
+    }
     for (int64_t at = 0; at < name.length; at++) letters = letters << 8 | name.start[at];
     *out = NAME_TAG | letters;
     return p;
@@ -278,7 +302,7 @@ static const char *parse_field(const char *p, Name field_name, int *field_bit, i
     if (name_equals(field_name, "process")) {
         *field_bit = PROCESS;
         p = parse_identifier(p, &chunk->process[at], chunk);
-        return chunk->process[at] == NEMESIS ? NULL : p;
+        return chunk->process[at] == NEMESIS || (chunk->skippable && chunk->process[at] == NAME_TAG) ? NULL : p;
     }
     if (name_equals(field_name, "type")) {
         *field_bit = TYPE;
@@ -296,6 +320,9 @@ static const char *parse_field(const char *p, Name field_name, int *field_bit, i
         return parse_micros(p, chunk);
     }
     *field_bit = 0;
+    /* A transaction has no key, but a serializer writes the zero value of a field that other operations use. */
+    if (name_equals(field_name, "key") && (parse_null(p, chunk) || (*p == '"' && p[1] == '"') || *p == '0'))
+        return skip_value(p, 0, chunk);
     if (chunk->skippable && name_equals(field_name, "error"))
         *field_bit = parse_null(p, chunk) ? 0 : ERROR;
     else if (chunk->skippable && !is_skippable(field_name, chunk->skippable)) {
@@ -378,12 +405,17 @@ int64_t chaos_parse_events(const char *text, int64_t length, Events *chunk) {
     CachedList known[1 << CACHE_BITS] = {0};
     chunk->end = text + length;
     chunk->known = known;
+    CachedName known_names[1 << NAME_CACHE_BITS] = {0};
+    chunk->known_names = known_names;
     while (p - text < length) {
         int64_t micros = chunk->micros, elements = chunk->elements;
+        int64_t names_size = chunk->names_size, names_count = chunk->names_count;
         const char *after = parse_event(p, chunk);
         if (!after || !(after = skip_event_terminator(after, chunk))) {
             chunk->micros = micros;
             chunk->elements = elements;
+            chunk->names_size = names_size;
+            chunk->names_count = names_count;
             break;
         }
         p = after;

@@ -10,6 +10,10 @@ from typing import Any
 import msgspec
 
 
+class NeedsGeneralReader(Exception):
+    """Raised if a fast loader cannot read a file. The message names the field or the line for the user."""
+
+
 def make_strict_json_line_decoder(
     line: type[msgspec.Struct], skippable: Collection[str] | None
 ) -> msgspec.json.Decoder[Any]:

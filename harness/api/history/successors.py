@@ -50,11 +50,16 @@ def renumber_after_info(ops: Sequence[Op], place: Callable[[int], str]) -> tuple
     if first is None:
         return parted, []
     position, process = first
-    return parted, [
-        f"{place(position)}: process {process} continues after its 'info' event. "
+    return parted, [describe_successors(place(position), process, len(goes_on))]
+
+
+def describe_successors(place: str, process: Process, count: int) -> str:
+    """Return the warning for `count` clients that continue after `info`, of which `process` is the first."""
+    return (
+        f"{place}: process {process} continues after its 'info' event. "
         "It is treated as a new process from there on, because the earlier operation may still take effect"
-        f"{' (other processes do this too)' if len(goes_on) > 1 else ''}"
-    ]
+        f"{' (other processes do this too)' if count > 1 else ''}"
+    )
 
 
 def renumber_abandoned(ops: Sequence[Op]) -> list[Op]:

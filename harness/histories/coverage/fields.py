@@ -53,18 +53,25 @@ class _Usage:
     """True if some value became a part of a result because no other role took it."""
     is_echo: bool = True
     """True if every value is null, or repeats the operation's key, argument, result or success."""
+    is_copy: bool = False
+    """True if some value repeats the key, the argument or the result."""
     values: set[str] = field(default_factory=set)
     """Up to two distinct values."""
 
 
 def find_unread_fields(
-    reading: Reading, checked: Collection[str], results: Sequence[Unchecked] = (), *, is_sample: bool = False
+    reading: Reading,
+    checked: Collection[str],
+    results: Sequence[Unchecked] = (),
+    *,
+    is_sample: bool = False,
+    constant: Collection[str] = (),
 ) -> list[Unchecked]:
     """Return the fields that may be results or conditions, and that neither the mapping nor a checker uses.
 
     `checked` are the fields that the checkers read by name. The unread `results` are included, under the
     names of their fields if they were assembled from several. `is_sample` means that more records follow, in
-    which a field that was never set may be.
+    which a field may have any value unless it is `constant`.
     """
     usages = _Survey(reading, checked).collect_usages()
     names = {f for f, _ in reading.history.outcome_counts}
@@ -73,7 +80,8 @@ def find_unread_fields(
     unread = {result.operation for result in results if result.path != OUTCOME}
     found, itemized = [], set()
     for path, by_operation in usages.items():
-        if _is_property_of_file(path, by_operation, names, is_flat=is_flat):
+        may_change = is_sample and path not in constant
+        if not may_change and _is_property_of_file(path, by_operation, names, is_flat=is_flat):
             continue
         for f, usage in by_operation.items():
             if usage.is_result and f in unread:
@@ -83,8 +91,9 @@ def find_unread_fields(
             guess = _guess(f, path, usage, is_flat=is_flat)
             if path in conditions and f.lower() not in vocabulary.QUERIES and not guess.meanings:
                 guess = Guess((CONDITION,), is_likely=True)
-            is_idle = usage.is_echo or _describes_call(path, by_operation)
-            if is_sample and not any(other.is_set for other in by_operation.values()):
+            is_echo = usage.is_echo and not may_change and not (is_sample and usage.is_copy)
+            is_idle = is_echo or _describes_call(path, by_operation)
+            if may_change and not any(other.is_set for other in by_operation.values()):
                 if describes_circumstances(path):
                     continue
             elif (is_idle and not guess.meanings) or _is_filler(f, guess, by_operation):
@@ -239,6 +248,7 @@ class _Survey:
         else:
             usage.is_consumed = False
         is_repeated = (in_argument or in_result or value == operation.invoke.key) and type(value) is not bool
+        usage.is_copy |= is_repeated and value is not None
         usage.is_echo &= value is None or is_repeated or confirms_success(path, value)
 
 

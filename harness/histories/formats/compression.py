@@ -11,7 +11,8 @@ import sys
 import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from pathlib import Path
+from typing import BinaryIO, Final, NamedTuple, Protocol
 
 from ...api.errors import UserError
 from ...api.history.limits import MEGABYTE, TooLarge
@@ -26,6 +27,25 @@ class Codec(NamedTuple):
     magic: bytes
     read: Callable[[bytes], Iterator[bytes]]
     """Yields the content in chunks, and raises an error unless the file is intact to its end."""
+
+    def copy(self, raw: bytes, target: BinaryIO, limit: int) -> None:
+        """Write the content to `target`. Raise `UserError` if it is damaged, or exceeds `limit` bytes."""
+        for chunk in self._read_intact(raw):
+            if target.tell() + len(chunk) > limit:
+                raise TooLarge(
+                    f"it holds more than {limit // MEGABYTE} MB, the limit for a compressed history: "
+                    f"decompress it first with `{self.name} -d`"
+                )
+            target.write(chunk)
+
+    def _read_intact(self, raw: bytes) -> Iterator[bytes]:
+        try:
+            yield from self.read(raw)
+        except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
+            raise UserError(
+                f"cannot decompress it with {self.name} ({error}): copy the file again, or decompress its "
+                f"intact start with `{self.name} -dc`"
+            ) from None
 
 
 class _Decompressor(Protocol):
@@ -92,21 +112,22 @@ def decompress(raw: bytes, limit: int) -> bytes:
     """Return the content of a file that may be compressed. Raise `UserError` if it is damaged, or has more
     than `limit` bytes.
     """
-    codec = next((each for each in CODECS if raw.startswith(each.magic)), None)
+    codec = _find_codec(raw)
     if codec is None:
         return raw
     content = io.BytesIO()
-    try:
-        for chunk in codec.read(raw):
-            if content.tell() + len(chunk) > limit:
-                raise TooLarge(
-                    f"it holds more than {limit // MEGABYTE} MB, the limit for a compressed history: "
-                    f"decompress it first with `{codec.name} -d`"
-                )
-            content.write(chunk)
-    except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
-        raise UserError(
-            f"cannot decompress it with {codec.name} ({error}): copy the file again, or decompress its "
-            f"intact start with `{codec.name} -dc`"
-        ) from None
+    codec.copy(raw, content, limit)
     return content.getvalue()
+
+
+def detect_codec(path: Path) -> Codec | None:
+    """Return the codec of a file, or None if the file is not compressed or cannot be read."""
+    try:
+        with path.open("rb") as file:
+            return _find_codec(file.read(io.DEFAULT_BUFFER_SIZE))
+    except OSError:
+        return None
+
+
+def _find_codec(start: bytes) -> Codec | None:
+    return next((each for each in CODECS if start.startswith(each.magic)), None)

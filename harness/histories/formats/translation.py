@@ -8,12 +8,9 @@ from __future__ import annotations
 
 import csv
 import ctypes
-import os
 import re
-import tempfile
-import weakref
 from collections.abc import Callable, Collection
-from pathlib import Path, PosixPath
+from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 import msgspec
@@ -24,26 +21,23 @@ from ...api.history.history import FIELDS
 from ...api.history.limits import MAX_FILE_BYTES, MAX_LINE_BYTES, MEGABYTE
 from ...api.history.ops import NEMESIS
 from ...api.history.pairs import convert_set_to_sorted_list
+from ...api.history.strict_lines import NeedsGeneralReader
 from ..coverage.names import is_always_skippable
+from ..mapping.vocabulary import CHECKER_FIELDS
 from . import edn, table
+from .temporary import open_copy
 
 SOURCE: Final = Path(__file__).with_name("translation.c")
 MIN_FILE_BYTES = MEGABYTE
 """The general reader is fast enough for smaller files."""
 CHUNK_BYTES: Final = MEGABYTE
 _KEPT_FIELDS: Final = FIELDS | {"node"}
+_READ_FIELDS: Final = CHECKER_FIELDS | {edn.PROCESS_NAME, edn.TUPLE}
 _MAX_FIELDS: Final = 300
 _GROWTH: Final = 8
 """The room for the translation of a chunk, as a multiple of its size. Lines that do not fit go to Python."""
 _SET_VALUE: Final = re.compile(rb':value #\{((?:[^"{}]++|"[^"]*+")*+)\}')
-
-
-class _Untranslatable(Exception):
-    """Raised if only the general reader can read the file."""
-
-
-class _TemporaryPath(PosixPath):
-    """A path that supports weak references, so that its file can be deleted with it."""
+_ERRORS: Final = (NeedsGeneralReader, UserError, ValueError, TypeError, OverflowError, csv.Error)
 
 
 def is_worth_translating(path: Path) -> bool:
@@ -53,34 +47,46 @@ def is_worth_translating(path: Path) -> bool:
 def translate_to_json_lines(
     path: Path, format: str, *, sets: bool = False, dropped: Collection[str] = ()
 ) -> Path | None:
-    """Return a temporary file with the events of an `edn` or `csv` file, or None if they cannot be
-    translated. The file is deleted when the returned object is. With `sets`, a value that is a set becomes a
-    sorted list. The `dropped` fields are omitted.
+    """Return the result of `translate`, or None if the file needs the general reader."""
+    try:
+        return translate(path, format, sets=sets, dropped=dropped)
+    except NeedsGeneralReader:
+        return None
+
+
+def translate(path: Path, format: str, *, sets: bool = False, dropped: Collection[str] = ()) -> Path:
+    """Return a temporary file with the events of an `edn` or `csv` file, or raise `NeedsGeneralReader`.
+
+    The file is deleted when the returned object is. With `sets`, a value that is a set becomes a sorted list.
+    The `dropped` fields are omitted.
     """
     try:
-        descriptor, name = tempfile.mkstemp(prefix="chaos-history-", suffix=".jsonl")
-        translated = _TemporaryPath(name)
-        weakref.finalize(translated, Path(name).unlink, missing_ok=True)
-        with os.fdopen(descriptor, "wb") as target, path.open("rb") as source:
+        with open_copy() as (copy, target), path.open("rb") as source:
             columns = _read_header(source, dropped) if format == "csv" else None
             _translate_file(source, target, columns, {*dropped}, sets=sets)
-    except (_Untranslatable, OSError, UserError, ValueError, TypeError, OverflowError, csv.Error):
-        return None
-    return translated
+    except UnicodeError:
+        raise NeedsGeneralReader("it is not UTF-8") from None
+    return copy
 
 
 def _read_header(source: BinaryIO, dropped: Collection[str]) -> list[str]:
     """Return the names of the columns, with an empty name for each one to drop."""
     names = source.readline(MAX_LINE_BYTES).decode().removesuffix("\n").removesuffix("\r").split(",")
     kept = [name for name in names if name.strip().lower() not in dropped]
-    if not _KEPT_FIELDS.issuperset(kept) or len(set(names)) < len(names):
-        raise _Untranslatable
+    _require_standard_fields(kept)
+    if len(set(names)) < len(names):
+        raise NeedsGeneralReader("a column occurs twice")
     return [name if name in kept else "" for name in names]
+
+
+def _require_standard_fields(names: Collection[str]) -> None:
+    for name in (name for name in names if name not in _KEPT_FIELDS):
+        raise NeedsGeneralReader(f"{name!r:.60} is not a standard field")
 
 
 def _to_c_array(names: Collection[str]) -> Any:
     if len(names) > _MAX_FIELDS:
-        raise _Untranslatable
+        raise NeedsGeneralReader(f"it has more than {_MAX_FIELDS} fields")
     return (ctypes.c_char_p * (len(names) + 1))(*(name.encode() for name in names))
 
 
@@ -89,7 +95,7 @@ def _translate_file(
 ) -> None:
     library = native.library(SOURCE)
     if library is None:
-        raise _Untranslatable
+        raise NeedsGeneralReader("the C code is unavailable (see `chaos doctor`)")
     translate = library.chaos_translate_lines
     size = ctypes.c_int64
     pointer = ctypes.c_void_p
@@ -99,10 +105,11 @@ def _translate_file(
     keywords = _to_c_array(_list_keywords(dropped))
     output = ctypes.create_string_buffer(0)
     written = size()
+    lines_before = int(columns is not None)
     while text := source.read(CHUNK_BYTES) + source.readline(MAX_LINE_BYTES):
         if not text.endswith(b"\n"):
             if source.read(1):
-                raise _Untranslatable
+                raise NeedsGeneralReader("it does not have one event on each line")
             text += b"\n"
         if not text.isascii():
             text.decode()  # The C code does not validate the encoding of what it drops.
@@ -117,11 +124,21 @@ def _translate_file(
             if start < len(text):
                 line = text[start : text.index(b"\n", start) + 1]
                 start += len(line)
-                event = _translate_set_line(line, translate, keywords) if sets and columns is None else None
                 count = len(dropped)
-                target.write(event or _translate_uncommon_line(line.decode(), columns, dropped))
+                try:
+                    event = (
+                        _translate_set_line(line, translate, keywords) if sets and columns is None else None
+                    )
+                    target.write(event or _translate_uncommon_line(line.decode(), columns, dropped))
+                except _ERRORS as error:
+                    number = lines_before + text.count(b"\n", 0, start)
+                    problem = (
+                        error if isinstance(error, NeedsGeneralReader) else "it is not one complete event"
+                    )
+                    raise NeedsGeneralReader(f"in line {number}, {problem}") from None
                 if len(dropped) > count:
                     keywords = _to_c_array(_list_keywords(dropped))
+        lines_before += text.count(b"\n")
 
 
 def _list_keywords(names: Collection[str]) -> list[str]:
@@ -151,19 +168,22 @@ def _translate_uncommon_line(line: str, columns: list[str] | None, dropped: set[
     if not line.strip():
         return b""
     if not line.isprintable():
-        raise _Untranslatable
+        raise NeedsGeneralReader("it has a control character")
     event = _parse_edn_event(line) if columns is None else _parse_csv_row(line, columns)
     if dropped:
         dropped.update(name for name in map(str, event) if is_always_skippable(name))
         dropped -= _KEPT_FIELDS
     event = {name: value for name, value in event.items() if name not in dropped}
-    if not _KEPT_FIELDS.issuperset(event):
-        raise _Untranslatable
+    is_fault = columns is None and event.get("process") == NEMESIS
+    if is_fault or (columns is None and event.get("type") in ("fail", "info")):
+        # Jepsen adds diagnostics, such as `:exception`, to failures. No checker reads them.
+        event = {name: value for name, value in event.items() if name in _KEPT_FIELDS or name in _READ_FIELDS}
+    _require_standard_fields(event)
     encoded = msgspec.json.encode(event)
     # No checker distinguishes a set from a list in a fault's value.
-    is_fault = columns is None and event.get("process") == NEMESIS
-    if not is_fault and not _is_identical(event, msgspec.json.decode(encoded)):
-        raise _Untranslatable
+    for name, value in () if is_fault else msgspec.json.decode(encoded).items():
+        if not _is_identical(event[name], value):
+            raise NeedsGeneralReader(f"JSON cannot express its '{name}'")
     return encoded + b"\n"
 
 
@@ -171,7 +191,7 @@ def _parse_edn_event(line: str) -> dict[str, Any]:
     match edn.parse_all_edn_values(line):
         case [dict() as event]:
             return event
-    raise _Untranslatable
+    raise ValueError(line)
 
 
 def _parse_csv_row(line: str, columns: list[str]) -> dict[str, Any]:

@@ -29,7 +29,7 @@ from .time_proposal import (
     list_timestamps_in_field,
 )
 
-_MAX_CLOCK_LAG_NS: Final = 10**9
+MAX_CLOCK_LAG_NS: Final = 10**9
 """The longest plausible delay between reading the clock and writing the event."""
 _MAX_LAG_TICKS: Final = 1_000
 """The same for a clock whose unit is unknown, in a file that is grouped by client."""
@@ -381,7 +381,7 @@ class _Finder:
         times = list_timestamps_in_field(self.catalog, self.mapping.fields["time"])
         jump = largest_backward_jump(times) * NANOSECONDS[self.mapping.units["time"]]
         is_grouped = are_records_grouped_by_client(self.catalog, self.mapping, times)
-        if jump >= _MAX_CLOCK_LAG_NS or (
+        if jump >= MAX_CLOCK_LAG_NS or (
             is_grouped and (jump >= _MAX_LAG_TICKS or self.mapping.format == "csv")
         ):
             question = f"the times in '{self.mapping.fields['time']}' contradict the order of the lines"

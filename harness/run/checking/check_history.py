@@ -17,12 +17,13 @@ from ...api import registry
 from ...api.checker import CUSTOM_MODEL, CheckContext, Checker
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds
+from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ...api.results import LEFT_OUT, Verdict
-from ...histories import reading, sampling
-from ...histories.coverage.unchecked import Unchecked
+from ...histories import reading
+from ...histories.coverage.unchecked import Unchecked, describe_fields
 from ...histories.doubtful_failures import describe_doubtful_failure
-from ...histories.fast_loading import load_quickly
+from ...histories.fast_loading import FastLoader
 from ...histories.importing import HistorySource, Reading
 from ...histories.mapping.alternatives import Alternative
 from ...histories.mapping.interleaving import TieBreak
@@ -73,12 +74,14 @@ def check_history(
     mapping: HistoryMapping,
     ignore: Collection[str] = (),
     strict: bool = False,
+    notify: Callable[[str], None] | None = None,
 ) -> CheckedHistory:
     """Load a history from a file, a directory or a list of events, and run the checkers on it. `mapping`
     specifies what the fields of its records mean.
 
     Whatever `mapping` leaves open is inferred. Raises `UserError` for a malformed history, and with the
-    options to choose from if another plausible reading has the opposite verdict.
+    options to choose from if another plausible reading has the opposite verdict. If a large file cannot be
+    read quickly, `notify` receives the reason before the slow reading begins.
     """
 
     request = _Request(checkers, context, ignore, strict)
@@ -90,7 +93,7 @@ def check_history(
         return request.check_whole(Reading(given, MappingReport()))
     if not isinstance(given, Path):
         source = HistorySource.from_events(given, mapping)
-    elif (checked := _check_with_fast_loader(given, mapping, request)) is not None:
+    elif (checked := _check_with_fast_loader(given, mapping, request, notify)) is not None:
         return checked
     else:
         source = HistorySource.from_file(_find_file(given), mapping)
@@ -182,24 +185,40 @@ class _Request:
         return checked._replace(report=add_coverage_to_report(checked.report, coverage))
 
 
-def _check_with_fast_loader(path: Path, mapping: HistoryMapping, request: _Request) -> CheckedHistory | None:
+def _check_with_fast_loader(
+    path: Path, mapping: HistoryMapping, request: _Request, notify: Callable[[str], None] | None
+) -> CheckedHistory | None:
     """Check a file without the general reader. Return None if the file needs it."""
-    one = _try_fast_loader(path, request.checkers, request.context, mapping)
+    if len(request.checkers) != 1:
+        return None
+    loader = FastLoader(_find_file(path), request.load_checkers()[0], request.context, mapping, notify)
+    one = loader.load(is_run=(path / store.SPEC).exists())
     if one is None:
         return None
+    # The general reader cannot give a second opinion on a file that is too large for it.
+    is_copy = one.is_translated and loader.fits_in_memory
     try:
         checked = request.check(one)
     except UserError:
         # The message would name the temporary copy, or a skipped field may resolve it.
-        if one.is_translated or one.is_provisional:
-            return None
-        raise
+        if not (is_copy or one.is_provisional):
+            raise
+        loader.report_slow("the checker rejected an operation, whose record must be examined")
+        return None
     result = checked.result
-    if one.is_translated and any(each.measures.get(LEFT_OUT) for each in result.results):
-        return None
-    if one.is_provisional and result.verdict is Verdict.INVALID:
-        return None
-    if needs_all_records(request.list_unchecked(one, checked), checked.history):
+    unused = ", ".join(one.report.unused_fields)
+    fields = request.list_unchecked(one, checked)
+    # A sample can name a field that the whole file clears, which would change a strict verdict.
+    is_decisive = request.strict and fields and loader.fits_in_memory and isinstance(one.history, FileHistory)
+    reason = None
+    if is_copy and any(each.measures.get(LEFT_OUT) for each in result.results):
+        reason = "the checker left out some operations, whose records must be examined"
+    elif one.is_provisional and result.verdict is Verdict.INVALID:
+        reason = f"an unused field may explain an anomaly; if not, pass --ignore-field for {unused:.200}"
+    elif is_decisive or needs_all_records(fields, checked.history):
+        reason = f"every value of these fields must be examined: {describe_fields(fields)}"
+    if reason is not None:
+        loader.report_slow(reason)
         return None
     return request.account_for_fields(one, checked, lambda other: other.check(one), f"{_find_file(path)}: ")
 
@@ -359,21 +378,13 @@ def load_history(
 ) -> History:
     """Load a history from a file, a run directory or a directory of Jepsen's store."""
     stated = mapping or HistoryMapping()
-    loaded = _try_fast_loader(path, checkers, context, stated)
-    if loaded is not None and not loaded.is_provisional:
-        return loaded.history
+    if len(checkers) == 1:
+        loader = FastLoader(_find_file(path), registry.load("checkers", checkers[0]), context, stated)
+        loaded = loader.load(is_run=(path / store.SPEC).exists())
+        if loaded is not None and not loaded.is_provisional:
+            return loaded.history
     source = HistorySource.from_file(_find_file(path), stated)
     return source.read(stated, has_initial_value=is_initial_value_configured(context)).history
-
-
-def _try_fast_loader(
-    path: Path, checkers: tuple[str, ...], context: CheckContext, stated: HistoryMapping
-) -> Reading | None:
-    """Return the history if a single checker is selected and its fast loader can read the file."""
-    if len(checkers) != 1 or not sampling.allows_fast_loader(stated):
-        return None
-    checker = registry.load("checkers", checkers[0])
-    return load_quickly(_find_file(path), checker, context, stated, is_run=(path / store.SPEC).exists())
 
 
 def is_initial_value_configured(context: CheckContext) -> bool:

@@ -73,7 +73,9 @@ def list_unchecked(
         conditional = {one.operation for one in found if any(CONDITION in guess for guess in one.guesses)}
         found += find_rejections(reading, conditional)
     elif reading.sample is not None:
-        found = find_unread_fields(reading.sample, fields, found, is_sample=True)
+        found = find_unread_fields(
+            reading.sample, fields, found, is_sample=True, constant=reading.constant_fields
+        )
     names = [f for f, _ in history.outcome_counts]
     found = [one for one in found if one.operation in names]
     mapping = reading.report.applied
