@@ -5,7 +5,8 @@ different interpretations of their fields.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Mapping, Sequence
+import gc
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -87,6 +88,18 @@ class Reading:
         return {} if event is None else self.sources.get(event.index, event.extra)
 
 
+@contextlib.contextmanager
+def _pause_garbage_collection() -> Iterator[None]:
+    """Keep the collector from scanning millions of new records again and again. They form no cycles."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
 class HistorySource:
     """The parsed records of a history file or of a list of events. Every error message about them begins
     with `name`.
@@ -123,6 +136,7 @@ class HistorySource:
         return cls.from_bytes(path, raw, stated)
 
     @classmethod
+    @_pause_garbage_collection()
     def from_bytes(cls, path: Path, raw: bytes, stated: HistoryMapping) -> HistorySource:
         """Parse `raw`, which holds all or only the first bytes of the history file at `path`."""
         plain = path.with_suffix("") if path.suffix.lower() in compression.SUFFIXES else path
@@ -172,6 +186,7 @@ class HistorySource:
                 )
         return Catalog([record for _, record in self.records.found])
 
+    @_pause_garbage_collection()
     def read(
         self,
         stated: HistoryMapping,
@@ -304,9 +319,14 @@ class HistorySource:
             mapping.fields[role] for role in TIME_ROLES if mapping.fields.get(role) and role != "duration"
         ]
         reject_midnight(
-            [value for path in paths for value in self.field_catalog.list_non_null_field_values(path)]
+            [
+                value
+                for path in paths
+                if not self.field_catalog.is_numeric(path)
+                for value in self.field_catalog.list_non_null_field_values(path)
+            ]
         )
-        if mapping.format != "edn" and any(DecimalText in map(type, record.values()) for _, record in found):
+        if mapping.format != "edn" and DecimalText in self.field_catalog.top_level_types:
             found = convert_decimals(found, mapping)
         events, tie_breaks = to_standard_events(
             found,

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from ....harness.api.history.history import History
-from ....harness.api.history.ops import Op, Process
+from ....harness.api.history.ops import NEMESIS, Op, Process
 from ....harness.histories.normalize.records import parse_step
 
 
@@ -20,6 +20,8 @@ def normalize_micro_operations(history: History) -> History:
     """Convert all micro-operations to `[f, key, value]`. Return the same `History` object if nothing
     needed converting.
     """
+    if _is_normalized(history):
+        return history
     asked: dict[Process, Any] = {}
     ops: list[Op] = []
     changed = False
@@ -37,6 +39,25 @@ def normalize_micro_operations(history: History) -> History:
                 changed = True
         ops.append(op)
     return History(ops, history.warnings) if changed else history
+
+
+def _is_normalized(history: History) -> bool:
+    """Return True if all steps have the standard form, and each `ok` repeats the writes of its invocation."""
+    asked: dict[Process, list[Any]] = {}
+    for op in history.ops:
+        if op.process == NEMESIS or not isinstance(op.value, list):
+            continue
+        writes = []
+        for step in op.value:
+            if type(step) is not list or len(step) != 3 or step[0] not in ("r", "append", "w"):
+                return False
+            if step[0] != "r":
+                writes.append(step)
+        if op.type == "invoke":
+            asked[op.process] = writes
+        elif op.type == "ok" and asked.get(op.process, writes) != writes:
+            return False
+    return True
 
 
 def _copy_invoked_writes(done: Sequence[Any], asked: Any) -> list[Any]:

@@ -179,7 +179,7 @@ class TransactionsBuilder:
                 else:
                     self._kind.append(READ)
                     self._value.append(0)
-                    if is_unordered_collection(seen):
+                    if type(seen) is not list and is_unordered_collection(seen):
                         raise UserError(
                             f"{self._where(position)}: {f!r} of {format_key(name)} returns a set, "
                             "which loses the order that list-append checks: "
@@ -224,7 +224,8 @@ class TransactionsBuilder:
         return code
 
     def _encode_value_as_integer(self, value: Any) -> int:
-        value = _whole_float_to_int(value)
+        if type(value) is not int:
+            value = _whole_float_to_int(value)
         if type(value) is int and NIL < value < -INTERNED:
             return value
         code = self._others.setdefault(_convert_value_to_hashable_key(value), len(self._others))

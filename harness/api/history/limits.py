@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from ..errors import UserError
 
 MEGABYTE: Final = 1 << 20
@@ -27,6 +29,9 @@ MAX_INTEGER_DIGITS: Final = 300
 
 _LARGEST_INTEGER: Final = 10**MAX_INTEGER_DIGITS
 _COLLECTIONS: Final = (list, dict, tuple)
+_OUTLINE: Final = bytes.maketrans(b"123456789{", b"000000000[")
+_LONG_INTEGER: Final = b"0" * MAX_INTEGER_DIGITS
+_encode: Final = msgspec.json.Encoder().encode
 
 
 class TooLarge(UserError):
@@ -89,6 +94,21 @@ def check_available_memory(size: int, factor: int, format: str) -> None:
             f"{size * factor / MEGABYTE:,.0f} MB of memory, but this machine has {total / MEGABYTE:,.0f} MB: "
             "write the history as a native history.jsonl, or shorten it"
         )
+
+
+def check_record_limits(record: dict[Any, Any]) -> None:
+    """Apply `check_value_limits` to a record, unless its JSON has too few brackets and digits to exceed a
+    limit. Encoding a record is much faster than walking it.
+    """
+    try:
+        text = _encode(record)
+    except (TypeError, ValueError, OverflowError, RecursionError):
+        check_value_limits(record)
+        return
+    if len(text) >= 2 * MAX_NESTING_DEPTH:
+        outline = text.translate(_OUTLINE)
+        if len(text) > MAX_ELEMENTS or outline.count(b"[") >= MAX_NESTING_DEPTH or _LONG_INTEGER in outline:
+            check_value_limits(record)
 
 
 def check_value_limits(value: Any, room: int = MAX_NESTING_DEPTH, *, count_elements: bool = True) -> None:

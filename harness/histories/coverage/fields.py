@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Any, Final
 
 from ...api.history.details import CONDITION, COUNT, EXISTED, PREVIOUS, VERSION
@@ -174,7 +175,12 @@ class _Survey:
         self.usages: dict[str, dict[str, _Usage]] = {}
 
     def collect_usages(self) -> dict[str, dict[str, _Usage]]:
-        for operation in self.reading.history.operations:
+        history = self.reading.history
+        if not self.reading.sources and not any(op.extra for op in history.ops):
+            steps = (op.value for op in history.ops if op.f == "txn" and isinstance(op.value, list))
+            if {*map(type, chain.from_iterable(steps))} <= {list}:
+                return {}
+        for operation in history.operations:
             has_response = operation.outcome == "ok" or is_rejected(operation, self.reading)
             if has_response or operation.outcome != "fail":
                 self._add_operation(operation, has_response=has_response)
@@ -205,8 +211,9 @@ class _Survey:
                 usage.is_echo &= value is None
 
     def _iter_leaves(self, record: Mapping[Any, Any], parent: str = "") -> Iterator[tuple[str, Any]]:
+        is_variant = len(record) == 1 and f"{parent}.*" in self.parents
         for name, value in record.items():
-            step = "*" if f"{parent}.*" in self.parents and len(record) == 1 else name
+            step = "*" if is_variant else name
             path = f"{parent}.{step}" if parent else str(step)
             is_map = isinstance(value, dict)
             if path in self.consumed and not (is_map and path in self.unions):

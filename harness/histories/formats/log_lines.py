@@ -96,6 +96,8 @@ def extract_json_log_events(
     """Return the events in a structured JSON log and any warnings. Raise `UserError` if a message contains
     a malformed event.
     """
+    if all(not isinstance(form, dict) or form.keys().isdisjoint(MESSAGE_NAMES) for _, form in found):
+        return found, []
     events: list[Found] = []
     others: list[Found] = []
     for number, form in found:

@@ -390,15 +390,14 @@ class _Finder:
     def find_ambiguous_decimal_values(self) -> Iterator[Alternative]:
         if self.stated.decimals or self.mapping.format in ("edn", "jepsen-log", "yaml"):
             return
+        if DecimalText not in self.catalog.top_level_types:
+            return
         times = {path for role in TIME_ROLES for path in self.mapping.get_field_paths_for_role(role)}
         spellings: dict[float, str] = {}
         for path in self.catalog.list_child_field_paths():
-            cells = (
-                self.catalog.get_field_value_of_each_record(path)
-                if path not in times and path not in self.unused
-                else ()
-            )
-            for cell in cells if DecimalText in map(type, cells) else ():
+            if path in times or path in self.unused:
+                continue
+            for cell in self.catalog.get_field_value_of_each_record(path):
                 if type(cell) is DecimalText and (first := spellings.setdefault(float(cell), cell)) != cell:
                     question = (
                         f"the values {first} and {cell} may be the same number or two different strings"

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import chain
+from functools import cached_property
+from itertools import chain, repeat
 from typing import Any
 
 from .paths import (
@@ -23,6 +24,7 @@ class Catalog:
     def __init__(self, records: Sequence[Record]) -> None:
         self.records = records
         self._columns: dict[str, list[Any]] = {}
+        self._types: dict[str, set[type]] = {}
         self._children: dict[str, list[str]] = {}
 
     def list_child_field_paths(self, parent: str = "") -> list[str]:
@@ -40,8 +42,26 @@ class Catalog:
     def get_field_value_of_each_record(self, path: str) -> list[Any]:
         """Return the field's value in each record, or None where it is absent."""
         if path not in self._columns:
-            self._columns[path] = [*map(first_present_getter(path.split(",")), self.records)]
+            self._columns[path] = list(
+                map(dict.get, self.records, repeat(path))
+                if path.isidentifier()
+                else map(first_present_getter(path.split(",")), self.records)
+            )
         return self._columns[path]
+
+    def get_types(self, path: str) -> set[type]:
+        """Return the types of the field's values that are not null."""
+        if path not in self._types:
+            self._types[path] = {*map(type, self.get_field_value_of_each_record(path))} - {type(None)}
+        return self._types[path]
+
+    @cached_property
+    def top_level_types(self) -> set[type]:
+        """The types of the values of all fields that are not nested."""
+        return {*map(type, chain.from_iterable(map(dict.values, self.records)))}
+
+    def is_numeric(self, path: str) -> bool:
+        return self.get_types(path) <= {int, float}
 
     def list_non_null_field_values(self, path: str) -> list[Any]:
         """Return the field's values that are not null."""

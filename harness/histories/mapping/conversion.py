@@ -5,6 +5,7 @@ inferred at this stage.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from functools import cache
 from itertools import pairwise
 from typing import Any, Final
 
@@ -50,7 +51,7 @@ _NEVER: Final = (None, -1, 2**63 - 1, parse_timestamp("0001-01-01T00:00:00Z"))
 """End times of an operation that never returned. The last two are Go's largest integer and zero time."""
 
 
-class Source(msgspec.Struct, frozen=True):
+class Source(msgspec.Struct, frozen=True, gc=False):
     """The record that an event was converted from."""
 
     record: Record
@@ -202,6 +203,7 @@ class _Converter:
         self.companions = companions
         self.mapping = mapping
         self.word = word
+        self.get_meaning = cache(mapping.get_meaning)
         self.paths = {role: mapping.get_field_paths_for_role(role) for role in ROLES}
         self.select = {role: first_present_getter(paths) for role, paths in self.paths.items()}
         self.units = {role: NANOSECONDS[mapping.units.get(role, "ns")] for role in TIME_ROLES}
@@ -298,7 +300,8 @@ class _Converter:
         return intervals
 
     def _get_start_and_end_times(self, record: Record, steps: set[int]) -> tuple[int, int | None]:
-        start, end, duration = (self.select[role](record) for role in ("start", "end", "duration"))
+        select = self.select
+        start, end, duration = select["start"](record), select["end"](record), select["duration"](record)
         length = None
         if duration is not None:
             length, step = convert_duration_to_nanoseconds(
@@ -371,6 +374,8 @@ class _Converter:
         return intervals
 
     def _convert_time_to_nanoseconds(self, value: Any, role: str) -> int:
+        if type(value) is int:
+            return value * self.units[role]
         path = self.mapping.fields.get(role, role)
         # Such a value is the time since the test began. In a field called `time`, it could also be a latency.
         if has_unit(value) and role != "time":
@@ -383,7 +388,7 @@ class _Converter:
         if value is None:
             raise UserError(f"the operation has no '{path}': invoke, ok, fail or info")
         word = format_field_value_as_lookup_key(value)
-        meaning = self.mapping.get_meaning(path, word) or TYPES.get(word)
+        meaning = self.get_meaning(path, word) or TYPES.get(word)
         if meaning is None:
             raise _make_unknown_value_error(path, word, "invoke, ok, fail or info")
         return meaning
@@ -392,15 +397,14 @@ class _Converter:
         """Return the process, operation name and key of a record, together with the fields that the
         mapping does not use.
         """
-        event = {name: value for name, value in record.items() if name not in self.consumed}
+        event: Record = {}
+        if not self.consumed.issuperset(record):
+            event = {name: value for name, value in record.items() if name not in self.consumed}
         # The search for a key needs the unused part of a map whose other part is mapped.
-        event |= {
-            f"{name}.{part}": value
-            for name in self.partly_used
-            if isinstance(record.get(name), dict)
-            for part, value in record[name].items()
-            if f"{name}.{part}" not in self.used
-        }
+        for name in self.partly_used:
+            if isinstance(record.get(name), dict):
+                parts = ((f"{name}.{part}", value) for part, value in record[name].items())
+                event.update((path, value) for path, value in parts if path not in self.used)
         if self.request and isinstance(nested := make_field_getter_for_path(self.request)(record), dict):
             event |= {
                 name: value
@@ -442,7 +446,7 @@ class _Converter:
             value = self._get_first_non_null_field(response, self.shared)
         event = invocation | {"value": None if value is ABSENT else value, SOURCE: Source(response)}
         if invocation["f"] in vocabulary.STORES and isinstance(value, str) and value != invocation["value"]:
-            meanings.append(self.mapping.get_meaning(RESULT, value.strip()) or "ok")
+            meanings.append(self.get_meaning(RESULT, value.strip()) or "ok")
         event = self._add_outcome_to_event(event, request, response, meanings)
         if event["type"] != "ok":
             event["value"] = None
@@ -457,7 +461,7 @@ class _Converter:
             if value is ABSENT or value is None:
                 continue
             word = format_field_value_as_lookup_key(value)
-            meaning = self.mapping.get_meaning(path, word, f) or ("error" if role == "error" else None)
+            meaning = self.get_meaning(path, word, f) or ("error" if role == "error" else None)
             if meaning is None:
                 raise _make_unknown_value_error(path, word, "ok, fail, info or skip")
             meanings.append(meaning)

@@ -290,6 +290,8 @@ def format_field_value_as_lookup_key(value: Any) -> str:
     """Convert a field value to the text under which it is looked up in a mapping's `outcomes` and
     `operations` tables.
     """
+    if type(value) is str:
+        return value.strip()
     if isinstance(value, float) and value.is_integer():
         value = int(value)
     return str(value).lower() if isinstance(value, bool) else str(value).strip()

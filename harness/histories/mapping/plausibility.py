@@ -265,12 +265,13 @@ def _propose_errors(
     Each such read adds a constraint, so one alternative for all texts finds out whether any of them matters.
     """
     errors, outcomes = (mapping.get_field_paths_for_role(role) for role in ("error", "outcome"))
-    if mapping.layout == "events" or not (errors or outcomes):
+    candidates = errors or (unused if outcomes and "error" not in stated.fields else ())
+    if mapping.layout == "events" or not candidates:
         return
     exchanges = list_exchanges(catalog, mapping, with_failures=True)
     succeeded = {id(one.response) for one in list_exchanges(catalog, mapping)}
     key = first_present_getter(mapping.get_field_paths_for_role("key"))
-    for path in errors or (unused if "error" not in stated.fields else ()):
+    for path in candidates:
         select = first_present_getter([path])
         texts: dict[str, dict[str, None]] = {}
         others = set()

@@ -159,7 +159,9 @@ class _Proposer:
 
     def propose(self) -> HistoryMapping:
         clients = tuple(
-            path for path in self._list_fields_not_yet_mapped() if not self._does_field_contain_objects(path)
+            path
+            for path in self._list_fields_not_yet_mapped()
+            if find_client_field((path,)) and not self._does_field_contain_objects(path)
         )
         self._assign_fields_to_role("process", filter(None, [find_client_field(clients)]))
         self._infer_transaction_maps()
@@ -205,12 +207,12 @@ class _Proposer:
             self.taken.update(part for path in found for part in split_paths(path))
 
     def _does_field_contain_objects(self, path: str) -> bool:
-        return dict in map(type, self.catalog.get_field_value_of_each_record(path))
+        return dict in self.catalog.get_types(path)
 
     def _list_distinct_field_values(self, path: str) -> list[str]:
-        values = self.catalog.list_non_null_field_values(path)
-        distinct = dict.fromkeys(values) if {*map(type, values)} == {str} else values
-        return [*dict.fromkeys(map(format_field_value_as_lookup_key, distinct))]
+        values = self.catalog.get_field_value_of_each_record(path)
+        distinct = dict.fromkeys(values) if self.catalog.get_types(path) in ({str}, {int}, {bool}) else values
+        return [*dict.fromkeys(format_field_value_as_lookup_key(one) for one in distinct if one is not None)]
 
     def _ask_for_field(self, what: str, options: str, *roles: str) -> None:
         listed = ", ".join(self.catalog.list_child_field_paths()[:_MAX_LISTED_FIELDS])

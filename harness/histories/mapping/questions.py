@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 from ..coverage.names import is_always_skippable
@@ -97,13 +98,14 @@ def list_exchanges(
         for role in ("outcome", "error")
         for path in mapping.get_field_paths_for_role(role)
     ]
+    get_meaning = cache(mapping.get_meaning)
     requests: dict[str, Record] = {}
     exchanges = []
     for record in catalog.records:
         request = record
         if mapping.layout != "operations":
             word = format_field_value_as_lookup_key(kind(record))
-            meaning = mapping.get_meaning(mapping.fields.get("type", ""), word) or TYPES.get(word)
+            meaning = get_meaning(mapping.fields.get("type", ""), word) or TYPES.get(word)
             caller = str(process(record) if id(record) is None else id(record))
             if meaning == "invoke":
                 requests[caller] = record
@@ -113,7 +115,7 @@ def list_exchanges(
         f = str(mapping.rename(name(request))).lower().lstrip(":")
         if with_failures or all(
             (value := status(record)) is None
-            or mapping.get_meaning(path, format_field_value_as_lookup_key(value), f) == "ok"
+            or get_meaning(path, format_field_value_as_lookup_key(value), f) == "ok"
             for path, status in statuses
         ):
             exchanges.append(Exchange(f, request, record))

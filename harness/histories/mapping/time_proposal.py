@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import accumulate, groupby, pairwise, permutations
+from operator import le
 from typing import Any, Final
 
 from ...api.errors import UserError
@@ -32,13 +33,9 @@ def infer_time_units(catalog: Catalog, mapping: HistoryMapping) -> dict[str, str
     }
     unknown = [role for role, unit in units.items() if unit is None]
     known = [role for role, unit in units.items() if unit is not None]
-    values = [
-        one
-        for role in unknown
-        for one in map(parse_timestamp, catalog.list_non_null_field_values(paths[role]))
-    ]
-    fractions = [abs(value) for value in values if isinstance(value, float) and value % 1]
-    largest = max((abs(value) for value in values if type(value) in (int, float)), default=0)
+    values = [one for role in unknown for one in _parse_times(catalog, paths[role]) if one is not None]
+    fractions = float in map(type, values) and any(isinstance(value, float) and value % 1 for value in values)
+    largest = max(abs(value) for value in values if type(value) in (int, float)) if fractions else 0
     guess = next(
         (name for name in ("s", "ms", "us") if fractions and largest * NANOSECONDS[name] < _LARGEST_NS),
         "ns",
@@ -59,7 +56,7 @@ def find_time_unit(catalog: Catalog, role: str, path: str) -> str | None:
     """Return the unit that the name or the values of a time field state, or None."""
     if (factor := find_time_unit_in_field_name(path)) is not None:
         return _UNIT_NAMES[factor]
-    values = catalog.list_non_null_field_values(path)
+    values = () if catalog.is_numeric(path) else catalog.list_non_null_field_values(path)
     return "ns" if any(is_date(value) or (role != "time" and has_unit(value)) for value in values) else None
 
 
@@ -67,8 +64,13 @@ def list_timestamps_in_field(catalog: Catalog, path: str | None) -> list[Any]:
     """Return each record's timestamp (a number or a date) from the field at `path`, or an empty list if
     any record lacks one.
     """
-    times = [*map(parse_timestamp, catalog.get_field_value_of_each_record(path))] if path else []
+    times = _parse_times(catalog, path) if path else []
     return times if {*map(type, times)} <= {int, float} else []
+
+
+def _parse_times(catalog: Catalog, path: str) -> list[Any]:
+    values = catalog.get_field_value_of_each_record(path)
+    return values if catalog.is_numeric(path) else [*map(parse_timestamp, values)]
 
 
 def largest_backward_jump(times: Sequence[Any]) -> Any:
@@ -100,7 +102,7 @@ def infer_event_order(catalog: Catalog, mapping: HistoryMapping) -> str | None:
     times = list_timestamps_in_field(catalog, mapping.fields.get("time"))
     if mapping.layout == "operations" and not times:
         return "process"
-    if mapping.format in ("edn", "jepsen-log") or all(before <= after for before, after in pairwise(times)):
+    if mapping.format in ("edn", "jepsen-log") or all(map(le, times, times[1:])):
         return None
     if mapping.layout == "calls":
         return "time"

@@ -13,9 +13,11 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 from typing import Any, Final, TypeGuard, get_args
 
+from msgspec.structs import replace
+
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.history.history import FIELDS, History, validate_next_event_order
-from ...api.history.limits import check_value_limits
+from ...api.history.limits import check_record_limits
 from ...api.history.ops import NEMESIS, Op, OpType, Process
 from ...api.history.successors import renumber_after_info
 
@@ -57,30 +59,31 @@ def build_imported_history(
     ops: list[Op] = []
     counted = 0
     notes = list(warnings)
-    for number, given in found:
+    spelled = ":{}" if trusted else "'{}'"
+    op = None
+    for place, (number, given) in enumerate(found):
         try:
-            op = _parse_event(given, ops[-1] if ops else None, len(ops), ":{}" if trusted else "'{}'")
+            op = _parse_event(given, op, place, spelled)
         except UserError as error:
             raise UserError(f"{word} {number}: {error}") from None
-        counted += "index" not in given or given["index"] is None
+        counted += given.get("index") is None
         numbers.append(number)
         ops.append(op)
     if counted and counted < len(ops):
         notes.append(f"{counted} of {len(ops)} operations have no index: all operations were renumbered")
-    grows = all(before.index < after.index for before, after in pairwise(ops))
-    if counted or ((trusted or order == "file") and not grows):
+    steps = (before.index < after.index for before, after in pairwise(ops))
+    if 0 < counted < len(ops) or ((trusted or order == "file") and not all(steps)):
         if not counted:
             notes.append(
                 "the values of the 'index' field are not increasing, so the operations were renumbered"
             )
-        ops = [_copy_event_with_changes(op, index=place) for place, op in enumerate(ops)]
+        ops = [replace(op, index=place) for place, op in enumerate(ops)]
     ops = _infer_missing_process_ids(ops, numbers, word)
     if order == "file":
         times = accumulate((op.time for op in ops), max)
-        ops = [
-            op if op.time == time else _copy_event_with_changes(op, time=time)
-            for op, time in zip(ops, times, strict=True)
-        ]
+        ops = [op if op.time == time else replace(op, time=time) for op, time in zip(ops, times, strict=True)]
+    if _is_well_ordered(ops):
+        return History(ops, notes)
     if overtaken := _find_late_completions(ops):
         numbers = [number for place, number in enumerate(numbers) if place not in overtaken]
         ops = [op for place, op in enumerate(ops) if place not in overtaken]
@@ -98,6 +101,22 @@ def build_imported_history(
     return History(ops, [*notes, *remarks])
 
 
+def _is_well_ordered(ops: Sequence[Op]) -> bool:
+    """Return True if the order of the events needs no repair and has no error, which one pass can show."""
+    last_types: dict[Process, str] = {}
+    index = time = -1
+    for op in ops:
+        if op.index <= index or op.time < time:
+            return False
+        index, time = op.index, op.time
+        if op.process != NEMESIS:
+            last = last_types.get(op.process)
+            if last == "info" or (last == "invoke") == (op.type == "invoke"):
+                return False
+            last_types[op.process] = op.type
+    return True
+
+
 def _parse_event(given: Any, before: Op | None, place: int, spelled: str) -> Op:
     """Convert one imported record to a history event (`Op`). A missing `process` becomes "". `spelled` is
     the format string for field names in error messages.
@@ -107,7 +126,11 @@ def _parse_event(given: Any, before: Op | None, place: int, spelled: str) -> Op:
     kind = TYPES.get(str(given.get("type")).strip())
     f = given.get("f")
     value = given.get("value")
-    if is_transaction(value):
+    if (
+        isinstance(value, list)
+        and (f != "txn" or (kind != "ok" and _has_pair(value)))
+        and is_transaction(value)
+    ):
         f = "txn"
         if kind != "ok":
             # A read without a result may omit its value.
@@ -131,28 +154,45 @@ def _parse_event(given: Any, before: Op | None, place: int, spelled: str) -> Op:
             f"the operation has no {spelled.format('f')}: add the operation's name, such as read or write, "
             "or pass --field operation=FIELD"
         )
-    check_value_limits(list(given.values()))
-    process = given.get("process")
-    if isinstance(process, float) and process.is_integer():
-        # Data frames store an integer column with missing values as floats.
-        process = int(process)
-    if process is None:
-        process = ""
-    elif not isinstance(process, int) or isinstance(process, bool):
-        if not isinstance(process, str):
-            raise UserError(f"'process' must be a number or a name, got {_truncate_repr(process)}")
-        process = NEMESIS if process == f":{NEMESIS}" else process
+    check_record_limits(given)
+    index, time, process = given.get("index"), given.get("time"), given.get("process")
+    if type(process) is not int:
+        process = _parse_process(process)
+    if type(index) is not int or not 0 <= index <= _LARGEST:
+        index = _parse_integer_field("index", index, place)
+    if type(time) is not int or not 0 <= time <= _LARGEST:
+        time = _parse_integer_field("time", time, before.time if before is not None else 0)
     return Op(
-        index=_parse_integer_field("index", given.get("index"), place),
-        time=_parse_integer_field("time", given.get("time"), before.time if before is not None else 0),
+        index=index,
+        time=time,
         process=process,
         type=kind,
         f=str(f).strip(),
         key=given.get("key"),
         value=value,
         error=given.get("error"),
-        extra={str(name): found for name, found in given.items() if name not in FIELDS},
+        extra={}
+        if FIELDS.issuperset(given)
+        else {str(name): found for name, found in given.items() if name not in FIELDS},
     )
+
+
+def _parse_process(process: Any) -> Process:
+    if isinstance(process, str):
+        return NEMESIS if process == f":{NEMESIS}" else process
+    if process is None:
+        return ""
+    # Data frames store an integer column with missing values as floats.
+    if isinstance(process, int | float) and not isinstance(process, bool) and process % 1 == 0:
+        return int(process)
+    raise UserError(f"'process' must be a number or a name, got {_truncate_repr(process)}")
+
+
+def _has_pair(value: list[Any]) -> bool:
+    try:
+        return 2 in map(len, value)
+    except TypeError:
+        return False
 
 
 def is_transaction(value: Any) -> TypeGuard[list[list[Any]]]:
@@ -182,14 +222,6 @@ def _parse_integer_field(name: str, found: Any, default: int) -> int:
     return found
 
 
-def _copy_event_with_changes(op: Op, **changed: Any) -> Op:
-    """Return a copy of the event with some fields changed. This is three times faster than
-    `msgspec.structs.replace`.
-    """
-    fields = {name: getattr(op, name) for name in op.__struct_fields__}
-    return Op(**(fields | changed))
-
-
 def _infer_missing_process_ids(ops: list[Op], numbers: Sequence[int], word: str) -> list[Op]:
     """Assign process IDs if the events have none. Raise `UserError` if that is ambiguous."""
     nameless = [place for place, op in enumerate(ops) if op.process == ""]
@@ -202,10 +234,7 @@ def _infer_missing_process_ids(ops: list[Op], numbers: Sequence[int], word: str)
         )
     if all(ops[place].type != "invoke" for place in nameless):
         # Without invocations, no two operations are known to share a client.
-        return [
-            _copy_event_with_changes(op, process=place) if op.process == "" else op
-            for place, op in enumerate(ops)
-        ]
+        return [replace(op, process=place) if op.process == "" else op for place, op in enumerate(ops)]
     client = 0
     is_open = False
     named = list(ops)
@@ -222,7 +251,7 @@ def _infer_missing_process_ids(ops: list[Op], numbers: Sequence[int], word: str)
                 + " its client is unknown: give each operation a 'process' field with a number or a name, "
                 "or pass --field process=FIELD"
             )
-        named[place] = _copy_event_with_changes(op, process=client)
+        named[place] = replace(op, process=client)
         is_open = op.type == "invoke"
         client += op.type == "info"
     return named
@@ -247,12 +276,10 @@ def _add_missing_invocations(ops: list[Op]) -> tuple[list[Op], int]:
     whole: list[Op] = []
     for place in range(-1, len(ops)):
         if place >= 0:
-            whole.append(_copy_event_with_changes(ops[place], index=len(whole)))
+            whole.append(replace(ops[place], index=len(whole)))
         time = ops[max(place, 0)].time
         for op in begun.get(place, ()):
-            whole.append(
-                _copy_event_with_changes(op, index=len(whole), time=time, type="invoke", error=None, extra={})
-            )
+            whole.append(replace(op, index=len(whole), time=time, type="invoke", error=None, extra={}))
     return whole, sum(map(len, begun.values()))
 
 
