@@ -153,11 +153,13 @@ class LinearizableChecker(Checker):
         STRICT_TYPES,
     )
 
-    def read(self, path: Path, context: CheckContext) -> History:
+    def read(self, path: Path, context: CheckContext) -> History | None:
         """Load a `history.jsonl` file as columns. This checker does not need an object per event."""
         skippable = context.skippable_fields
         history = read_columnar_history(path, strict=skippable is not None, skippable=skippable or ())
-        return read_history_file_as_columns(path, skippable) if history is None else history
+        if history is None and not context.compiled_only:
+            return read_history_file_as_columns(path, skippable)
+        return history
 
     def describe_local_support(self) -> str:
         return native_kernel.describe_kernel()

@@ -226,7 +226,9 @@ class ElleChecker(Checker):
         model = get_data_model(context)
         if model == "kafka":
             return read_history(path)
-        history = read_transactions(path, model, context.skippable_fields)
+        history = read_transactions(
+            path, model, context.skippable_fields, compiled_only=context.compiled_only
+        )
         every = all(f == TRANSACTION for f, _ in history.outcome_counts)
         return history if every or not context.foreign else None
 

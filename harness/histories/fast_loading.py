@@ -130,7 +130,7 @@ class FastLoader:
             self.report_slow(str(reason))
             loaded = self._load(rewritten.path, sample)
         if not isinstance(loaded.history, FileHistory):
-            raise NeedsGeneralReader("this check reads every field")
+            raise NeedsGeneralReader("this check may read every field")
         loaded.history.warnings = tuple(map(str, rewritten.warnings))
         constant = rewritten.constant_fields
         blank = {name for name in constant if sample.constants[name] in (None, "")}
