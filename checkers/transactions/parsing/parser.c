@@ -10,7 +10,7 @@
 
 #include "events.h"
 
-#define MAX_DIGITS 18
+#define MAX_DIGITS 19 /* as in nanoseconds since 1970 */
 #define MAX_NAME_LENGTH 7
 #define MAX_DEPTH 20
 #define MAX_HEADER_LENGTH 160 /* upper bound on the fields before "value" in the standard layout */
@@ -95,7 +95,7 @@ static const char *parse_integer(const char *p, int64_t *out) {
     uint64_t number = 0;
     for (; is_digit(*p); p++) number = number * 10 + (uint64_t)(*p - '0');
     if (p == first || p - first > MAX_DIGITS || (*first == '0' && p - first > 1) || *p == '.' || *p == 'e' ||
-        *p == 'E')
+        *p == 'E' || number >= (uint64_t)NAME_TAG)
         return NULL;
     *out = minus ? -(int64_t)number : (int64_t)number;
     return p;
