@@ -213,7 +213,8 @@ def check_file(path, model, mapping=None, *, strict=False):
         "operations": result.ops,
         "warnings": result.warnings,
         "inferred": report.inferred,
-        "unchecked": {selector.partition("/")[2] for selector in report.unchecked},
+        # The name of a map stands for its entries.
+        "unchecked": {selector.partition("/")[2].partition(".")[0] for selector in report.unchecked},
     }
     return found, notices or ([] if isinstance(history, FileHistory) else ["no notice"])
 
@@ -262,8 +263,8 @@ def write_random_file(rng, model, tmp_path):
     if rng.random() < 0.2:
         events = rename(value="Data", type="Step")(events)
         options["fields"] = {"argument": "Data", "result": "Data", "type": "Step"}
-    elif rng.random() < 0.5:
-        options["fields"] = {"error": name for name in ("error", "Err") if name in events[0]}
+    elif rng.random() < 0.5 and (errors := events[0].keys() & {"error", "Err"}):
+        options["fields"] = {"error": min(errors)}
     if rng.random() < 0.2:
         options |= rng.choice(
             [

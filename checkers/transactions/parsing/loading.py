@@ -69,6 +69,10 @@ class TransactionHistory(FileHistory):
         super().__init__(path, faults, end_ns, warnings, again)
         self.transactions, self.model, self._tally = transactions, model, tally
 
+    @property
+    def has_values(self) -> bool:
+        return bool(self.transactions.keys) or super().has_values
+
     @cached_property
     def outcome_counts(self) -> Counter[tuple[str, str]]:
         return self._tally

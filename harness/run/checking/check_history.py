@@ -40,6 +40,7 @@ from .unchecked_fields import (
     needs_all_records,
 )
 from .verdict import RunResult, compute_verdict
+from .weak_history import NO_VALUES
 
 
 class CheckedHistory(NamedTuple):
@@ -215,6 +216,8 @@ def _check_with_fast_loader(
         reason = "the checker left out some operations, whose records must be examined"
     elif one.is_provisional and result.verdict is Verdict.INVALID:
         reason = f"an unused field may explain an anomaly; if not, pass --ignore-field for {unused:.200}"
+    elif NO_VALUES in result.reason_codes and loader.fits_in_memory:
+        reason = "no event has a 'value', so the other fields must be examined"
     elif is_decisive or needs_all_records(fields, checked.history):
         reason = f"every value of these fields must be examined: {describe_fields(fields)}"
     if reason is not None:

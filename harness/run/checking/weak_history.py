@@ -9,6 +9,7 @@ from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ..recording import Problem
 
+NO_VALUES: Final = "no-values"
 MAX_ERROR_LENGTH = 300
 MAX_RELOADED_OPERATIONS = 100_000
 """A larger file that a fast loader has read is not loaded again just to quote its errors."""
@@ -16,7 +17,7 @@ MIN_EMPTY_READS = 10
 """A few reads of an object that nobody wrote are weak evidence, but no sign of a broken recorder."""
 # Unlike the operations of a lock, these say nothing without values.
 _READS: Final = frozenset({"read", "get", "dequeue", "pop", "poll"})
-_WRITES: Final = frozenset({"write", "put", "append", "enqueue", "push", "send"})
+_WRITES: Final = frozenset({"write", "put", "append", "enqueue", "push", "send", "txn"})
 
 
 def find_missing_values(history: History, normalized: History) -> list[Problem]:
@@ -34,7 +35,7 @@ def find_missing_values(history: History, normalized: History) -> list[Problem]:
         "no operation has a value, so nothing was checked: "
         "fix the recorder, or pass --field value=FIELD if another field has the values"
     )
-    return [Problem(reason, code="no-values")]
+    return [Problem(reason, code=NO_VALUES)]
 
 
 def describe_unknown_outcomes(history: History) -> str | None:
