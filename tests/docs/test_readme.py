@@ -17,8 +17,17 @@ SESSIONS = dict(re.findall(r"```console\n\$ (.+)\n((?:.+\n)+?)```", README))
 """The output that the README shows for each command."""
 EXAMPLES = re.findall(r"^\|[^|]+\| `([^`]+)` \|", README, flags=re.MULTILINE)
 SETUP = [line.partition("#")[0].strip() for line in re.findall(r"```sh\n([^`]+)\n```", README)[0].split("\n")]
+GUIDE = (ROOT / "docs/guides/kafka-releases.md").read_text()
+KAFKA_BUG = dict(re.findall(r"```console\n\$ (.+isolated-coordinator.+)\n((?:.+\n)+?)```", GUIDE))
+"""The commands for the bug of Kafka that the README mentions."""
 
-NEED_A_SERVER = ("chaos test --system", "chaos compose", "chaos app")
+NEED_A_SERVER = (
+    "chaos test --system etcd",
+    "chaos test --system kafka",
+    "chaos test --on docker",
+    "chaos compose",
+    "chaos app",
+)
 RESULTS = {
     "chaos new system": (0, "wrote mystore.py"),
     "chaos new driver": (0, "mydriver"),
@@ -49,8 +58,8 @@ def test_the_screenshot_shows_the_run_above_it():
 
 
 def test_kafka_gets_the_options_of_its_simulation():
-    [real] = [each for each in SESSIONS if each.startswith(NEED_A_SERVER)]
-    assert real.replace(" --system kafka", "") in SESSIONS
+    [real] = [each for each in KAFKA_BUG if each.startswith(NEED_A_SERVER)]
+    assert real.replace(" --system kafka", "") in KAFKA_BUG
 
 
 def test_setup_runs_the_first_test_and_the_checks_of_ci():
@@ -61,10 +70,12 @@ def test_setup_runs_the_first_test_and_the_checks_of_ci():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("command", [each for each in SESSIONS if not each.startswith(NEED_A_SERVER)])
+@pytest.mark.parametrize(
+    "command", [each for each in SESSIONS | KAFKA_BUG if not each.startswith(NEED_A_SERVER)]
+)
 @pytest.mark.may_skip
 def test_command_prints_the_shown_lines(command, tmp_path):
-    assert_prints(run(command, tmp_path), SESSIONS[command])
+    assert_prints(run(command, tmp_path), (SESSIONS | KAFKA_BUG)[command])
 
 
 def assert_prints(done, shown):
