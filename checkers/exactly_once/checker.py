@@ -32,7 +32,7 @@ ANOMALIES: Mapping[str, str] = {
     **get_anomaly_descriptions(
         "eos-loss", "eos-duplicate", "torn-txn", "phantom-read", "offset-regression", "consumer-stuck"
     ),
-    "aborted-read": "an output of an aborted or abandoned transaction was read (G1a)",
+    "aborted-read": "an output of a transaction that was aborted or abandoned was read (G1a)",
 }
 
 

@@ -173,11 +173,14 @@ def list_offset(timestamp, choose):
     return install
 
 
+@on_partition(LIST_OFFSETS)
+def report_stale_end(call, fields):
+    if call.state.every(10) and call.state.seconds < EARLY_S:
+        fields[3] = 0
+
+
 lose_prefix = list_offset(EARLIEST, lambda call, offset: VICTIM)
 shrink_log = list_offset(LATEST, lambda call, offset: 1 if call.opened_s > EARLY_S else offset)
-report_stale_end = list_offset(
-    LATEST, lambda call, offset: 0 if call.state.every(10) and call.state.seconds < EARLY_S else offset
-)
 freeze_stable_offset = list_offset(
     LATEST, lambda call, offset: 0 if call.request._isolation_level else offset
 )
