@@ -12,6 +12,7 @@ import msgspec
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.checker import CheckContext
+from ..api.dates import writing_dates_like
 from ..api.errors import UserError
 from ..api.failures import validate_signatures
 from ..api.front_end import find_front_end
@@ -271,6 +272,7 @@ def command(
                 strict=strict,
                 notify=lambda text: click.echo(f"chaos: {text}", err=True),
             )
+        click.get_current_context().with_resource(writing_dates_like(read_as.date_example or ""))
         result.remarks += tuple(read_as.format_lines())
         outcome = Outcome(Spec(system="", workload="", config=dict(config)), result, None)
         warnings = list(result.warnings)

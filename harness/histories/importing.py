@@ -42,7 +42,7 @@ from .mapping.proposal import (
 )
 from .mapping.questions import UnmappedRole, find_unmapped_roles, leaves_layout_open, list_exchanges
 from .mapping.report import MappingReport, find_inferred_part_of_mapping
-from .mapping.times import reject_midnight
+from .mapping.times import is_date, reject_midnight
 from .mapping.unused_roles import list_unused_roles
 from .normalize.events import build_imported_history
 from .normalize.misnamed_fields import (
@@ -241,6 +241,7 @@ class HistorySource:
             applied=applied,
             inferred=inferred,
             unused_fields=tuple(unused),
+            date_example=_find_date_example(catalog, mapping),
             assumptions=(transactions.ASSUMPTION,) if mapping.fields.get("reads") else (),
         )
         return Reading(history, report, alternatives, tie_breaks, sources=sources)
@@ -411,3 +412,10 @@ def reject_suspicious_fields(ops: Sequence[Op], mapping: HistoryMapping, stated:
 
 def _is_mapping_for_jepsen_file(mapping: HistoryMapping) -> bool:
     return mapping.format in JEPSEN_FORMATS and mapping.layout == "events"
+
+
+def _find_date_example(catalog: Catalog, mapping: HistoryMapping) -> str | msgspec.UnsetType:
+    """Return one of the first times if they are dates. The shortest shows whether zeros are trimmed."""
+    path = next(filter(None, map(mapping.fields.get, ("start", "time", "end"))), None)
+    dates: list[str] = [*filter(is_date, catalog.list_non_null_field_values(path)[:100])] if path else []
+    return min(dates, key=len) if dates else msgspec.UNSET

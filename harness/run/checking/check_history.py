@@ -15,6 +15,7 @@ import msgspec
 
 from ...api import registry
 from ...api.checker import CUSTOM_MODEL, CheckContext, Checker
+from ...api.dates import writing_dates_like
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds
 from ...api.history.file_history import FileHistory
@@ -149,7 +150,10 @@ class _Request:
             context, note = adapted
             notes += [note] if note else []
         fired = sum(1 for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds())
-        result = compute_verdict(history, context, self.checkers, scheduled=fired or None, strict=self.strict)
+        with writing_dates_like(one.report.date_example or ""):
+            result = compute_verdict(
+                history, context, self.checkers, scheduled=fired or None, strict=self.strict
+            )
         result.sim_seconds = round(history.end_ns / 1e9, 3)
         report = msgspec.structs.replace(one.report, assumptions=(*one.report.assumptions, *notes))
         return CheckedHistory(history, result, report)
