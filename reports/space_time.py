@@ -255,7 +255,11 @@ class _Layout:
             yield Bar(x, start, max(6.0, end - start), operation.outcome, title, bool(brackets))
 
     def draw_links(self) -> Iterator[Link]:
-        first_of_op = {step.op: dot for step, dot in reversed(self.steps) if step.kind != StepKind.APPLY}
+        first_of_op = {
+            step.op: dot
+            for step, dot in reversed(self.steps)
+            if step.kind not in (StepKind.APPLY, StepKind.RESPONSE)
+        }
         sources = [each for each in self.steps if each[0].conflicts]
         for lane, (step, dot) in enumerate(sources):
             for op in step.conflicts:

@@ -96,6 +96,7 @@ def test_real_nodes_know_their_clients_by_name(tmp_path: Path) -> None:
 @pytest.mark.campaign
 @pytest.mark.real
 @pytest.mark.heavy
+@pytest.mark.timeout(600)  # It may have to build the image.
 @pytest.mark.usefixtures("engine")
 @pytest.mark.parametrize("workload", CASES)
 def test_containers_explain_a_failure_like_the_simulation(workload: str, tmp_path: Path) -> None:
