@@ -121,9 +121,8 @@ class KafkaSystem(System):
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterable[Cost]:
         yield from list_permitted_anomalies({**AS_KAFKA, **config}, strain)
-        if self.get_release(config) is not None:
-            yield from list_losses_without_elr(config, strain)
-        else:
+        yield from list_losses_without_elr(config, strain)
+        if self.get_release(config) is None:
             yield from list_late_requests_of_client(config, strain)
 
     def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:

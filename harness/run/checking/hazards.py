@@ -85,13 +85,15 @@ def _is_raised(limit: Any, default: Any) -> bool:
 
 
 def find_table(setting: str, system: System, workload: Workload) -> HazardTable:
-    """Return the system's table. A workload's setting has the same effect on any system, so its row may also
-    come from another one.
+    """Return the system's table, or else that of another system which has a row for the very same setting:
+    one of the workload, or of a client that both systems use.
     """
-    if not system.hazards.rows and any(each.name == setting for each in workload.settings):
+    if not system.hazards.rows:
+        declared = [each for each in (*workload.settings, *system.settings) if each.name == setting]
         for _, other in registry.load_available("systems"):
             table: HazardTable = other.hazards
-            if any(row.setting == setting for row in table.rows):
+            is_shared = any(each in (*workload.settings, *other.settings) for each in declared)
+            if is_shared and any(row.setting == setting for row in table.rows):
                 return table
     return system.hazards
 
