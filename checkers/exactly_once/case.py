@@ -9,7 +9,7 @@ from typing import Any
 from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import MISSING_OUTPUTS, StepKind
-from ...harness.histories.timeline import TELLING, RankedEntry, fault_entries
+from ...harness.histories.timeline import COLOUR, TELLING, RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable
 from ..log.timeline import (
@@ -174,9 +174,14 @@ def build_anomaly_explanation(
     start = min(op.time for op in case.ops)
     ends = [beat.moment.time for beat in beats if not _is_step_from_final_reads(case, beat)]
     end = max(ends or [op.time for op in case.ops])
+    faults = case.place.select_faults(beats) if needs_faults else []
     beats = [
         *beats,
-        *fault_entries(case.place.select_faults(beats) if needs_faults else (), start, end),
+        # If the timeline must be shortened, a fault explains more than its heal.
+        *(
+            RankedEntry(beat.moment, TELLING if beat.moment.kind == StepKind.FAULT else COLOUR)
+            for beat in fault_entries(faults, start, end)
+        ),
         *(
             RankedEntry(beat.moment, max(beat.weight, TELLING))
             for name in partitions
