@@ -7,8 +7,8 @@ ports = ["quorum", "election"]
 
 
 def start(node):
-    lines = ["dataDir=.", "tickTime=500", "initLimit=10", "syncLimit=4", "admin.enableServer=false"]
-    lines += [f"clientPortAddress={node.host}", f"clientPort={node.port}"]
+    lines = [f"dataDir={node.data}", "tickTime=500", "initLimit=10", "syncLimit=4"]
+    lines += [f"clientPortAddress={node.host}", f"clientPort={node.port}", "admin.enableServer=false"]
     for name, quorum in node.ports_of["quorum"].items():
         election = node.ports_of["election"][name].rpartition(":")[2]
         own = f"{node.host}:{node.ports['quorum']}:{node.ports['election']}"
