@@ -123,6 +123,35 @@ def test_generations_may_restart_if_the_old_members_are_fenced(generation, has_f
     assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
 
 
+def own_partition(script, member, generation, *, commits=True):
+    commit = {"offsets": [["e/0", 1]], "generation": generation, "outcome": "ok"}
+    fields = {"member": member, "generation": generation, "assigned": ["e/0"]}
+    script.add("consume", None, None, [], commits=[commit] if commits else [], **fields)
+    script.seconds += 1
+
+
+@pytest.mark.parametrize(("delay_s", "is_dual"), [(1, False), (60, True)])
+def test_a_fault_that_the_group_survived_excuses_nothing(delay_s, is_dual):
+    script = Script()
+    own_partition(script, "old", 2)
+    add_fault(script)
+    script.seconds += delay_s
+    own_partition(script, "old", 2)
+    own_partition(script, "new", 2)
+    assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
+
+
+@pytest.mark.parametrize(("rejoins_as", "is_dual"), [("another", False), ("old", True)])
+def test_a_member_that_rejoins_with_its_id_was_not_forgotten(rejoins_as, is_dual):
+    script = Script()
+    own_partition(script, "old", 2)
+    add_fault(script)
+    own_partition(script, "new", 2)
+    own_partition(script, "old", 2, commits=False)
+    own_partition(script, rejoins_as, 3, commits=False)
+    assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
+
+
 @pytest.mark.parametrize(
     ("epoch", "has_fault", "second", "expected"),
     [
