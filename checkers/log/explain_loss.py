@@ -11,6 +11,7 @@ from ..findings import AnomalyInstance, Explanation
 from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas
 from .observations import Value
+from .operations import is_partial_batch
 from .replicas import Loss
 from .timeline import (
     ExplanationContext,
@@ -60,7 +61,7 @@ def explain_lost_write(place: ExplanationContext, finding: AnomalyInstance, ops:
     replicas = place.get_replica_history(name)
     who = f" by {node}" if (node := find_responding_leader(replicas, writing, loss)) is not None else ""
     acknowledged = f"acknowledged to process {writing.process}{who} at {format_completion_time(writing)}"
-    if writing.outcome != "ok":
+    if writing.outcome != "ok" and not is_partial_batch(writing):
         acknowledged = (
             f"written by process {writing.process} in a transaction of which other records were read"
         )

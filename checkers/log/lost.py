@@ -11,6 +11,7 @@ import msgspec
 from ...harness.api.history.ops import Process
 from ..findings import AnomalyInstance
 from .observations import FinalRead, Observations, Partition, Value
+from .operations import is_partial_batch
 from .retention import Retention
 from .start_positions import StartPositions
 
@@ -25,9 +26,9 @@ def find_lost_and_never_read_records(
 ) -> list[AnomalyInstance]:
     """Find acknowledged values that are missing from the log.
 
-    Only `ok` counts as an acknowledgement. In addition, an `info` transaction is known to be committed once
-    one of its outputs is read under read_committed, and then its other individually acknowledged outputs must
-    be present too.
+    An acknowledgement is `ok`, or a record's own offset in a batch whose other records failed. In addition,
+    an `info` transaction is known to be committed once one of its outputs is read under read_committed, and
+    then its other individually acknowledged outputs must be present too.
 
     Records that retention or DeleteRecords removed are not lost (but see
     `find_early_deletions`). Without a complete final read, a missing record is lost only if a consumer
@@ -156,7 +157,10 @@ def _find_acknowledged_writes(seen: Observations, partition: Partition) -> list[
 
 
 def _is_provably_committed(seen: Observations, partition: Partition, row: int) -> bool:
-    return partition.writes.transactional[row] and partition.writes.operation[row] in seen.proven_transfers
+    position = partition.writes.operation[row]
+    if partition.writes.transactional[row]:
+        return position in seen.proven_transfers
+    return not seen.foreign and is_partial_batch(seen.operations[position])
 
 
 def _classify_by_final_read(

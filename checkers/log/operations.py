@@ -54,6 +54,12 @@ def is_abandoned(event: Op | None) -> bool:
     return event is not None and event.type == "info" and event.extra.get("commit_asked") is False
 
 
+def is_partial_batch(operation: Operation) -> bool:
+    """Return True for a send of several records, of which only those with an offset were acknowledged."""
+    event = operation.completion
+    return operation.f == "send" and event is not None and event.type == "info" and "offsets" in event.extra
+
+
 def make_malformed_operation_error(operation: Operation, error: Exception) -> UserError:
     """Return a `UserError` for an operation whose value does not have the format that its `f` requires."""
     shape = _SHAPES.get(operation.f)

@@ -16,6 +16,7 @@ from ...harness.api.results import StepKind, StepRole, TimelineEntry
 from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.timeline import COLOUR, ESSENTIAL, TELLING, RankedEntry, drop_unrelated_faults
 from .observations import Observations, Partition, Value
+from .operations import is_partial_batch
 from .replicas import Loss, ReplicaHistory, build_replica_history
 
 
@@ -119,7 +120,8 @@ def build_timeline_steps_for_send(
         return beats
     offset = find_acknowledged_offset(place, partition, value)
     at = "" if offset is None else f" at offset {offset}"
-    match completion.type:
+    outcome = "ok" if offset is not None and is_partial_batch(operation) else completion.type
+    match outcome:
         case "ok" if node is not None:
             leader = replicas.find_sole_leader_during_interval(operation.start, completion.time)
             epoch = loss.epoch if loss is not None else leader.epoch if leader is not None else None
@@ -138,7 +140,7 @@ def build_timeline_steps_for_send(
                 f"written{_format_error_suffix(completion.error)}"
             )
     step = completion_step(operation, text, node)
-    if completion.type == "ok":
+    if outcome == "ok":
         step = step.annotate(label=f"{format_value(value)} acknowledged{at}")
     return [*beats, step]
 
