@@ -24,6 +24,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import Anomaly, Blame
+from chaos_harness.harness.api.schedule import Condition, Fault
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 
 ASKED_BY_A_RUN: dict[str, set[str]] = {
@@ -71,7 +72,7 @@ def told(plan: Plan, names: tuple[str, ...]) -> tuple[str, ...]:
 def faults(plan: Plan) -> History:
     """As if each selector stood for a node of its own, and each role for two."""
     times = [
-        (round(at_ms * 1e6), kind, {"fault": number, "targets": _nodes(str(fault.selector))})
+        (round(at_ms * 1e6), kind, {"fault": number, "targets": _nodes(fault)})
         for number, fault in enumerate(plan.schedule.faults)
         for at_ms, kind in ((fault.at_ms, fault.kind), (fault.at_ms + (fault.duration_ms or 0), "restart"))
     ]
@@ -81,7 +82,12 @@ def faults(plan: Plan) -> History:
     )
 
 
-def _nodes(selector: str) -> list[str]:
+def _nodes(fault: Fault) -> list[str]:
+    # This history has no events that report a node as restored. Wipes that wait for those never overlap, so
+    # they stand for one node.
+    if fault.kind == "wipe" and Condition("restored") in fault.start_conditions:
+        return ["the wiped node"]
+    selector = str(fault.selector)
     return [selector, f"another of {selector}"] if selector in SEVERAL else [selector]
 
 
