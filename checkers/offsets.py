@@ -66,7 +66,7 @@ class OffsetsChecker(Checker):
         count = sum(map(len, answers.values()))
         epochs = {p: len({a.epoch for a in of}) for p, of in sorted(answers.items())}
         doubt = None
-        if unproven := _list_possibly_stale(found, answers, history):
+        if unproven := _list_possibly_stale(found, answers, history, context):
             found = [each for each in found if each not in unproven]
             doubt = (
                 f"{len(unproven)} responses had a lower end offset than an earlier one, but the server "
@@ -92,10 +92,13 @@ class OffsetsChecker(Checker):
 
 
 def _list_possibly_stale(
-    found: list[Violation], answers: Mapping[str, list[EndOffsetResponse]], history: History
+    found: list[Violation],
+    answers: Mapping[str, list[EndOffsetResponse]],
+    history: History,
+    context: CheckContext,
 ) -> list[Violation]:
     epochs = {response.epoch for responses in answers.values() for response in responses}
-    if epochs == {0} and history.faults:
+    if epochs == {0} and history.faults and context.has_adapter:
         return [each for each in found if (each.operations[-1].end or 0) >= history.faults[0].time]
     return found if epochs == {NO_EPOCH} else []
 

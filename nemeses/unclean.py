@@ -13,7 +13,6 @@ from typing import Any
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import AT_DATA
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim
@@ -29,8 +28,10 @@ class Unclean(Nemesis):
     )
     needs = frozenset({"pause", "partition", "kill"})
 
-    def requires_leaders(self, config: Mapping[str, Any]) -> bool:
-        return bool(config.get(AT_DATA.name))
+    def describe_limits(self, topology: Topology) -> str | None:
+        if topology.subjects.get("leader"):
+            return None
+        return "no unclean election was tested, because the system reports no leaders in this configuration"
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -78,7 +78,7 @@ class GroupChecker(Checker):
         stuck = find_stuck_rebalance(every, history, context.config) or find_stuck_consumers(
             seen, context, polls, seen.partitions, rebalances=True
         )
-        restarts = count_restarts(every, history)
+        restarts = count_restarts(every, history) if context.has_adapter else {}
         found = [
             *missing,
             *find_records_processed_twice(

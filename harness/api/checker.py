@@ -16,6 +16,7 @@ from .anomalies import Row
 from .history.details import Detail
 from .history.history import History
 from .node import NodeEvent
+from .registry import is_adapter_file_path
 from .results import Result
 from .settings import Setting
 
@@ -68,6 +69,11 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     """True if the run has already proven a stall, which explains why records were not delivered."""
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
+
+    @property
+    def has_adapter(self) -> bool:
+        """True for a user's own server, which need only keep the guarantees of its protocol."""
+        return is_adapter_file_path(self.system)
 
 
 class Checker(ABC):

@@ -47,9 +47,9 @@ class Nemesis(ABC):
     so bundled nemeses that are newer than the current series set this to False.
     """
 
-    def requires_leaders(self, config: Mapping[str, Any]) -> bool:
-        """Return `needs_leaders`. Override this method if the result depends on a setting."""
-        return self.needs_leaders
+    def describe_limits(self, topology: Topology) -> str | None:
+        """Return a remark for the verdict if this nemesis cannot test on this cluster what it is meant to."""
+        return None
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         """Raise `UserError` if this nemesis cannot be applied to the cluster."""

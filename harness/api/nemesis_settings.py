@@ -15,8 +15,8 @@ IN_FLIGHT = harness(
 AT_DATA = harness(
     "fault.at.data",
     True,
-    "Aim the first fault at a node that holds the workload's data, cut a single node off from its clients, "
-    "and reject the nemesis `unclean` where the data has no leader",
+    "Aim the first fault at a node that holds the workload's data, and cut a single node off from its "
+    "clients",
 )
 FLAPPING = harness(
     "fault.flapping",

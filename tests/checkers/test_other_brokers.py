@@ -120,7 +120,8 @@ def test_generations_may_restart_if_the_old_members_are_fenced(generation, has_f
         add_fault(script)
     consume("new", generation, "ok")
     consume("old", 2, old_commit)
-    assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
+    assert (check(script, GroupChecker().check, system="other.toml") == ["dual-ownership"]) == is_dual
+    assert check(script, GroupChecker().check, system="kafka") == ["dual-ownership"]
 
 
 def own_partition(script, member, generation, *, commits=True):
@@ -138,7 +139,8 @@ def test_a_fault_that_the_group_survived_excuses_nothing(delay_s, is_dual):
     script.seconds += delay_s
     own_partition(script, "old", 2)
     own_partition(script, "new", 2)
-    assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
+    assert (check(script, GroupChecker().check, system="other.toml") == ["dual-ownership"]) == is_dual
+    assert check(script, GroupChecker().check, system="kafka") == ["dual-ownership"]
 
 
 @pytest.mark.parametrize(("rejoins_as", "is_dual"), [("another", False), ("old", True)])
@@ -149,7 +151,8 @@ def test_a_member_that_rejoins_with_its_id_was_not_forgotten(rejoins_as, is_dual
     own_partition(script, "new", 2)
     own_partition(script, "old", 2, commits=False)
     own_partition(script, rejoins_as, 3, commits=False)
-    assert (check(script, GroupChecker().check) == ["dual-ownership"]) == is_dual
+    assert (check(script, GroupChecker().check, system="other.toml") == ["dual-ownership"]) == is_dual
+    assert check(script, GroupChecker().check, system="kafka") == ["dual-ownership"]
 
 
 @pytest.mark.parametrize(
@@ -168,4 +171,6 @@ def test_end_offsets_without_real_epochs(epoch, has_fault, second, expected):
         add_fault(script)
     for end in (5, second):
         script.add("end-offset", None, None, [["e/0", end]], epochs=[] if epoch is None else [["e/0", epoch]])
-    assert check(script, OffsetsChecker().check) == expected
+    assert check(script, OffsetsChecker().check, system="other.toml") == expected
+    if epoch is not None:
+        assert check(script, OffsetsChecker().check, system="kafka") == ["nonmonotonic-end-offset"]

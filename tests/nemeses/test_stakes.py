@@ -9,6 +9,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import BEFORE_CRASH, Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.faults.kinds.partition import get_links_cut_by_partition
+from chaos_harness.harness.run.planning.nemesis_selection import list_nemesis_limits
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 
 STORE = {"system": "quorum", "workload": "register"}
@@ -84,12 +85,13 @@ def test_runs_without_flapping(options: dict[str, Any]) -> None:
     assert all(fault.params["shape"] != "sides" for fault in draw("partition", **STORE, **options))
 
 
-@pytest.mark.parametrize("nemesis", ["leader-kill", "unclean"])
-def test_error_names_a_profile_with_leaders(nemesis: str) -> None:
+def test_error_names_a_profile_with_leaders() -> None:
     with pytest.raises(UserError, match="--profile raft"):
-        plan(nemesis, **STORE)
-    assert draw(nemesis, profile="raft", **STORE)
+        plan("leader-kill", **STORE)
+    assert draw("leader-kill", profile="raft", **STORE)
 
 
-def test_stored_unclean_run_needs_no_leaders() -> None:
-    assert {fault.selector for fault in draw("unclean", chaos_version="0.10.0", **STORE)} == {"stores"}
+@pytest.mark.parametrize(("profile", "remarks"), [("", 1), ("raft", 0)])
+def test_unclean_says_that_it_needs_leaders(profile: str, remarks: int) -> None:
+    planned = plan("unclean", profile=profile, **STORE)
+    assert len(list_nemesis_limits(planned.spec, planned.topology)) == remarks

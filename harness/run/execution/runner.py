@@ -27,6 +27,7 @@ from ...faults import ticks
 from ...faults.injector import Injector, find_subjects
 from ..health.exit_monitor import ExitMonitor, describe_unexpected_exit
 from ..health.health_checks import HealthChecks
+from ..planning.nemesis_selection import list_nemesis_limits
 from ..planning.plan import Plan
 from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, RunProgress
 from . import startup
@@ -242,6 +243,7 @@ def _collect_background_errors(run: RunContext) -> None:
     """Raise or report what went wrong in the exit monitor and in the drivers."""
     if run.exits is not None and run.exits.error is not None:
         raise run.exits.error
+    run.recording.remarks += list_nemesis_limits(run.plan.spec, run.plan.topology)
     if run.driven is not None:
         run.driven.pool.raise_error()
         for reason in run.driven.pool.list_problems():

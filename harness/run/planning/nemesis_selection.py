@@ -134,7 +134,7 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                     )
         for name, one in _load_nemeses(nemesis):
             one.validate(self.topology, self.config)
-            if one.requires_leaders(self.config) and not self.topology.subjects.get("leader"):
+            if one.needs_leaders and not self.topology.subjects.get("leader"):
                 raise UserError(
                     f"--nemesis {name}: system '{self.spec.system}' reports no leaders in this "
                     f"configuration: {self._suggest_leaders()}use a nemesis that also targets other nodes, "
@@ -308,6 +308,13 @@ def list_requested_fault_kinds(nemesis: str, schedule: Schedule) -> frozenset[st
         elif not needs & schedule.kinds:
             requested |= needs & fault_kinds().keys()
     return frozenset(requested)
+
+
+def list_nemesis_limits(spec: Spec, topology: Topology) -> list[str]:
+    """Return the remarks of a run's nemeses on what they cannot test on this cluster."""
+    if spec.schedule is not None or spec.episodes:
+        return []
+    return [text for _, one in _load_nemeses(spec.nemesis) if (text := one.describe_limits(topology))]
 
 
 def _load_nemeses(names: str) -> Iterator[tuple[str, Nemesis]]:
