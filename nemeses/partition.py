@@ -21,7 +21,7 @@ from ..harness.api.nemesis import Nemesis
 from ..harness.api.nemesis_settings import AT_DATA, FLAPPING
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
-from .aim import Aim
+from .aim import Aim, Script
 from .flapping import draw_flapping_split, suits_flapping
 from .rhythm import choose_weighted_random_value, schedule_episodes
 
@@ -48,7 +48,7 @@ class Partition(Nemesis):
     ) -> Schedule:
         aim = Aim(topology, rng, config, time_limit_ms)
         shapes = _iter_network_partition_builders(aim)
-        script = (
+        script: Script = (
             (lambda: [_cut_existing_cluster(aim)])
             if aim.is_externally_managed_cluster
             else aim.alternate_app_faults_with_other_faults(
