@@ -28,8 +28,7 @@ def list_resumptions(ledger: Ledger, seen: Mapping[str, int], doubled: Set[str])
     """Yield the resumptions of a partition. `seen` holds the time at which chaos first saw each output."""
 
     def list_finished(start: Start) -> list[Entry]:
-        own = (each for each in ledger.starts if each.reader == start.reader)
-        skipped_to = max(each.offset for each in own if each.committed == start.committed)
+        skipped_to = _find_resumed_offset(start, ledger)
 
         def is_finished(entry: Entry) -> bool:
             # Totals do not show when an input was counted, but a skipped one is either counted or lost.
@@ -45,7 +44,10 @@ def list_resumptions(ledger: Ledger, seen: Mapping[str, int], doubled: Set[str])
         is_current = ledger.get_committed_offset(start.time) == start.committed
         if start.reason == "new" and is_current and (finished := list_finished(start)):
             first = finished[0].input
-            yield Resumption(len(finished), first.id in doubled or first.key in doubled)
+            is_repeated = first.id in doubled or first.key in doubled
+            # A process that hangs or dies before it does any work repeats nothing either.
+            if is_repeated or _has_passed(first.offset, start, ledger):
+                yield Resumption(len(finished), is_repeated)
 
 
 def measure_skips(resumptions: Sequence[Resumption]) -> dict[str, str]:
@@ -67,3 +69,17 @@ def would_skip(count: int, resumptions: Sequence[Resumption]) -> bool:
     if any(each.is_repeated for each in resumptions):
         return False
     return any(each.finished >= min(count, 2) for each in resumptions)
+
+
+def _find_resumed_offset(start: Start, ledger: Ledger) -> int:
+    own = (each for each in ledger.starts if each.reader == start.reader)
+    return max(each.offset for each in own if each.committed == start.committed)
+
+
+def _has_passed(offset: int, start: Start, ledger: Ledger) -> bool:
+    """Return True if a new process started after a record, committed it, or wrote a later one's output."""
+    process = ledger.run.get_process(start.reader, start.time)
+    work = [(each.time, each.process) for each in ledger.commits if each.offset > offset]
+    work += [(each.time, each.process) for entry in ledger.list_entries(offset + 1) for each in entry.writes]
+    has_worked = any(time > start.time and by in ("", process) for time, by in work)
+    return has_worked or _find_resumed_offset(start, ledger) > offset

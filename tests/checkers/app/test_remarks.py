@@ -71,6 +71,16 @@ def test_a_prediction_that_a_restart_refuted_changes_no_verdict(
     assert not any(each.steps for each in result.remarks)
 
 
+@pytest.mark.parametrize(
+    ("ending", "verdict"),
+    [("3.3 A writes 3, 12 B gets 1-4", Verdict.UNKNOWN), ("12 B gets 1-4, 13 B writes 3", Verdict.VALID)],
+)
+def test_a_process_that_did_no_work_refutes_nothing(ending: str, verdict: Verdict) -> None:
+    story = "0 B starts, 1.1 A gets 0-4, 1.2 A writes 0, 1.3 A commits 1, 3.1 A writes 1, 3.2 A writes 2"
+    events = traced_events(f"{story}, {ending}")
+    assert run("1 2 3 4", "1 2 3 4", hit=10, events=events, settled="silent", done=1).verdict is verdict
+
+
 def test_without_events_a_missing_commit_gets_the_fact_and_no_change() -> None:
     [remark] = run("1 2 3", "1 2 3", settled="silent", done=2, promise="at-least-once").remarks
     assert remark.evidence == ("the last inputs have their outputs, but were never committed: 1 of orders/0",)
