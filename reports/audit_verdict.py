@@ -69,6 +69,8 @@ def find_cause_and_remedy(result: AuditResult) -> Headline:
         return Headline(cause=_locate(first) + others, remedy=first.option)
     if open_risks:
         return _describe_risks(result, open_risks)
+    if not any(row.scenarios for row in result.rows):
+        return Headline("no selected scenario applies", "select another, or leave out --only")
     unclear = [
         row for row in result.rows if row.failure in result.tolerated and row.loss.state == "inconclusive"
     ]

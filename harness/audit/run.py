@@ -59,8 +59,8 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     verdict: Verdict
     """`invalid` if a tolerated failure loses data, or if a limit is too short.
 
-    `unknown` if one of them is inconclusive, if a risk was not tested, or if the answer depends on an
-    unresolved setting.
+    `unknown` if one of them is inconclusive, if a risk was not tested, if no selected scenario applies, or if
+    the answer depends on an unresolved setting.
     """
     system: str
     backend: str
@@ -199,11 +199,12 @@ class Audit:
         rows = assessments[0].rows
         flaws = mark_shown(known.flaws, effects)
         fixed = {name for fix in fixes for name in fix.prevents}
+        is_tested = known.rows or any(row.scenarios for each in assessments for row in each.rows)
         has_searched = request.fixes and not runner.is_stopped and not assessments[0].unresolved
         result = AuditResult(
             verdict=combine_verdicts(
                 [
-                    Verdict.UNKNOWN if runner.is_stopped else Verdict.VALID,
+                    Verdict.UNKNOWN if runner.is_stopped or not is_tested else Verdict.VALID,
                     *(each.verdict for each in assessments),
                     judge_flaws(flaws),
                 ]

@@ -91,7 +91,7 @@ def test_deletes_at_all_are_the_other_way_to_keep_rows_deleted():
     result = audit(write_ledger(), "late-repair", overrides=REPAIRED)
     assert result.verdict.value == "invalid"
     assert "--assume deletes=ALL" in describe_goals(result)
-    result = audit(write_ledger(), "late-repair", overrides=REPAIRED, assumed={"deletes": "ALL"})
+    result = audit(write_ledger(), "late-repair,node-crash", overrides=REPAIRED, assumed={"deletes": "ALL"})
     assert (result.verdict.value, describe_goals(result)) == ("valid", "")
     assert any("late-repair does not apply" in note for note in result.notes)
 
@@ -102,6 +102,13 @@ def test_deletes_at_all_need_no_grace_period_only_if_they_are_synced(sync, verdi
     files = write_ledger(sync, grace=0)
     result = audit(files, "late-repair,node-crash", overrides=REPAIRED, assumed={"deletes": "ALL"})
     assert result.verdict.value == verdict
+
+
+@pytest.mark.long
+def test_an_audit_that_runs_no_scenario_is_not_valid():
+    result = audit(write_ledger(), "late-repair", overrides=REPAIRED | {"write_consistency": "ALL"})
+    assert result.verdict.value == "unknown"
+    assert "no selected scenario applies" in format_audit_summary(result, Path("audit.html"))
 
 
 def test_only_all_can_be_assumed_for_deletes():
