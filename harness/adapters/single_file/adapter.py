@@ -5,8 +5,9 @@ from __future__ import annotations
 import ast
 import os
 import re
+import symtable
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from types import ModuleType
@@ -63,6 +64,10 @@ PREREQUISITES = {
 """Maps each dependent capability to the capability that it requires."""
 EXTRA_WORKLOAD_FUNCTIONS = {"kv-delete": "delete", "kv-delete-once": "delete"}
 """The extra function that a workload needs in addition to its capabilities."""
+NEW_NAMES = frozenset(
+    {"environment", "init_command", "protocol", "ready_seconds", "start_in_order", "unprivileged"}
+)
+"""The names that an adapter of release 0.10 could use for anything, except `environment` in containers."""
 PROBE = "chaos-probe"
 """The key that the harness writes and reads to check the cluster's health."""
 server = Scope("server")
@@ -87,13 +92,15 @@ class Adapter(msgspec.Struct, frozen=True):
     path: Path
     folder: Path
     module: ModuleType
+    own_names: frozenset[str] = frozenset()
+    """Those of `NEW_NAMES` that the file uses for its own purposes, and that `get` therefore ignores."""
 
     @property
     def name(self) -> str:
         return self.path.stem
 
     def get(self, name: str, default: Any = None) -> Any:
-        return getattr(self.module, name, default)
+        return default if name in self.own_names else getattr(self.module, name, default)
 
     @property
     def uses_containers(self) -> bool:
@@ -231,9 +238,25 @@ def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
             f"{error}: the file was run as Python. If it is TOML, name it {path.stem}.toml"
         ) from None
     adapter = Adapter(path, folder, module)
+    adapter = msgspec.structs.replace(adapter, own_names=_find_own_names(adapter, text))
     _require_functions(adapter)
     _require_return_values(ast.parse(text), path)
     return adapter
+
+
+def _find_own_names(adapter: Adapter, text: str) -> frozenset[str]:
+    """Return the new names that the functions of a file with its own clients read."""
+    if not adapter.capabilities:
+        return frozenset()
+    names = NEW_NAMES - {"environment"} if adapter.uses_containers else NEW_NAMES
+    used = _list_used_globals(symtable.symtable(text, str(adapter.path), "exec"))
+    return names.intersection(used, vars(adapter.module))
+
+
+def _list_used_globals(scope: symtable.SymbolTable) -> Iterator[str]:
+    for inner in scope.get_children():
+        yield from (each.get_name() for each in inner.get_symbols() if each.is_global())
+        yield from _list_used_globals(inner)
 
 
 def _locate_original(copy: Path, text: str, recorded: Path) -> Path:

@@ -34,12 +34,18 @@ MIN_SIMILARITY = 0.8
 
 
 def list_misspellings(adapter: Adapter) -> Iterator[str]:
-    """Yield a message for each definition that nothing uses and that resembles a missing one.
+    """Yield a message for each definition that nothing uses and that resembles a missing one, and for
+    each that chaos leaves to the file.
 
     This is not an error, because another module may import the definition.
     """
     if is_toml_system(adapter.path):
         return
+    for name in sorted(adapter.own_names):
+        yield (
+            f"{adapter.path.name}: chaos ignores {name}, because the file's functions use it: "
+            "if it is meant for chaos, let them use another name"
+        )
     tree = ast.parse(adapter.path.read_text(errors="replace"))
     used = {
         each.id for each in ast.walk(tree) if isinstance(each, ast.Name) and isinstance(each.ctx, ast.Load)

@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness import UserError
+from chaos_harness.harness.adapters.single_file.misspellings import list_misspellings
 from chaos_harness.harness.adapters.single_file.node_info import Members
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.blame import collect_permitted_anomalies
@@ -81,6 +82,37 @@ def test_own_clients_may_use_the_name_protocol_for_something_else():
     assert registry.load("systems", write("protocol = 2\nget = put = print", "own.py")).capabilities == {
         "key-value"
     }
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("protocol", "redis"),
+        ("init_command", "SET autocommit = 1"),
+        ("environment", {"OPTIONS": '{"retries": 0}'}),
+        ("ready_seconds", 0),
+    ],
+)
+def test_adapter_of_0_10_keeps_its_own_variables(name, value):
+    text = f"{name} = {value!r}\nput = print\ndef get(node, key):\n    return call(key, {name})"
+    system = plan(write(text, "own.py"), "register").system
+    assert system.capabilities == {"key-value"}
+    [note] = list_misspellings(system.adapter)
+    assert f"chaos ignores {name}" in note
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "get = put = print\nenvironment.update()",
+        "put = print\ndef get(node, environment): return environment",
+        "image = 'a'\nput = print\ndef get(node, key): return environment",
+        f"{KAFKA}def role(node): return environment",
+    ],
+)
+def test_other_uses_of_a_name_do_not_hide_it(text):
+    system = registry.load("systems", write(f"environment = dict(A=1)\n{text}", "own.py"))
+    assert system.adapter.get("environment") == {"A": 1}
 
 
 @pytest.mark.parametrize(
