@@ -35,6 +35,8 @@ class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """The workloads that can show it, if not all whose checkers know one of those names."""
     immune: tuple[str, ...] = ()
     """The workloads that do not use the setting."""
+    bypassed: dict[str, dict[str, Any]] = {}
+    """For a capability, the values of settings with which its operations do not use the setting."""
     workload: str
     nemesis: str = ""
     """The nemesis of the test. Empty if none is known to show the hazard."""

@@ -96,7 +96,7 @@ def _find_unsafe_retention_settings(config: Mapping[str, Any], strain: Strain) -
     if strain.clocks_moved:
         yield Cost("log.retention.ms", limits["log.retention.ms"], -1, (Cause.EXPIRED,))
     stamps = "log.message.timestamp.type"
-    if config["producer.clock.offset.ms"] and config[stamps] == "CreateTime":
+    if config["producer.clock.offset.ms"] < 0 and config[stamps] == "CreateTime":
         yield Cost(stamps, "CreateTime", "LogAppendTime", (Cause.EXPIRED,))
     if not config["log.cleaner.delete.retention.ms"]:
         # No consumer can see a tombstone in time. With a longer retention, the checker ignores consumers that

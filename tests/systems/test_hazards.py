@@ -31,7 +31,7 @@ def list_values(setting):
         return setting.choices
     if isinstance(setting.default, str):
         return ("ONE", "ANY", "ALL") if setting.name.endswith(".quorum") else ()
-    return [value for value in (0, 1, 1_000) if setting.minimum is None or value >= setting.minimum]
+    return [value for value in (-1, 0, 1, 1_000) if setting.minimum is None or value >= setting.minimum]
 
 
 def vary_settings(system, workload):

@@ -39,6 +39,7 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
     if not changed:
         return []
     known = {name for checker in checkers for name in registry.load("checkers", checker).anomalies}
+    used = workload.get_required_capabilities(config)
     hazards: dict[object, UnshownHazard] = {}
     for cost in list_costs(system, workload, config, spec.nodes):
         table = find_table(cost.setting, system, workload) if cost.setting in changed else system.hazards
@@ -49,7 +50,8 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
         for row in sorted(rows, key=lambda row: _measure_distance(row, spec.workload, config)):
             chosen = [name for name in (row.setting, *row.unless) if name in changed]
             names = tuple(name for name in row.expect if name in known)
-            if chosen and names and _applies(row, cost, spec.workload, config):
+            is_bypassed = any(row.bypassed[name].items() <= config.items() for name in used & {*row.bypassed})
+            if chosen and names and not is_bypassed and _applies(row, cost, spec.workload, config):
                 hazard = UnshownHazard(
                     settings=_format_settings([row.setting, *chosen], config),
                     anomalies=names,

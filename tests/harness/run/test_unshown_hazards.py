@@ -36,6 +36,7 @@ def find(system, workload, options):
         ("broker", "produce", "profile=at-most-once", ""),
         ("broker", "produce", f"enable.idempotence=false {IN_FLIGHT}=2", "duplicate int-nonmonotonic-send"),
         ("broker", "produce", f"{IN_FLIGHT}=5", ""),
+        ("broker", "produce", "producer.clock.offset.ms=1000", ""),
         ("broker", "txn", "isolation.level=read_uncommitted", "aborted-read"),
         ("broker", "produce", "isolation.level=read_uncommitted", ""),
         ("broker", "group", "log.retention.ms=60000", "consume-lost"),
@@ -51,6 +52,10 @@ def find(system, workload, options):
         ("quorum", "counter", "conflict=lww", ""),
         ("quorum", "write-once", "conflict=lww", ""),
         ("quorum", "register", "profile=raft", ""),
+        ("quorum", "register", "profile=raft write.quorum=ONE commitlog.sync=periodic", ""),
+        ("quorum", "counter", "profile=raft commitlog.sync=periodic", "counter-under"),
+        ("quorum", "kv-delete", "profile=raft tombstone.gc=time", ""),
+        ("quorum", "convergence", "profile=raft anti.entropy.interval.ms=0 max.hint.window.ms=1000", ""),
         ("quorum", "register", "read.quorum=ONE write.quorum=ALL", ""),
     ],
 )
