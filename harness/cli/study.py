@@ -16,6 +16,7 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.cells import list_unshown_by_rows
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
+from ..campaign.sweep.matrix import Row, name_configuration
 from ..campaign.sweep.study import summarize_study
 from . import options
 from .help_sections import SectionedCommand
@@ -97,6 +98,8 @@ def _find_or_create_sweep(
         return Path(question).resolve()
     if question.strip().endswith("?"):
         asked = msgspec.structs.replace(build_matrix_from_options(given, vary), question=question)
+        if not vary:
+            asked = msgspec.structs.replace(asked, rows=(Row(name=name_configuration(asked)),))
     else:
         asked = load_matrix_with_options(question, given)
     if not asked.question and not asked.about:

@@ -214,9 +214,7 @@ def build_matrix_from_options(given: Mapping[str, Any], vary: tuple[str, ...]) -
     return msgspec.structs.replace(
         asked,
         name=asked.workload,
-        rows=matrix.combination_rows(
-            _parse_setting_values_to_compare(vary, asked.settings), matrix.name_configuration(asked)
-        ),
+        rows=matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings)),
     )
 
 

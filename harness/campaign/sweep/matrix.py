@@ -234,15 +234,15 @@ def _parse_configuration_row(given: Any, at: str) -> Row:
 
 
 def name_configuration(test: Test) -> str:
-    """Return the profile and the settings of a test, as the name of a sweep's only row."""
+    """Return the profile and the settings of a test, as the name of a study's only row."""
     settings = mask_secrets_in_spec(test.to_run_spec()).settings
     parts = [f"profile {test.profile}"] if test.profile else []
-    parts += [f"{name}={format_setting_value(value)}" for name, value in settings.items()]
+    parts += [f"{name}={format_setting_value(value)}" for DEFAULT_ROW, value in settings.items()]
     return ", ".join(parts) or DEFAULT_ROW
 
 
-def combination_rows(vary: Mapping[str, Sequence[str]], name: str = DEFAULT_ROW) -> tuple[Row, ...]:
-    """Return one row per combination of the given setting values, or a single row called `name` if there are
+def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
+    """Return one row per combination of the given setting values, or a single default row if there are
     none. The value `default` leaves a setting unset.
     """
     keys = list(vary)
