@@ -6,6 +6,7 @@
     python benchmarks/checkers.py --invalid                    with an anomaly in each history
     python benchmarks/checkers.py --formats jsonl edn csv      in each file format
     python benchmarks/checkers.py --unused-fields              the cost of five fields that nothing reads
+    python benchmarks/checkers.py --porcupine PROGRAM          with `register` beside benchmarks/porcupine
 
 Each measurement runs the whole command in its own process, and reports its CPU
 seconds, their ratio to those of `list-append` with as many transactions in JSON lines, and its peak memory.
@@ -187,6 +188,16 @@ def measure_check(path: Path, options: list[str]) -> tuple[str, float, int]:
     return verdict, used.ru_utime + used.ru_stime, used.ru_maxrss // 1024
 
 
+def measure_porcupine(program: str, path: Path, size: int, reference: float) -> None:
+    """Print the row of Porcupine for a register history, with its own report in place of the verdict."""
+    with subprocess.Popen([program, path], stdout=subprocess.PIPE, text=True) as process:
+        _, _, used = os.wait4(process.pid, 0)
+        report = process.communicate()[0].strip()
+    seconds = used.ru_utime + used.ru_stime
+    figures = f"{size:,} | {seconds:.1f} | {seconds / reference:.2f} | {used.ru_maxrss // 1024:,}"
+    print(f"| Porcupine | jsonl | {figures} | {report} |", flush=True)
+
+
 def compare_unused_fields(path: Path, writer: ProcessPoolExecutor, options: argparse.Namespace) -> None:
     """Print the cost of histories with unused fields, relative to the same histories without them."""
     print("| checker | format | operations | CPU s | CPU per byte, ratio | memory, ratio | verdict |")
@@ -215,6 +226,7 @@ def main() -> None:
     parser.add_argument("--invalid", action="store_true", help="plant an anomaly, except in list-append")
     parser.add_argument("--formats", nargs="+", choices=("jsonl", "edn", "csv"), default=["jsonl"])
     parser.add_argument("--unused-fields", action="store_true", help="compare with five more fields")
+    parser.add_argument("--porcupine", help="the program built from benchmarks/porcupine")
     options = parser.parse_args()
     # A child's peak memory starts at that of its parent, so another process writes the histories.
     with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(1) as writer:
@@ -237,6 +249,8 @@ def main() -> None:
                     reference = reference or seconds
                     figures = f"{size:,} | {seconds:.1f} | {seconds / reference:.2f} | {peak:,}"
                     print(f"| {name} | {format} | {figures} | {verdict} |", flush=True)
+                if name == "register" and options.porcupine and reference:
+                    measure_porcupine(options.porcupine, path, size, reference)
 
 
 if __name__ == "__main__":
