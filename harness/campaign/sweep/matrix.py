@@ -237,7 +237,7 @@ def name_configuration(test: Test) -> str:
     """Return the profile and the settings of a test, as the name of a study's only row."""
     settings = mask_secrets_in_spec(test.to_run_spec()).settings
     parts = [f"profile {test.profile}"] if test.profile else []
-    parts += [f"{name}={format_setting_value(value)}" for DEFAULT_ROW, value in settings.items()]
+    parts += [f"{name}={format_setting_value(value)}" for name, value in settings.items()]
     return ", ".join(parts) or DEFAULT_ROW
 
 
@@ -248,7 +248,7 @@ def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
     keys = list(vary)
     return tuple(
         Row(
-            name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or name,
+            name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or DEFAULT_ROW,
             settings={k: v for k, v in zip(keys, values, strict=True) if v != "default"},
         )
         for values in itertools.product(*vary.values())
