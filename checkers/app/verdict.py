@@ -174,8 +174,6 @@ def _explain_partial_read(known: Observations) -> str | None:
     """
     if known.unread:
         return f"{len(known.unread)} partitions were not read to their end: {', '.join(known.unread)}"
-    if known.hidden:
-        return f"a transaction was still open in {', '.join(known.hidden)}, so its records cannot be read"
     if known.expired:
         return (
             f"the brokers deleted the first {sum(known.expired.values())} "
@@ -192,6 +190,9 @@ def _explain_partial_read(known: Observations) -> str | None:
             "the output was not seen to settle (stop changing) before the run ended: "
             "increase --set final.timeout.ms"
         )
+    # This comes last, because any write during the final read also moves the high watermark past the end.
+    if known.hidden:
+        return f"a transaction was still open in {', '.join(known.hidden)}, so its records cannot be read"
     return None
 
 
