@@ -11,7 +11,7 @@ from ....harness.api.client_activity import SOON_NS, Committed, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.app.comparison import Input, Output
 from .case import Books, Case
-from .entries import Entry, Write
+from .entries import Entry, Write, get_topic
 from .ledger import Commit, Ledger
 from .occasions import follows_failure
 from .reads import Fetch
@@ -31,6 +31,7 @@ def measure_duplicate(entry: Entry, outputs: Sequence[Output], ledger: Ledger, b
         _add_repeat_in_record(case, entry, ledger)
     elif len(entry.writes) > 1:
         _add_writes(case, entry, ledger, books)
+        case.add(same_content="same-transaction" in case.facts and _has_same_content(entry, outputs))
     elif _is_external(outputs, books):
         _add_external(case, entry, ledger, books)
     return case
@@ -55,6 +56,13 @@ def is_reprocessed(entry: Entry, ledger: Ledger, books: Books) -> bool:
 def _get_writes(entry: Entry) -> tuple[Write, Write]:
     """Return the first write of the first two passes."""
     return entry.writes[0], entry.writes[min(entry.each, len(entry.writes) - 1)]
+
+
+def _has_same_content(entry: Entry, outputs: Sequence[Output]) -> bool:
+    """Return True if two writes of a record are known to be equal. Different ones may both be intended."""
+    places = {(write.event.partition, write.offset) for write in entry.writes}
+    contents = [(get_topic(each.place), each.text) for each in outputs if (each.place, each.offset) in places]
+    return len({*contents}) < len(contents)
 
 
 def _add_writes(case: Case, entry: Entry, ledger: Ledger, books: Books) -> None:
@@ -228,10 +236,11 @@ def _has_lost_membership(passes: Passes, ledger: Ledger) -> bool:
     ]
     before = [each for each in own if each[0] <= first.time][-1:]
     after = [each for each in own if each[0] > first.time and each[0] >= start.asked_ns - SOON_NS][:1]
+    since = min(first.time, start.time - 3 * SOON_NS)
+    # A fault that had ended when the member got its partitions did not evict that member.
     return any(
-        old != new
-        and not run.list_faults(first.instance, min(first.time, start.time - 3 * SOON_NS), rejoined)
-        for _, old in before
+        old != new and not run.list_faults(first.instance, max(since, assigned), rejoined)
+        for assigned, old in before
         for rejoined, new in after
     )
 

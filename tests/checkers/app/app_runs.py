@@ -12,9 +12,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from chaos_harness.checkers.app import AppChecker
+from chaos_harness.harness.api.advice import Advice
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
@@ -66,10 +67,34 @@ def list_codes(anomaly: Anomaly) -> list[str]:
     return list(dict.fromkeys(filter(None, (anomaly.cause, *anomaly.data.get("possible_causes", ())))))
 
 
-def assert_named(anomaly: Anomaly, code: str | None) -> None:
-    """Assert that the right code is the cause or a possibility, and that no other is the cause."""
-    assert anomaly.cause in (code, None)
-    assert code is None or code in list_codes(anomaly)
+class Named(NamedTuple):
+    """A code, and how certainly an anomaly must name it."""
+
+    code: str
+    is_observed: bool
+    is_in_cause: bool
+
+
+def observed(code: str) -> Named:
+    """Expect the code as the stated cause, with a change."""
+    return Named(code, is_observed=True, is_in_cause=True)
+
+
+def possible(code: str, *, alone: bool = False) -> Named:
+    """Expect the code only as a possibility. It is `alone` if it fits most records and no other code fits,
+    in which case `Anomaly.cause` holds it too.
+    """
+    return Named(code, is_observed=False, is_in_cause=alone)
+
+
+def assert_named(anomaly: Anomaly, expected: Named | None) -> None:
+    """Assert that a code is named with exactly the expected certainty. None expects no cause."""
+    advice = anomaly.advice or Advice()
+    is_observed = expected is not None and expected.is_observed
+    assert (bool(advice.cause), bool(advice.steps)) == (is_observed, is_observed)
+    assert anomaly.cause == (expected.code if expected and expected.is_in_cause else None)
+    if expected and not is_observed:
+        assert expected.code in anomaly.data["possible_causes"]
 
 
 def run(

@@ -8,7 +8,7 @@ from typing import Any
 from chaos_harness.harness.api.node import NodeEvent
 
 S = 1_000_000_000
-DEED = re.compile(r"([\d.]+) (?:([A-Z])(?::(\w+))? )?([a-z]+)(?: (\d+)(?:@(\d))?)?")
+DEED = re.compile(r"([\d.]+) (?:([A-Z])(?::(\w+))? )?([a-z]+)(?: (\d+)(?:@(\d))?(?:=(\d+))?)?")
 
 
 def events(story: str) -> list[NodeEvent]:
@@ -17,7 +17,7 @@ def events(story: str) -> list[NodeEvent]:
     goes back; a group `deals` out its partitions anew; a store of Kafka Streams `keeps` a change, or `saves`
     it in a transaction. `commits` and `adds` name the offset behind. In between may stand whose deed it is,
     `B` or `B:audit` with the group: each has an idempotent producer. `2@1` is offset 2 of partition 1.
-    `owns 0`: a member joins anew and has nothing any more.
+    `owns 0`: a member joins anew and has nothing any more. `writes 1=2`: the broker saw the id of input 2.
 
     Only `traced_events` understands `gets 2-4`, a fetch of the offsets 2 and 3, and `starts`.
     """
@@ -27,7 +27,13 @@ def events(story: str) -> list[NodeEvent]:
 
 
 def _event(
-    second: str, copy: str | None, group: str | None, word: str, offset: str | None, partition: str | None
+    second: str,
+    copy: str | None,
+    group: str | None,
+    word: str,
+    offset: str | None,
+    partition: str | None,
+    id: str | None,
 ) -> NodeEvent:
     at, place = int(offset or 0), partition or "0"
     producer = ord(copy) if copy else 7 if word in ("puts", "adds", "offers", "ends", "aborts") else -1
@@ -39,6 +45,7 @@ def _event(
         case "writes" | "puts":
             kind, told = "client-wrote", {"partition": f"invoices/{place}", "first": at, "count": 1}
             told |= {"producer_id": producer, "transactional": word == "puts"}
+            told |= {"ids": [f"chaos-{id}"]} if id else {}
         case "keeps" | "saves":
             kind, told = (
                 "client-wrote",

@@ -13,7 +13,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Result, Verdict
-from tests.checkers.app.app_runs import assert_named
+from tests.checkers.app.app_runs import Named, assert_named, observed, possible
 
 S = 1_000_000_000
 CONFIG = {"app.input": "orders", "app.output": "invoices"}
@@ -104,6 +104,7 @@ def test_losses_and_duplicates_show_the_total() -> None:
         ({"outputs": out(1, 2), "settled": ""}, "not seen to settle"),
         ({"outputs": out(1, 2), "reached": False}, "not read to their end"),
         ({"outputs": out(1, 2), "high_watermark": 9}, "a transaction was still open"),
+        ({"outputs": out(1, 2), "high_watermark": 9, "settled": "repeating"}, "kept repeating outputs"),
         (
             {"outputs": out(1, 2, 3), "fault": ("client-0",)},
             "none of 1 faults is known to have affected the application",
@@ -229,59 +230,59 @@ BOTH_IN_TRANSACTIONS = [
 @pytest.mark.parametrize(
     ("outputs", "events", "cause", "change"),
     [
-        (out(1, 3), LOST, "committed-first", None),
+        (out(1, 3), LOST, possible("committed-first", alone=True), None),
         (
             out(1, 3),
             [*LOST, *(committed(5 + 5.01 * n, 2) for n in range(1, 5))],
-            "auto-commit",
+            possible("auto-commit"),
             None,
         ),
         # Cut off for a while, and once asked to give its partitions back.
         (
             out(1, 3),
             [*LOST, *(committed(second, 2) for second in (10, 15, 28, 33, 34, 39))],
-            "auto-commit",
+            possible("auto-commit"),
             None,
         ),
         (
             out(1, 3),
             [*LOST, *(committed(second, 2) for second in (10, 15, 20, 21, 22, 23, 24))],
-            "committed-first",
+            possible("committed-first", alone=True),
             None,
         ),
         (
             out(1, 3),
             [ended(4, 9, "PrepareAbort"), committed(5, 3, 9), ended(6, 9)],
-            "never-rewound",
+            possible("never-rewound"),
             None,
         ),
         (out(1, 3), [committed(5, 3, 9), ended(6, 9, "PrepareAbort")], None, None),
-        (out(3), [read(1, 2)], "from-the-end", None),
-        (out(1, 1, 2, 3), TWICE, "no-transaction", "send_offsets_to_transaction"),
-        (out(1, 1, 2, 3), [wrote(49, 0, -1), wrote(51, 1, -1)], "not-idempotent", None),
+        (out(3), [read(1, 2)], possible("from-the-end", alone=True), None),
+        (out(1, 1, 2, 3), TWICE, observed("no-transaction"), "send_offsets_to_transaction"),
+        (out(1, 1, 2, 3), [wrote(49, 0, -1), wrote(51, 1, -1)], possible("not-idempotent"), None),
         (
             out(1, 1, 2, 3),
             [wrote(49, 0, 7), wrote(51, 1, 8)],
-            "retried-by-another",
+            possible("retried-by-another", alone=True),
             None,
         ),
         (
             out(1, 1, 2, 3),
             [read(1, 0), wrote(49, 0, 7), wrote(51, 1, 8)],
-            "retried-by-another",
+            possible("retried-by-another", alone=True),
             None,
         ),
         (out(1, 1, 2, 3), [read(1, 0), read(2, 0), wrote(3, 0, 7), wrote(4, 1, 8)], None, None),
         (
             out(1, 1, 2, 3),
             [read(1, 0), read(2, 0), wrote(3, 0, 7), wrote(4, 1, 8), wrote(5, 2, 7)],
-            "no-transaction",
+            observed("no-transaction"),
             "in one transaction",
         ),
         (
             out(1, 1, 2, 3),
             [*BOTH_IN_TRANSACTIONS, fenced(3, 1, 7, ""), fenced(4, 1, 8, "")],
-            "unfenced",
+            possible("unfenced"),
             None,
         ),
         (
@@ -295,7 +296,7 @@ BOTH_IN_TRANSACTIONS = [
                 ),
                 *(fenced(3, 1, 7, "m1"), fenced(4, 1, 8, "m2")),
             ],
-            "kept-in-hand",
+            possible("kept-in-hand", alone=True),
             None,
         ),
         (
@@ -309,7 +310,7 @@ BOTH_IN_TRANSACTIONS = [
                 ),
                 *(fenced(3, 1, 7, ""), fenced(4, 1, 8, "m2")),
             ],
-            "unfenced",
+            possible("unfenced"),
             None,
         ),
         (
@@ -318,7 +319,7 @@ BOTH_IN_TRANSACTIONS = [
                 *(wrote(3, 0, 7, transactional=True), read(60, 0), wrote(61, 1, 8, transactional=True)),
                 fenced(62, 1, 7, ""),
             ],
-            "unfenced",
+            possible("unfenced"),
             None,
         ),
         (
@@ -329,23 +330,23 @@ BOTH_IN_TRANSACTIONS = [
                 wrote(61, 1, transactional=True),
                 committed(62, 1),
             ],
-            "offsets-outside",
+            observed("offsets-outside"),
             "inside the transaction",
         ),
-        (out(2, 1, 3), [wrote(3, 0), wrote(4, 1)], "side-by-side", None),
+        (out(2, 1, 3), [wrote(3, 0), wrote(4, 1)], possible("side-by-side"), None),
         (out(2, 1, 3), [wrote(3, 0, -1), wrote(4, 1, -1)], None, None),
         (out(2, 1, 3), [wrote(3, 0, 7), wrote(4, 1, 8)], None, None),
         (
             out(2, 1, 3),
             [committed(2, 1), wrote(3, 0, 7), wrote(4, 1, 8)],
-            "committed-first",
+            possible("committed-first"),
             None,
         ),
         (out(2, 1, 3), [wrote(3, 0, 7), wrote(4, 1, 8), committed(5, 1)], None, None),
         (
             out(1, 1, 2, 3),
             [wrote(3, 0), committed(4, 1), read(60, 0), wrote(61, 1), committed(62, 1, group="billing-2")],
-            "another-group",
+            possible("another-group"),
             None,
         ),
         (
@@ -357,16 +358,16 @@ BOTH_IN_TRANSACTIONS = [
                 wrote(4, 1, transactional=True),
                 fenced(4, 1, 7, ""),
             ],
-            "rewound",
+            possible("rewound", alone=True),
             None,
         ),
         (
             out(1, 1, 2, 3),
             [read(1, 0), read(2, 0, again=True), wrote(3, 0), wrote(4, 1)],
-            "no-transaction",
+            possible("no-transaction", alone=True),
             None,
         ),
-        (out(1, 1, 2, 3), [*TWICE, committed(4, 1)], "rewound", None),
+        (out(1, 1, 2, 3), [*TWICE, committed(4, 1)], possible("rewound", alone=True), None),
         # What the brokers did not see has no name.
         (out(1, 3), [], None, None),
         (out(1, 3), [committed(5, 1)], None, None),
@@ -380,8 +381,11 @@ BOTH_IN_TRANSACTIONS = [
     ],
 )
 def test_a_cause_is_named_only_where_the_brokers_saw_it(
-    outputs: list[str], events: list[NodeEvent], cause: str | None, change: str | None
+    outputs: list[str], events: list[NodeEvent], cause: Named | None, change: str | None
 ) -> None:
+    """Like those of release 0.9, these events have no instances and no ids, so a row that needs them is only
+    possible. `test_root_causes.py` has the complete records.
+    """
     [anomaly] = check("123", outputs, events=sorted(events, key=lambda e: e.time)).anomalies
     assert_named(anomaly, cause)
     assert change in anomaly.remedy if change else not anomaly.remedy

@@ -221,3 +221,18 @@ def test_an_input_that_is_stored_twice_gets_no_cause_from_its_first_copy() -> No
     for promise, verdict in (("at-least-once", Verdict.VALID), ("exactly-once", Verdict.INVALID)):
         result = run("1 1 2 3", "1 1 1 2 3", hit=10, events=seen, promise=promise, duplicates="after-crash")
         assert (result.verdict, list_names(result), result.anomalies[0].cause) == (verdict, [], None)
+
+
+@pytest.mark.parametrize(("hit", "remarks"), [(4, ["lost-membership"]), (6, []), (9, [])])
+def test_only_a_fault_since_its_assignment_explains_an_eviction(hit: int, remarks: list[str]) -> None:
+    story = traced_events(
+        "0 B starts, 5 A owns 1, 7 A gets 0-3, 8 A writes 0, 10 B owns 1, 11 B gets 0-3, 12 B writes 1, "
+        "12.1 B writes 2, 12.2 B writes 3, 13 B commits 3, 14 A owns 1"
+    )
+    story[-1].fields["member"] = "new"
+    result = run(
+        "1 2 3", "1 1 2 3", hit=hit, fault_kind="pause", healed=True, events=story, promise="at-least-once"
+    )
+    assert [
+        row.name for each in result.remarks or () for row in each.candidates if row.name == "lost-membership"
+    ] == remarks

@@ -14,10 +14,10 @@ from chaos_harness.checkers.app.explain.context import DiagnosisContext
 
 from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
-from tests.checkers.app.app_runs import assert_named, run
+from tests.checkers.app.app_runs import Named, assert_named, observed, possible, run
 from tests.checkers.app.app_scenarios import S, events, traced_events
 
-Story = tuple[str, Any, int, str, dict[str, Any], str | None]
+Story = tuple[str, Any, int, str, dict[str, Any], Named | None]
 """Inputs, outputs, the second in which the program is killed, what the brokers saw, settings and the
 cause.
 """
@@ -47,7 +47,7 @@ LOST: dict[str, Story] = {
         61,
         f"{WRITES_FIRST}, 60 A commits 26, 73 B reads 26, 74 B writes 25, 74.1 B commits 27",
         {},
-        "left-out",
+        possible("left-out"),
     ),
     "committed, and killed right after": (
         MANY,
@@ -55,7 +55,7 @@ LOST: dict[str, Story] = {
         61,
         f"{COMMITS_FIRST}, 60 A commits 26, 73 B reads 26, 73.9 B commits 27, 74 B writes 25",
         {},
-        "committed-first",
+        observed("committed-first"),
     ),
     "committed when its partition was taken away, and forgotten": (
         MANY,
@@ -63,7 +63,7 @@ LOST: dict[str, Story] = {
         50,
         f"{WRITES_FIRST}, 60 A commits 26, 60.5 A deals, 61 B reads 26, 74 B writes 25, 74.1 B commits 27",
         {},
-        "committed-first",
+        possible("committed-first"),
     ),
     "committed by a timer, and in each rebalance": (
         "1 2 3 4 5 6 7 8 9",
@@ -74,8 +74,9 @@ LOST: dict[str, Story] = {
             "20 A commits 6, 25 A commits 8, 38 B reads 8, 39 B writes 7, 39.1 B commits 9"
         ),
         {},
-        "auto-commit",
+        possible("auto-commit"),
     ),
+    # No output is seen to follow its commit.
     "committed every second": (
         "1 2 3 4 5 6 7 8 9",
         "1 2 3 4 5 6 7 9",
@@ -85,7 +86,7 @@ LOST: dict[str, Story] = {
             "8 A commits 6, 9 A commits 7, 10 A commits 8, 23 B reads 8, 24 B writes 7, 24.1 B commits 9"
         ),
         {},
-        "committed-first",
+        possible("committed-first", alone=True),
     ),
     "passed over with transactions, and killed right after": (
         MANY,
@@ -96,7 +97,7 @@ LOST: dict[str, Story] = {
             "74.1 B adds 27, 74.2 B ends"
         ),
         {},
-        "left-out",
+        possible("left-out"),
     ),
     "the same, of three only: nobody knows": (
         "1 2 3",
@@ -114,30 +115,31 @@ LOST: dict[str, Story] = {
         "1 _ 3",
         15,
         (
-            "10 A reads 0, 11 A puts 0, 11.1 A adds 1, 11.2 A ends, 12 A puts 1, 12.5 A aborts, 14 A adds 2, "
-            "14.1 A ends, 25 B reads 2, 26 B puts 2, 26.1 B adds 3, 26.2 B ends"
+            "10 A reads 0, 11 A puts 0=1, 11.1 A adds 1, 11.2 A ends, 12 A puts 1=2, 12.5 A aborts, "
+            "14 A adds 2, 14.1 A ends, 25 B reads 2, 26 B puts 2=3, 26.1 B adds 3, 26.2 B ends"
         ),
         {},
-        "never-rewound",
+        observed("never-rewound"),
     ),
     "committed beside a transaction that aborted": (
         "1 2 3",
         "1 _ 3",
         0,
         (
-            "4 A reads 0, 4.1 A puts 0, 4.2 A ends, 4.3 A commits 1, 5 A puts 1, 5.2 A commits 2, "
-            "20 A aborts, 21 A puts 2, 21.1 A ends, 21.2 A commits 3"
+            "4 A reads 0, 4.1 A puts 0=1, 4.2 A ends, 4.3 A commits 1, 5 A puts 1=2, 5.2 A commits 2, "
+            "20 A aborts, 21 A puts 2=3, 21.1 A ends, 21.2 A commits 3"
         ),
         {},
-        "committed-first",
+        observed("committed-first"),
     ),
+    # Input 3 was already in the log, so the read did not start at its very end.
     "nothing was committed, and the next one began at the end": (
         "1 2 3",
         "1 3",
         2,
         "0 A reads 0, 1.5 A writes 0, 13 B reads 2, 14 B writes 1, 14.1 B commits 3",
         {},
-        "from-the-end",
+        possible("from-the-end", alone=True),
     ),
     "left out, and committed by who only watches": (
         "1 2 3",
@@ -148,7 +150,7 @@ LOST: dict[str, Story] = {
             "20 B reads 1, 21 B writes 1, 21.1 B commits 3"
         ),
         {},
-        "left-out",
+        possible("left-out", alone=True),
     ),
     "two groups that tell two stories": (
         "1 2 3",
@@ -167,7 +169,7 @@ LOST: dict[str, Story] = {
         12,
         "4 A reads 0, 5 A writes 0, 6 A reads 2, 7 A writes 1, 8 A commits 3, 11.5 A commits 4",
         {},
-        "left-out",
+        possible("left-out", alone=True),
     ),
     "two groups that tell the same": (
         "1 2 3",
@@ -178,8 +180,9 @@ LOST: dict[str, Story] = {
             "12 A commits 2, 23 B reads 2, 24 B writes 1, 24.1 B commits 3"
         ),
         {},
-        "committed-first",
+        possible("committed-first", alone=True),
     ),
+    # The row fits only one of the two losses.
     "left out, while a leader lost what another key has": (
         "1 2 3 4b@1",
         "1 3",
@@ -189,18 +192,18 @@ LOST: dict[str, Story] = {
             "9 A commits 2, 10 A writes 1, 10.1 A commits 3, 14 A commits 4"
         ),
         {},
-        "left-out",
+        possible("left-out"),
     ),
     "lost with the leader, by a client that commits one offset too low": (
         "1 2 3",
         "1 3",
         50,
         (
-            "1 A reads 0, 5 writes 0, 5.1 A commits 0, 6 writes 1, 6.1 A commits 1, 10 writes 1, "
+            "1 A reads 0, 5 writes 0=1, 5.1 A commits 0, 6 writes 1=2, 6.1 A commits 1, 10 writes 1=3, "
             "10.1 A commits 1, 10.5 A commits 2, 14 A commits 3"
         ),
         {},
-        "leader-alone",
+        observed("leader-alone"),
     ),
     "its transaction committed, and its output is gone": (
         "1 2 3",
@@ -213,23 +216,61 @@ LOST: dict[str, Story] = {
         {},
         None,
     ),
+    # The brokers do not see when a row is written.
     "a row, committed first": (
         "1 2 3",
         rows("1 3"),
         3,
         "0 A reads 0, 2.5 A commits 2, 13 B reads 2, 15 B commits 3",
         ROWS,
-        "committed-first",
+        possible("committed-first", alone=True),
     ),
 }
 
 OWN_GROUPS = (
-    "1 A:ga reads 0, 1.1 B:gb reads 0, 3 A writes 0, 3.1 B writes 1, 3.2 A:ga commits 1, 3.3 B:gb commits 1, "
+    "1 A:ga owns 1, 1 B:gb owns 1, 2.8 A gets 0-3, 2.9 B gets 0-3, "
+    "3 A writes 0, 3.1 B writes 1, 3.2 A:ga commits 1, 3.3 B:gb commits 1, "
     "4 A writes 2, 4.1 B writes 3, 4.2 A:ga commits 2, 4.3 B:gb commits 2, 5 A writes 4, 5.1 B writes 5, "
     "5.2 A:ga commits 3, 5.3 B:gb commits 3"
 )
+ONE_TRANSACTION = "4 A gets 0-3, 5 A puts 0, 5.1 A puts 1, 5.2 A puts 2, 5.3 A puts 3, 6 A adds 3, 6.1 A ends"
+REPLACED = (
+    "1 A owns 1, 3 A gets 0-1, 4 A puts 0, 15 B owns 1, 16 B gets 0-3, 17 B puts 1, 18 A offers 1, "
+    "18.1 A ends, 19 B puts 2, 19.1 B puts 3, 20 B offers 3, 20.1 B ends"
+)
 DOUBLED: dict[str, Story] = {
-    "each copy has a group of its own": ("1 2 3", "1 1 2 2 3 3", 50, OWN_GROUPS, {}, "another-group"),
+    "the same output twice in a transaction": (
+        "1 2 3",
+        "1 2 2 3",
+        50,
+        ONE_TRANSACTION,
+        {"each": 1},
+        observed("twice-in-transaction"),
+    ),
+    "two different outputs in a transaction": (
+        "1 2 3",
+        ["bill chaos-1", "bill chaos-2", "voucher chaos-2", "bill chaos-3"],
+        50,
+        ONE_TRANSACTION,
+        {"each": 1},
+        possible("twice-in-transaction"),
+    ),
+    "a replaced instance commits its transaction": (
+        "1 2 3",
+        "1 1 2 3",
+        50,
+        REPLACED,
+        {},
+        observed("unfenced"),
+    ),
+    "each copy has a group of its own": (
+        "1 2 3",
+        "1 1 2 2 3 3",
+        50,
+        OWN_GROUPS,
+        {},
+        observed("another-group"),
+    ),
     "each copy reads all without a group": (
         "1 2 3",
         "1 1 2 2 3 3",
@@ -239,7 +280,7 @@ DOUBLED: dict[str, Story] = {
             "5 A writes 4, 5.1 B writes 5"
         ),
         {"done": None},
-        "no-assignment",
+        possible("no-assignment"),
     ),
     "each is written twice on purpose": (
         "1 2 3",
@@ -261,29 +302,31 @@ DOUBLED: dict[str, Story] = {
             "17.2 writes 5, 17.4 commits 5"
         ),
         {},
-        "not-idempotent",
+        possible("not-idempotent"),
     ),
     "a new group at each start": (
         "1 2 3",
         "1 2 3 1 2 3",
         20,
         (
-            "1 A:g1 reads 0, 5 A writes 0, 5.1 A writes 1, 5.2 A writes 2, 5.3 A:g1 commits 3, "
-            "30 B:g2 reads 0, 31 B writes 3, 31.1 B writes 4, 31.2 B writes 5, 31.3 B:g2 commits 3"
+            "1 A:g1 owns 1, 29 B:g2 owns 1, "
+            "4 A gets 0-3, 5 A writes 0, 5.1 A writes 1, 5.2 A writes 2, 5.3 A:g1 commits 3, "
+            "30 B gets 0-3, 31 B writes 3, 31.1 B writes 4, 31.2 B writes 5, 31.3 B:g2 commits 3"
         ),
         {},
-        "another-group",
+        observed("another-group"),
     ),
     "a new group at each start, with transactions": (
         "1 2 3",
         "1 2 3 1 2 3",
         20,
         (
-            "1 A:g1 reads 0, 5 A puts 0, 5.1 A puts 1, 5.2 A puts 2, 5.3 A:g1 adds 3, 5.4 A ends, "
-            "30 B:g2 reads 0, 31 B puts 3, 31.1 B puts 4, 31.2 B puts 5, 31.3 B:g2 adds 3, 31.4 B ends"
+            "1 A:g1 owns 1, 29 B:g2 owns 1, "
+            "4 A gets 0-3, 5 A puts 0, 5.1 A puts 1, 5.2 A puts 2, 5.3 A:g1 adds 3, 5.4 A ends, "
+            "30 B gets 0-3, 31 B puts 3, 31.1 B puts 4, 31.2 B puts 5, 31.3 B:g2 adds 3, 31.4 B ends"
         ),
         {},
-        "another-group",
+        observed("another-group"),
     ),
     "the same group goes to the beginning, with transactions": (
         "1 2 3",
@@ -294,7 +337,7 @@ DOUBLED: dict[str, Story] = {
             "31 B puts 3, 31.1 B puts 4, 31.2 B puts 5, 31.3 B adds 3, 31.4 B ends"
         ),
         {},
-        "rewound",
+        possible("rewound", alone=True),
     ),
     "committed by who only watches": (
         "1 2 3",
@@ -305,15 +348,15 @@ DOUBLED: dict[str, Story] = {
             "12 A writes 1, 24 B reads 1, 25 B writes 2, 25.1 B writes 3, 25.2 B commits 3"
         ),
         {},
-        "no-transaction",
+        observed("no-transaction"),
     ),
     "rows, committed by who only watches": (
         "1 2 3",
         rows("1 2 2 3"),
         10,
-        "0 A reads 0, 0.1 W:audit reads 0, 4 W:audit commits 3, 5 A commits 1, 23 B reads 1, 25 B commits 3",
+        "3 A gets 0-3, 3.1 W gets 0-3, 4 W:audit commits 3, 5 A commits 1, 23 B gets 1-3, 25 B commits 3",
         ROWS,
-        "no-key",
+        observed("no-key"),
     ),
     "rows, sent again": (
         "1 2 3",
@@ -321,7 +364,7 @@ DOUBLED: dict[str, Story] = {
         10,
         "0 A reads 0, 5 A commits 1, 12 A commits 3",
         ROWS,
-        "sent-again",
+        possible("sent-again", alone=True),
     ),
     "rows, and somebody else began behind it meanwhile": (
         "1 2 3",
@@ -347,7 +390,7 @@ DOUBLED: dict[str, Story] = {
         "13.4 B writes 3, 13.5 B writes 4, 20 A commits 1, 30 C reads 1, 31 C commits 5, 31.1 C writes 5, "
         "31.2 C writes 6, 31.3 C writes 7, 31.4 C writes 8",
         {},
-        "kept-in-hand",
+        possible("kept-in-hand", alone=True),
     ),
     "committed less by the same member": (
         "1 2 3 4 5",
@@ -357,7 +400,7 @@ DOUBLED: dict[str, Story] = {
         "13.5 A writes 4, 20 A commits 1, 30 C reads 1, 31 C commits 5, 31.1 C writes 5, 31.2 C writes 6, "
         "31.3 C writes 7, 31.4 C writes 8",
         {},
-        "commit-backwards",
+        possible("commit-backwards", alone=True),
     ),
     "cut off, and dealt the same partition again": (
         "1 2 3",
@@ -366,15 +409,16 @@ DOUBLED: dict[str, Story] = {
         "0 A owns 1, 0.1 A reads 0, 1 A writes 0, 1.1 A commits 1, 14 A writes 1, 14.1 A owns 0, "
         "14.2 A owns 1, 15 A writes 2, 15.1 A writes 3, 15.2 A commits 3",
         {},
-        "no-transaction",
+        observed("no-transaction"),
     ),
+    # The brokers do not see who wrote a row.
     "rows, by a new group": (
         "1 2 3",
         rows("1 1 2 2 3 3"),
         10,
         "0 A:g1 reads 0, 5 A:g1 commits 3, 23 B:g2 reads 0, 25 B:g2 commits 3",
         ROWS,
-        "another-group",
+        possible("another-group"),
     ),
 }
 
@@ -396,7 +440,7 @@ OTHERS: dict[str, Story] = {
             "19 B writes 2, 20 B writes 3, 21 B commits 3"
         ),
         {"sum": "$.n"},
-        "no-transaction",
+        observed("no-transaction"),
     ),
     "a total that a former instance wrote over": (
         "1 2 3 4 5",
@@ -407,7 +451,7 @@ OTHERS: dict[str, Story] = {
             "19.2 B commits 3, 21 A writes 3, 30 C reads 3, 31 C writes 4, 31.1 C writes 5, 31.2 C commits 5"
         ),
         {"sum": "$.n"},
-        "written-over",
+        possible("written-over", alone=True),
     ),
     "a total that was begun with nothing twice": (
         "1 2 3 4 5",
@@ -418,7 +462,7 @@ OTHERS: dict[str, Story] = {
             "19.1 B writes 3, 19.2 B commits 4, 30 C reads 4, 31 C writes 4, 31.1 C commits 5"
         ),
         {"sum": "$.n"},
-        "began-with-nothing",
+        observed("began-with-nothing"),
     ),
     "a total in a store, whose inputs are read again": (
         "1 2 3",
@@ -426,7 +470,7 @@ OTHERS: dict[str, Story] = {
         8,
         "4 A reads 0, 5 A keeps 0, 18 B reads 0, 19 B keeps 1, 20 B writes 0, 21 B commits 3",
         {"sum": "$.n"},
-        "no-transaction",
+        possible("no-transaction", alone=True),
     ),
     "a total in a store, whose inputs are not read again": (
         "1 2 3",
@@ -451,7 +495,8 @@ CASES = LOST | DOUBLED | OTHERS
 @pytest.mark.parametrize("case", CASES)
 def test_a_cause_and_its_nearest_neighbour(case: str) -> None:
     inputs, outputs, hit, story, config, cause = CASES[case]
-    result = run(inputs, outputs, hit=hit, events=events(story), **config)
+    parse = traced_events if " gets " in story else events
+    result = run(inputs, outputs, hit=hit, events=parse(story), **config)
     assert_named(result.anomalies[0], cause)
 
 

@@ -9,7 +9,16 @@ import pytest
 from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.systems.app.causes.test_real_clients import LIBRDKAFKA
-from tests.systems.app.causes.trials import PROGRAMS, SPECS, assert_diagnosed, list_advice, use_checklist
+from tests.systems.app.causes.trials import (
+    EXACTLY_ONCE,
+    KILL_AFTER_BATCH,
+    PROGRAMS,
+    SPECS,
+    assert_diagnosed,
+    list_advice,
+    trial,
+    use_checklist,
+)
 
 IN_CI = {"committed-first", "one-too-far", "one-short", "from-the-end", "unfenced", "resent", "stale-state"}
 TESTED_ELSEWHERE = {
@@ -59,3 +68,23 @@ def test_the_default_checklist_names_the_same_row(
     monkeypatch.setenv("PROGRAM", PROGRAMS[row])
     monkeypatch.setenv("ADVISED", "0")
     assert row in list_advice(execute_spec(use_checklist(SPECS[row]), root=tmp_path).result)
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    ("program", "option", "value"),
+    [("SkipsBadRecord", "where", "@.n != 8"), ("DivertsBadRecord", "output", "invoices,dead")],
+)
+def test_the_advice_to_rewind_covers_a_record_that_always_fails(
+    program: str, option: str, value: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    settings = {"each": "1", "partitions": 1, **EXACTLY_ONCE}
+    monkeypatch.setenv("PROGRAM", f"early_commits:{program}")
+    monkeypatch.setenv("ADVISED", "0")
+    faulty = execute_spec(trial(KILL_AFTER_BATCH, **settings), root=tmp_path).result
+    assert_diagnosed(faulty, "never-rewound")
+    assert f"--{option}" in faulty.anomalies[0].remedy
+
+    monkeypatch.setenv("ADVISED", "1")
+    twin = execute_spec(trial(KILL_AFTER_BATCH, **settings | {option: value}), root=tmp_path).result
+    assert (str(twin.verdict), list_advice(twin)) == ("valid", set()), twin.reason

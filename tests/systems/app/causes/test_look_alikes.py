@@ -120,3 +120,12 @@ def test_a_stall_names_the_return_of_its_partition(simulate) -> None:
     [stall] = simulate("look_alikes:StaysPaused", trial(*RETURN_PARTITION, instances=2, seconds=9)).anomalies
     assert stall.advice.candidates[0].name == "not-resumed"
     assert "since it returned" in stall.advice.evidence[0]
+
+
+@pytest.mark.campaign
+def test_an_intended_second_output_gets_no_change(simulate) -> None:
+    result = simulate("look_alikes:AddsVoucher", trial(KILL_AFTER_BATCH, each="1", **EXACTLY_ONCE))
+    assert not list_causes(result)
+    assert any("--each 0" in each.test for each in result.anomalies[0].advice.candidates)
+    declared = simulate("look_alikes:AddsVoucher", trial(KILL_AFTER_BATCH, each="0", **EXACTLY_ONCE))
+    assert str(declared.verdict) == "valid", declared.reason

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from .loops import Relay, TransactionalRelay, find_ends, get_partition
+from .loops import Relay, TransactionalRelay, find_ends, get_number, get_partition
 
 
 class CommittedFirst(Relay):
@@ -126,6 +126,40 @@ class NeverRewound(TransactionalRelay):
             if self.advised:
                 for partition in sorted(self.consumer.assignment()):
                     await self.rewind(partition)
+
+
+class SkipsBadRecord(TransactionalRelay):
+    """Aborts at a record that always fails. Its twin reads the batch again, and rejects only that record."""
+
+    bad = None
+
+    async def write(self, record):
+        if record.value == self.bad:
+            await self.reject(record)
+            return
+        await super().write(record)
+        if get_number(record) == 8:
+            self.bad = record.value
+            raise ValueError
+
+    async def reject(self, record):
+        pass
+
+    async def process(self, records):
+        try:
+            await super().process(records)
+        except ValueError:  # The transaction was aborted.
+            if self.advised:
+                for partition in sorted(self.consumer.assignment()):
+                    await self.rewind(partition)
+
+
+class DivertsBadRecord(SkipsBadRecord):
+    def __init__(self, setup):
+        super().__init__(setup._replace(output="invoices"))
+
+    async def reject(self, record):
+        await self.get_producer(record).send_and_wait("dead", record.value, record.key)
 
 
 class CommittedBesideTransaction(TransactionalRelay):

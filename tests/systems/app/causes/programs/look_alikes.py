@@ -2,13 +2,14 @@
 
 import asyncio
 import itertools
+import json
 
 from aiokafka import TopicPartition
 
 from .early_commits import CommittedFirst
 from .failed_writes import LeaderAlone, LeftOut
 from .handovers import OffsetsOutside, OutputsOutside
-from .loops import PeriodicRelay, Relay, TransactionalRelay, find_ends
+from .loops import PeriodicRelay, Relay, TransactionalRelay, find_ends, get_number
 from .resends import RepeatedInCode
 from .sinks import NoKey
 from .wrong_offsets import NeverCommits, OneShort, OneTooFar, WrongGroup
@@ -94,6 +95,16 @@ class RetriesAfterCommit(NoKey, CommittedFirst):
 
 class RepeatsBesideOffsets(RepeatedInCode, OffsetsOutside):
     pass
+
+
+class AddsVoucher(TransactionalRelay):
+    """Correct: some inputs have a second, different output."""
+
+    async def send(self, record):
+        await super().send(record)
+        if get_number(record) % 7 == 0:
+            voucher = json.dumps(json.loads(record.value) | {"kind": "voucher"}).encode()
+            await self.get_producer(record).send_and_wait(self.setup.output, voucher, record.key)
 
 
 class WatchedPipeline:
