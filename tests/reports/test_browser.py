@@ -18,11 +18,11 @@ from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
+from test_chart_totals import build_calls
 from test_page import poison
 from test_run_index import MARKUP, write_runs
 from test_space_time import MARKUP as LABEL_MARKUP
 from test_space_time import check_stale_read
-from test_totals import build_calls
 
 from chaos_harness.harness.campaign.sweep.cells import Cell, estimate_proportion
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row
