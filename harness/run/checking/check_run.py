@@ -137,7 +137,10 @@ def check_and_explain(
         )
     if result.ops.get("ok"):
         found = {anomaly.name for each in result.results for anomaly in each.anomalies}
-        result.not_shown = merge_unshown(list_hazards(spec, system, checkers), found) or msgspec.UNSET
+        warnings = list(result.warnings)
+        with explaining(warnings):
+            result.not_shown = merge_unshown(list_hazards(spec, system, checkers), found) or msgspec.UNSET
+        result.warnings = tuple(warnings)
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
     started = get_event_kind(Listening)

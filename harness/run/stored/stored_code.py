@@ -20,6 +20,8 @@ class _UnloadedAdapter:
     file.
     """
 
+    capabilities: frozenset[str] = frozenset()
+
     def describe_guarantee(self, config: Any) -> str:
         return ""
 
