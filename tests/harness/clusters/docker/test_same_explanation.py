@@ -10,7 +10,9 @@ import pytest
 from chaos_harness.harness.api.results import Anomaly, StepKind, StepRole
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.engine import run_spec_with_each_seed
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
 from chaos_harness.reports.run_directory import read_run_directory
 
 
@@ -67,6 +69,9 @@ def list_decisive_steps(anomaly: Anomaly) -> list[str]:
         elif step.op in contradicted:
             contradicted.remove(step.op)
             steps.append("contradicted")
+    # Each further copy of an output adds a commit and a crash, and their number depends on the timing.
+    while steps[:4] == ["contradicted", "decisive crash"] * 2:
+        del steps[:2]
     return steps
 
 
@@ -74,7 +79,9 @@ def explain(workload: str, backend: str, root: Path) -> list[list[str]]:
     """Run a case, and return the decisive steps of each finding of its anomaly."""
     case = CASES[workload]
     spec = Spec(workload=workload, backend=backend, schedule=Schedule((case.fault,)), **case.options)
-    result = execute_spec(spec, root=root / backend).result
+    # A worker has a fixed hash seed, on which a simulated run depends.
+    [run] = run_spec_with_each_seed(spec, [0], root=root / backend, cores=1)
+    result = load_stored_run_outcome(Path(run.dir)).result
     return [list_decisive_steps(found) for found in result.anomalies if found.name == case.anomaly]
 
 
