@@ -19,6 +19,7 @@ from chaos_harness.harness.campaign.explore.enumeration.selection import Selecto
 from chaos_harness.harness.campaign.explore.grammar import Repertoire
 from chaos_harness.harness.campaign.explore.journal import BatchRecord
 from chaos_harness.harness.campaign.explore.pairs import MAX_ATTEMPTS, PairCoverage
+from chaos_harness.harness.campaign.explore.patterns import BUNDLED, read_patterns
 from chaos_harness.harness.campaign.explore.reduction import get_reduction_seconds
 from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.explore.steps import Step, list_fault_names
@@ -226,3 +227,22 @@ def test_reductions_share_a_fifth_of_the_budget(now_s, spent_s, workers, expecte
     budget = Budget(600, clock=lambda: times_s[-1])
     times_s.append(now_s)
     assert get_reduction_seconds(budget, spent_s, workers) == expected
+
+
+@pytest.mark.parametrize(("subject", "target"), [("group", "leader"), (None, "any")])
+def test_first_run_isolates_pauses_and_kills_the_leader_once(subject, target):
+    selector = Selector(read_patterns([BUNDLED]), "mine.toml", lambda steps: False)
+    repertoire = Repertoire(3, tuple(map(Step, ["kill", "power", "pause", "isolate"])), subject)
+
+    def draw():
+        timing = Timing(3_000, 60_000, 100)
+        drawn = selector.draw(
+            "settings", repertoire, timing, random.Random(0), config={}, batch_s=40, neglected=()
+        )
+        return list(islice(drawn, 3))
+
+    first = draw()
+    assert first == [(Step(name, target),) for name in ("isolate", "pause", "kill")]
+    for steps in first:
+        selector.frontier.count_try(3, steps)
+    assert not {*draw()} & {*first}

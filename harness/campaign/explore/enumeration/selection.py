@@ -9,10 +9,10 @@ from functools import partial
 from itertools import chain, cycle, islice
 from typing import Any
 
-from ..grammar import Repertoire
+from ..grammar import Repertoire, fit_steps
 from ..journal import BatchRecord
 from ..patterns import Pattern
-from ..steps import PRIMITIVES, Steps, list_fault_names
+from ..steps import PRIMITIVES, Step, Steps, list_fault_names
 from .disk_steps import draw_disk_sequences
 from .frontier import Frontier
 from .schedules import Timing
@@ -20,6 +20,8 @@ from .schedules import Timing
 ROTATION = ("settings", "short", "short", "short", "disk", "short", "short", "short", "disk", "walk")
 """The kinds of consecutive runs. `settings` repeats the system's own patterns that name settings, with those
 settings. Walks get the largest of `SIZES`, which keeps a majority for longer."""
+OPENINGS = tuple(Step(name, "leader") for name in ("isolate", "pause", "kill"))
+"""The plain failovers. They precede the patterns of other systems, which can use up a short budget."""
 SPARE_RUNS = (3, 5, 7)
 PATTERN_SHARE = 0.25
 """The share of a batch that repeats the system's other patterns, most of which need several attempts."""
@@ -97,13 +99,15 @@ class Selector:
         ]
         if kind == "settings":
             yield from cycle(steps for steps in own if fitted[steps].has_settings_in(config))
-        if untried := [steps for steps in fitted if not get_tries(steps)]:
-            yield from untried
-        elif not repertoire.primitives:
+        untried = [steps for steps in fitted if not get_tries(steps)]
+        openings = [fit_steps((step,), ordinary) for step in OPENINGS if kind != "disk"]
+        first = [*(steps for steps in untried if fitted[steps] in self._own), *openings, *untried]
+        yield from (steps for steps in dict.fromkeys(first) if steps and not get_tries(steps))
+        if not repertoire.primitives:
             yield from cycle(
                 (step,) for step in rng.sample(repertoire.background, len(repertoire.background))
             )
-        elif kind == "disk" or not ordinary.primitives:
+        elif not untried and (kind == "disk" or not ordinary.primitives):
             on_layer = list_fault_names(step for step in repertoire.primitives if step.primitive.on_layer)
             sequences = draw_disk_sequences(repertoire, self._disk_hits, rng)
             yield from self._prioritize(sequences, [name for name in neglected if name in on_layer], rng)
