@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 
+import numpy as np
 from msgspec.structs import replace
 
 from ...harness.api.anomalies import Cause
@@ -15,7 +16,9 @@ from ...harness.histories.timeline import find_active_faults
 from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, empty_result
 from .anomalies.lost_appends import LOST_WRITE, find_lost_appends
 from .explain import AnomalyExplainer
-from .micro_operations import Transactions, format_key
+from .micro_operations import OK, WRITE, Transactions, format_key
+
+MAX_RIVALS = 2
 
 
 def add_lost_appends(result: Result, txns: Transactions, history: History) -> Result:
@@ -39,17 +42,20 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
     explainer = AnomalyExplainer(txns, empty_result(txns), "list-append", assumed_order=False)
     first = found.lost[0]
     shown = found.lost[:MAX_INSTANCES_SHOWN]
+    key = txns.keys[int(txns.key[first.ops[0]])]
     anomaly = Anomaly(
         name=LOST_WRITE,
         summary=first.sentence,
         ops=explainer.transaction_indices([txn for loss in shown for txn in loss.txns]),
-        where=format_key(txns.keys[int(txns.key[first.ops[0]])]),
+        where=format_key(key),
         affected=len(found.lost),
         out_of=found.acknowledged,
         faults=find_active_faults(
             find_fault_intervals(history), *explainer.get_time_span_of_transactions(first.txns)
         ),
-        story=explainer.build_direct_timeline(first.txns, first.txns[-1], first.sentence),
+        story=explainer.build_direct_timeline(
+            first.txns, first.txns[-1], first.sentence, keys=[key], context=_find_rivals(txns, *first.ops)
+        ),
         cause=Cause.GONE,
         data={
             **explainer.serialize_non_cycle_anomaly(first),
@@ -59,3 +65,16 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
     return replace(
         result, verdict=Verdict.INVALID, reason=None, thin=False, anomalies=(anomaly, *result.anomalies)
     )
+
+
+def _find_rivals(txns: Transactions, write: int, read: int) -> list[int]:
+    """Return the committed transactions that appended to the same list as the lost `write`, at the same time,
+    and whose values the final `read` has. One of them may have overwritten it.
+    """
+    kept = txns.elements[txns.start[read] : txns.start[read] + txns.length[read]]
+    appends = np.flatnonzero((txns.kind == WRITE) & (txns.key == txns.key[write]))
+    rows = np.unique(txns.txn[appends[np.isin(txns.value[appends], kept)]])
+    writer = txns.txn[write]
+    overlaps = (txns.invoked[rows] < txns.completed[writer]) & (txns.completed[rows] > txns.invoked[writer])
+    rivals: list[int] = rows[overlaps & (txns.outcome[rows] == OK) & (rows != writer)].tolist()
+    return rivals[:MAX_RIVALS]

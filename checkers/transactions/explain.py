@@ -297,15 +297,19 @@ class AnomalyExplainer:
     def serialize_non_cycle_anomaly(self, direct: DirectAnomaly) -> dict[str, Any]:
         return {"transactions": self.serialize_transactions(direct.txns)}
 
-    def build_timeline(self, rows: Sequence[int]) -> tuple[TimelineEntry, ...]:
-        """Return the starts and completions of the transactions in chronological order."""
+    def build_timeline(self, rows: Sequence[int], keys: Sequence[Any] = ()) -> tuple[TimelineEntry, ...]:
+        """Return the starts and completions of the transactions in chronological order.
+
+        If `keys` are given, the operations on other keys are only counted.
+        """
         t = self._txns
         beats: list[tuple[int, TimelineEntry]] = []
         for row in dict.fromkeys(rows):
             operations = self.get_decoded_transaction(row).operations
-            what = ", ".join(_format_micro_operation(m) for m in operations[:MAX_MICRO_OPERATIONS_SHOWN])
-            if len(operations) > MAX_MICRO_OPERATIONS_SHOWN:
-                what += f", … {len(operations) - MAX_MICRO_OPERATIONS_SHOWN} more"
+            shown = [each for each in operations if not keys or each[1] in keys][:MAX_MICRO_OPERATIONS_SHOWN]
+            what = ", ".join(map(_format_micro_operation, shown))
+            if len(operations) > len(shown):
+                what += f", … {len(operations) - len(shown)} more"
             began = TimelineEntry(
                 int(t.invoke_time[row]),
                 f"{t.format_transaction_name(row)} begins",
@@ -325,15 +329,24 @@ class AnomalyExplainer:
         return tuple(moment for _, moment in sorted(beats, key=lambda b: (b[1].time, b[1].op or 0)))
 
     def build_direct_timeline(
-        self, rows: Sequence[int], culprit: int, note: str
+        self,
+        rows: Sequence[int],
+        culprit: int,
+        note: str,
+        *,
+        keys: Sequence[Any] = (),
+        context: Sequence[int] = (),
     ) -> tuple[TimelineEntry, ...]:
-        """Return the timeline of an anomaly in which the transaction `culprit` contradicts the others."""
+        """Return the timeline of an anomaly in which the transaction `culprit` contradicts the others.
+
+        The transactions of `context` are shown too, but contradict nothing.
+        """
         others = tuple(self._get_last_index(row) for row in dict.fromkeys(rows) if row != culprit)
         return tuple(
             msgspec.structs.replace(step, role=StepRole.VIOLATION, note=note, conflicts=others)
             if step.op == self._get_last_index(culprit)
             else step
-            for step in self.build_timeline(rows)
+            for step in self.build_timeline([*rows, *context], keys)
         )
 
     def build_cycle_timeline(

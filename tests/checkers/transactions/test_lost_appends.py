@@ -100,3 +100,26 @@ def test_losses_match_their_definition(outcomes: list[str], reads: list[tuple[se
         for value, outcome in enumerate(outcomes)
         if outcome == "ok" and current
     )
+
+
+@pytest.mark.parametrize("is_concurrent", [True, False])
+def test_story_has_the_concurrent_append_and_no_other_list(is_concurrent):
+    final = [["r", FINAL_MARKER, [1]], *(["r", f"y{n}", None] for n in range(50)), ["r", "x", [3]]]
+    programs = [[["append", "x", 2]], [["append", "x", 3], ["r", "x", [3]]], MARK[1], final]
+    order = [*([0, 1, 0, 1] if is_concurrent else [0, 0, 1, 1]), 2, 2, 3, 3]
+    ops = [
+        Op(
+            index=at,
+            time=at,
+            process=p,
+            type="ok" if p in order[:at] else "invoke",
+            f="txn",
+            value=programs[p],
+        )
+        for at, p in enumerate(order)
+    ]
+    result = ElleChecker().check(History(ops), CheckContext(config={"isolation": "serializable"}))
+    story = result.anomalies[0].story
+    assert story[-1].text == "T7 is committed: read x = [3], … 51 more"
+    assert len(story[-1].conflicts) == 1
+    assert any("append x 3, read x = [3]" in step.text for step in story) == is_concurrent
