@@ -121,10 +121,18 @@ def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) ->
         for failure in try_write_report(Path(final.dir))[1]:
             click.echo(f"chaos: {failure}", err=True)
     often = (search.first, after) if isinstance(search, RepeatedSearch) else None
-    test = _write_pytest_file(Path(final.dir), shrunk, final, after if real else None)
+    rate = None if often is None else often[1 if shrunk.is_smaller_than_original else 0]
+    test = _write_pytest_file(Path(final.dir), shrunk, final, rate)
     _print_shrink_result(shrunk, final, test, often, as_json)
     if shrunk.interrupted:
         return INTERRUPTED
+    if (
+        rate is not None
+        and not rate.runs
+        and not shrunk.is_smaller_than_original
+        and final is shrunk.case.run
+    ):
+        return UNKNOWN  # The failure never occurred again.
     return VALID if does_run_show_anomaly(final, kept) and (after.failed or not after.runs) else UNKNOWN
 
 
@@ -282,6 +290,7 @@ def _print_shrink_result(
         f"  after   {shrunk.final_size}{came[1]}"
         if shrunk.is_smaller_than_original
         else "  nothing smaller failed"
+        + (", and the run itself was not repeated" if often and not came[0] else "")
     )
     click.echo(
         f"  {format_count(shrunk.runs, 'run')} in {shrunk.seconds:g} s"

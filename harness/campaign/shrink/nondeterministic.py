@@ -82,11 +82,10 @@ class RepeatedSearch(Search):
     def _reproduce_original_failure(self, case: Case) -> Case | None:
         left_s = self._budget.remaining_seconds
         takes_s = 0.0 if case.run is None else case.run.wall_seconds * BASELINE_FAILURES / self._cores.cores
-        return (
-            None
-            if left_s is not None and takes_s > BASELINE_BUDGET_FRACTION * left_s
-            else self._measure_original_failure_rate(case)
-        )
+        if left_s is None or takes_s <= BASELINE_BUDGET_FRACTION * left_s:
+            return self._measure_original_failure_rate(case)
+        self._tell("trying smaller runs than", case, self._budget.runs)
+        return None
 
     def _measure_original_failure_rate(self, case: Case) -> Case | None:
         """Rerun the original case to measure its failure rate. Return the reproduced case, or None if the

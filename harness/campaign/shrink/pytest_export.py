@@ -42,7 +42,7 @@ SPEC = r"""
 def test_{name}(chaos: Any) -> None:
     chaos.replay(SPEC{times})
 '''
-_AGAIN = """It starts {system} on backend {backend}, {times} times at most: the failure recurred in {often}.
+_AGAIN = """It starts {system} on backend {backend}, {times} times at most: the failure {recurrence}.
 """
 
 
@@ -62,7 +62,10 @@ def render_test_file(
         ""
         if often is None
         else _AGAIN.format(
-            system=_escape_for_docstring(spec.system), backend=spec.backend, times=times, often=often
+            system=_escape_for_docstring(spec.system),
+            backend=spec.backend,
+            times=times,
+            recurrence=f"recurred in {often}" if often.runs else "was seen once, and not repeated",
         )
     )
     return _TEMPLATE.format(

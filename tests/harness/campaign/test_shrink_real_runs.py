@@ -245,3 +245,15 @@ def test_late_interrupt_is_reported_and_loses_no_run(by_run: bool) -> None:
         case=case, before=case.size, anomaly="lost-write", runs=9, seconds=1, exhausted=False
     )
     assert measure_failure_rate(cast(Any, Workers()), shrunk, Budget()) == (FailureRate(1, 2), True)
+
+
+def test_file_of_an_unrepeated_failure_states_no_rate():
+    text = written("lost-write", "gone", (), Spec(system="redis", backend="local"), FailureRate())
+    assert "was seen once, and not repeated" in text
+
+
+def test_progress_says_that_the_original_is_not_repeated():
+    told = []
+    budget = Budget(240, 2, clock=lambda: 0)
+    RepeatedSearch(Luck(lambda spec: 0), "lost-write", budget, lambda *each: told.append(each)).run(LONG)
+    assert told[0] == ("trying smaller runs than", LONG, 0)
