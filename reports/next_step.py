@@ -58,6 +58,11 @@ def suggest_next_step(
         return "The cause is not known. Check the points above, and repeat the command below."
     if confirm:
         return f"This is a finding of a model. Run `{confirm}` to see whether the real system has it too."
+    if faultless := result.get("without_faults"):
+        return (
+            f"Run `{faultless}` to see whether it needs a fault, and then `chaos shrink` on a failing run, "
+            "or `chaos report --markdown` to write a bug report."
+        )
     return (
         "Run `chaos shrink` on this directory to find the fewest faults that cause it, "
         "or `chaos report --markdown` to write a bug report."

@@ -73,6 +73,7 @@ def format_run_summary(
         lines.append(f"  model      {replace_control_characters(str(model))}")
     if confirm := result.get("confirm"):
         lines.append(f"  confirm    {replace_control_characters(str(confirm))}")
+    lines += format_faultless_hint(result.get("without_faults"))
     lines += [
         f"  {label:<10} {replace_control_characters(text)}"
         for label, text in describe_faults_reads_and_load(result)
@@ -90,6 +91,12 @@ def format_run_summary(
     if report is not None:
         lines.append(f"  report     {replace_control_characters(str(report))}")
     return "\n".join(lines)
+
+
+def format_faultless_hint(command: object) -> list[str]:
+    if not command:
+        return []
+    return [f"  next       see whether it needs a fault: {replace_control_characters(str(command))}"]
 
 
 def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:

@@ -57,6 +57,29 @@ def iter_adapter_bug_hints(
             f"{early[0].name} occurred before any fault: run `chaos doctor --system {file}` to check "
             "the adapter"
         )
+    yield from _iter_retry_hints(file, history, anomalies)
+
+
+def _iter_retry_hints(file: str, history: History, anomalies: Sequence[Anomaly]) -> Iterator[str]:
+    """Yield a hint if an anomaly rests on a definite failure of a request during which its node went down.
+
+    That node cannot have answered, so the failure is probably that of a second attempt.
+    """
+    involved = {index for anomaly in anomalies for index in anomaly.ops}
+    outages = find_fault_intervals(history) if involved else ()
+    deaths = [each for each in outages if each.fault_kind_definition.leaves == "stopped"]
+    for op in history.operations if deaths else ():
+        end = op.completion
+        if end is None or op.outcome != "fail" or involved.isdisjoint((op.invoke.index, end.index)):
+            continue
+        node = end.extra.get("node")
+        if any(node in each.targets and op.start < each.start < end.time for each in deaths):
+            yield (
+                f"{node} went down during the '{op.f}' at {format_seconds(op.start)}, which `{file}` "
+                "reported as a definite failure: if its client sent the request again, the first attempt may "
+                f"have taken effect. `chaos doctor --system {file}` checks for that"
+            )
+            return
 
 
 def iter_suggestions_for_next_run(

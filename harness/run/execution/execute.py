@@ -167,6 +167,8 @@ def execute_and_check_planned_run(
     result.repro = repro.format_repro_command(asked, schedule_file=_get_schedule_path(folder))
     if folder is not None and result.anomalies:
         result.confirm = repro.format_confirm_command(plan.spec, plan.system, folder) or msgspec.UNSET
+    if history.injected_faults and not plan.backend.simulated:
+        result.without_faults = repro.format_faultless_command(asked, result.anomalies) or msgspec.UNSET
     result.sim_seconds = round(recording.end_ns / 1e9, 3)
     result.wall_seconds = round(time.monotonic() - started, 3)
     result.drawn = dict(plan.drawn)

@@ -7,11 +7,15 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from ...api import registry
 from ...api.errors import UserError
+from ...api.failures import FAILED_RECOVERY
 from ...api.formatting import shorten_path
 from ...api.front_end import Command, find_front_end
 from ...api.generators import UNTHROTTLED
+from ...api.results import Anomaly, Blame
 from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ...api.system import System
@@ -73,6 +77,17 @@ def format_confirm_command(spec: Spec, system: System, folder: Path) -> str:
     if system.releases is None or not is_model or spec.bugs or find_front_end(spec.workload) is not None:
         return ""
     return shlex.join(["chaos", "replay", shorten_path(folder), "--system", system.releases.system])
+
+
+def format_faultless_command(spec: Spec, anomalies: Iterable[Anomaly]) -> str:
+    """Return the command that repeats a test without its faults, or an empty string if the cause of each
+    anomaly is known or includes a fault.
+    """
+    is_open = any(a.blame is Blame.SERVER and not a.flaw and a.name != FAILED_RECOVERY for a in anomalies)
+    if not is_open or spec.bugs or find_front_end(spec.workload) is not None:
+        return ""
+    calm = msgspec.structs.replace(spec, nemesis="none", schedule=None, episodes=Spec().episodes)
+    return format_repro_command(calm)
 
 
 def _format_option_values(field: Field, value: Any) -> Iterable[str]:

@@ -168,3 +168,27 @@ def test_unreplaced_leader_suggests_longer_faults(
     for sentence in said:
         assert told and f"for up to {told[0]}: " in sentence and f"`failover = {told[1]}`" in sentence
     assert not list(iter_untested_failover_hints(None, "./l.py", gone(kind, target, begin, end)))
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "outcome", "involved", "expected"),
+    [
+        ("kill", "n1", "fail", 3, 1),
+        ("kill", "n2", "fail", 3, 0),
+        ("pause", "n1", "fail", 3, 0),
+        ("kill", "n1", "info", 3, 0),
+        ("kill", "n1", "fail", 2, 0),
+    ],
+)
+def test_definite_failure_that_spans_a_crash_suggests_a_retry(kind, target, outcome, involved, expected):
+    events = history(
+        (0, 0, "invoke", "write", ""),
+        (1, NEMESIS, "invoke", kind, None),
+        (1, NEMESIS, "ok", kind, None),
+        (5, 0, outcome, "write", "n1"),
+    )
+    value = {"fault": 0, "targets": [target]}
+    ops = [msgspec.structs.replace(op, value=value) if op.is_fault else op for op in events.ops]
+    found = Anomaly(name="aborted-read", summary="", ops=(involved,))
+    hints = iter_adapter_bug_hints("./l.py", CLIENTS, History(ops), [found])
+    assert sum("sent the request again" in hint for hint in hints) == expected
