@@ -84,7 +84,7 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     question: str = ""
     """The question for the user, if the evidence does not decide."""
     goal: str = ""
-    """What the steps achieve, as a short imperative for a summary that refers to them."""
+    """The goal of the steps, as a short imperative for a summary that refers to them."""
     steps: tuple[Step, ...] = ()
     """The changes, in the order in which they are safe."""
     verified: str = ""

@@ -27,7 +27,7 @@ _MAX_LATE_FIELDS: Final = 300
 
 
 class Role(IntEnum):
-    """What `rewriting.c` does with a field that is not a part of the shape."""
+    """Tells `rewriting.c` how to treat a field that is not a part of the shape."""
 
     INDEX = 1
     TIME = 2

@@ -17,7 +17,7 @@ def events(story: str) -> list[NodeEvent]:
     goes back; a group `deals` out its partitions anew; a store of Kafka Streams `keeps` a change, or `saves`
     it in a transaction. `commits` and `adds` name the offset behind. In between may stand whose deed it is,
     `B` or `B:audit` with the group: each has an idempotent producer. `2@1` is offset 2 of partition 1.
-    `owns 0`: a member joins anew and has nothing any more. `writes 1=2`: the broker saw the id of input 2.
+    `owns 0`: a member rejoins without any partition. `writes 1=2`: the broker saw the id of input 2.
 
     Only `traced_events` understands `gets 2-4`, a fetch of the offsets 2 and 3, and `starts`.
     """
