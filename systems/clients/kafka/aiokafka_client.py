@@ -58,6 +58,8 @@ class AiokafkaLog:
         """Chooses the brokers of a new topic's partitions, given the topic, their number and the replication
         factor. If it returns none, the server chooses.
         """
+        self.negotiates_init = False
+        """Whether producers prefer a recent InitProducerId. Some brokers list version 0 but reject it."""
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
@@ -118,6 +120,7 @@ class AiokafkaLog:
                 transaction_version=version,
                 most_in_flight=config["max.in.flight.requests.per.connection"],
                 adds_all_partitions=config["transaction.add.partitions"] == "all",
+                negotiates_init=self.negotiates_init,
             )
         return AiokafkaProducer(
             library,

@@ -80,6 +80,7 @@ class KafkaProtocol(WireProtocol):
             addresses, host, {**config, "transaction.version": self._transaction_version}, self._names
         )
         log.adapt_topic_config = lambda given: {**given, **_parse_topic_config(config)}
+        log.negotiates_init = True
         return log
 
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:

@@ -90,6 +90,12 @@ class FeatureTrial:
         await consumer.close()
 
     async def _try_group(self) -> None:
+        # Workloads also read a group's offsets from outside, before it has a member.
+        outsider = await self._log.consumer(group=f"{PROBE}-group")
+        self._advice = " (while reading the offsets of a new group)"
+        await outsider.committed(PARTITION)
+        self._advice = ""
+        await outsider.close()
         member = await self._join(f"{PROBE}-group")
         await member.commit({PARTITION: 1})
         await member.close()

@@ -32,6 +32,7 @@ from aiokafka.client import CoordinationType
 from aiokafka.producer.sender import (
     AddOffsetsToTxnHandler,
     EndTxnHandler,
+    InitPIDHandler,
     TxnOffsetCommitHandler,
 )
 from aiokafka.producer.transaction_manager import (
@@ -46,7 +47,7 @@ from aiokafka.structs import OffsetAndMetadata, TopicPartition
 from aiokafka.util import create_future
 
 from .pipelining import Accumulator, PipeliningSender, ProduceHandler
-from .protocol import EndTxn, OffsetFetch, TxnOffsetCommit
+from .protocol import EndTxn, InitProducerId, OffsetFetch, TxnOffsetCommit
 from .stale_leaders import StaleLeaderFilter
 from .truncation import TruncationDetector
 
@@ -153,6 +154,12 @@ def _mark_exception_retrieved(waiter: asyncio.Future[None] | None) -> None:
         waiter.exception()
 
 
+class _InitProducerId(InitPIDHandler):
+    def create_request(self) -> InitProducerId:
+        txn = self._sender._txn_manager
+        return InitProducerId(txn.transactional_id, txn.transaction_timeout_ms)
+
+
 class _EndTxn(EndTxnHandler):
     def create_request(self) -> Any:
         txn = self._sender._txn_manager
@@ -243,6 +250,7 @@ class _Produce(ProduceHandler):
 
 class _Sender(PipeliningSender):
     transaction_version = 2
+    negotiates_init = False
 
     def create_produce_handler(self, batches: dict[Any, Any]) -> ProduceHandler:
         return _Produce(self, batches)
@@ -257,6 +265,10 @@ class _Sender(PipeliningSender):
                 await self.client.force_metadata_update()
                 await asyncio.sleep(self._retry_backoff)
         raise AssertionError("unreachable")
+
+    async def _do_init_pid(self, node_id: int) -> Any:
+        handler = _InitProducerId if self.negotiates_init else InitPIDHandler
+        return await handler(self).do(node_id)
 
     async def _do_add_offsets_to_txn(self, group_id: str) -> Any:
         node_id = await self._find_coordinator(
@@ -291,13 +303,15 @@ class Producer(AIOKafkaProducer):
         transaction_version: int,
         most_in_flight: int = 1,
         adds_all_partitions: bool = True,
+        negotiates_init: bool = False,
         **options: Any,
     ) -> None:
         """Create the producer.
 
         `transaction_version` is the cluster's finalized feature level, which aiokafka does not query.
         `most_in_flight` limits concurrent produce requests per broker. If `adds_all_partitions` is False,
-        only the first partition of a transaction is registered with the coordinator.
+        only the first partition of a transaction is registered with the coordinator. With `negotiates_init`,
+        InitProducerId has version 4 if the broker lists it, as in librdkafka, and not aiokafka's version 0.
         """
         super().__init__(**options)
         plain: TransactionManager | None = self._txn_manager
@@ -325,6 +339,7 @@ class Producer(AIOKafkaProducer):
         )
         self._sender.transaction_version = transaction_version
         self._sender.most_in_flight = most_in_flight
+        self._sender.negotiates_init = negotiates_init
 
     async def send_offsets(self, offsets: dict[Any, Any], group_id: str, member: Member) -> None:
         """Add consumer offsets to the transaction, like `send_offsets_to_transaction`. The request also

@@ -10,7 +10,11 @@ from typing import Any
 
 from aiokafka.protocol.api import Request, RequestStruct, Response
 from aiokafka.protocol.commit import OffsetFetchRequest_v1, OffsetFetchRequest_v3
-from aiokafka.protocol.transaction import EndTxnRequest_v0, TxnOffsetCommitRequest_v0
+from aiokafka.protocol.transaction import (
+    EndTxnRequest_v0,
+    InitProducerIdRequest_v0,
+    TxnOffsetCommitRequest_v0,
+)
 from aiokafka.protocol.types import (
     Boolean,
     CompactArray,
@@ -57,6 +61,43 @@ COMMITTED_OFFSETS = CompactArray(
 """Schema of the offsets in an OffsetFetch response, grouped by topic, for flexible versions."""
 PARTITIONS_BY_TOPIC = CompactArray(("topic", _TEXT), ("partitions", CompactArray(Int32)), TAGS)
 PARTITION_ERRORS = CompactArray(("partition", Int32), ("error_code", Int16), TAGS)
+
+
+class InitProducerIdResponse_v4(Response):
+    API_KEY = 22
+    API_VERSION = 4
+    SCHEMA = Schema(
+        ("throttle_time_ms", Int32),
+        ("error_code", Int16),
+        ("producer_id", Int64),
+        ("producer_epoch", Int16),
+        TAGS,
+    )
+
+
+class InitProducerIdRequest_v4(FlexibleHeaders, RequestStruct):
+    RESPONSE_TYPE = InitProducerIdResponse_v4
+    SCHEMA = Schema(
+        ("transactional_id", _TEXT),
+        ("transaction_timeout_ms", Int32),
+        ("producer_id", Int64),
+        ("producer_epoch", Int16),
+        TAGS,
+    )
+
+
+class InitProducerId(Request[InitProducerIdRequest_v0 | InitProducerIdRequest_v4]):
+    """An InitProducerId request. It names no earlier producer, so both versions have the same meaning."""
+
+    API_KEY = 22
+
+    def __init__(self, transactional_id: str | None, timeout_ms: int) -> None:
+        self._fields = (transactional_id, timeout_ms)
+
+    def build(self, request_struct_class: Any) -> Any:
+        if request_struct_class.API_VERSION < 4:
+            return request_struct_class(*self._fields)
+        return request_struct_class(*self._fields, -1, -1, {})
 
 
 class EndTxnResponse_v5(Response):

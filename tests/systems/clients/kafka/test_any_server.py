@@ -58,17 +58,36 @@ def test_old_versions_lack_only_fenced_offsets(monkeypatch):
     assert find_errors() == ["", "", "", "ApiVersions does not list TxnOffsetCommit v3 (KIP-447)"]
 
 
-@pytest.mark.long
-def test_error_that_the_client_retries_is_named(monkeypatch):
+def reject(monkeypatch, name, code, versions=range(100)):
     send = AIOKafkaConnection.send
 
-    async def reject_joins(self, request, expect_response=True):
+    async def send_and_reject(self, request, expect_response=True):
         response = await send(self, request, expect_response)
-        if API_KEYS["JoinGroup"] == request.API_KEY:
-            response.error_code = 14
+        if API_KEYS[name] == request.API_KEY and response.API_VERSION in versions:
+            response.error_code = code
         return response
 
-    monkeypatch.setattr(AIOKafkaConnection, "send", reject_joins)
+    monkeypatch.setattr(AIOKafkaConnection, "send", send_and_reject)
+
+
+@pytest.mark.long
+def test_broker_may_reject_the_oldest_init_producer_id(monkeypatch):
+    reject(monkeypatch, "InitProducerId", -1, versions=range(3))
+    assert find_errors() == [""] * 4
+    [error] = find_errors(CONFIG | {"client": "aiokafka-plain"})
+    assert error.startswith("InitProducerId v0 returned UNKNOWN_SERVER_ERROR")
+
+
+@pytest.mark.long
+def test_offsets_of_a_new_group_must_be_readable(monkeypatch):
+    reject(monkeypatch, "OffsetFetch", 69)
+    error = "OffsetFetch v7 returned GROUP_ID_NOT_FOUND (while reading the offsets of a new group)"
+    assert find_errors() == ["", error, ""]
+
+
+@pytest.mark.long
+def test_error_that_the_client_retries_is_named(monkeypatch):
+    reject(monkeypatch, "JoinGroup", 14)
     records, groups, transactions = find_errors()
     assert (records, transactions) == ("", "")
     assert groups.startswith("JoinGroup v")
