@@ -30,13 +30,14 @@ from .lost import (
     find_probably_lost_records,
     find_removed_uncommitted,
 )
+from .lost_topics import find_missing_topics
 from .observations import Observations, collect_observations
 from .operations import FIELDS, OPERATIONS
 from .poll_order import find_disordered_batches, find_position_jumps
 from .retention import Retention, get_lifetime_ms
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
-from .undelivered import Standstill, find_standstills
+from .undelivered import Standstill, find_standstills, spans
 from .unreadable import find_unreadable_records
 from .version_order import include_expired, values_by_offset
 
@@ -55,6 +56,7 @@ ANOMALIES: Mapping[str, str] = {
         "lso-stuck",
         "unreadable-record",
         "consumer-stuck",
+        "lost-topic",
     ),
     "lost-write": (
         "an acknowledged record is missing from the final read, or from a consumer that read past its offset"
@@ -105,9 +107,13 @@ class LogChecker(Checker):
             findings = drop_app_findings(findings, context)
         anomalies = explain_findings(seen, findings, context)
         standstills = find_standstills(seen) if context.has_recovered and not context.has_stalled else []
-        if stuck := [each.to_violation() for each in standstills if each.outlasts(grace.consumer_ms)]:
+        violations = [each.to_violation() for each in standstills if each.outlasts(grace.consumer_ms)]
+        missing = find_missing_topics(seen)
+        if context.has_recovered:
+            violations += [each.to_violation() for each in missing if spans(each.listings, grace.metadata_ms)]
+        if violations:
             anomalies += result_from_violations(
-                "", history, context, stuck, doubt=None, measures={}
+                "", history, context, violations, doubt=None, measures={}
             ).anomalies
         proven = any(not anomaly.allowed for anomaly in anomalies)
         skipped = _describe_skipped_records(seen, findings) if context.foreign else None
@@ -117,6 +123,7 @@ class LogChecker(Checker):
             else skipped
             or find_inconclusive_reason(seen, findings)
             or _describe_unfinished_reader(seen, standstills)
+            or next((each.describe() for each in missing), None)
         )
         verdict = Verdict.INVALID if proven else Verdict.VALID if reason is None else Verdict.UNKNOWN
         result = Result(

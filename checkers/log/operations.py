@@ -10,6 +10,7 @@ from ...harness.api.history.ops import Op, Operation
 from ..violations import quote_value
 
 _CHECKED: Final = ("send", "poll", "txn", "transfer", "end-offset", "final-read", "assign", "subscribe")
+_TOPICS: Final = ("create-topic", "list-topics")
 _REPAIRS: Final = ("list-open", "abort-open")
 _IGNORED: Final = (
     "crash",
@@ -28,7 +29,7 @@ _IGNORED: Final = (
 """Other operations of Jepsen's and this project's workloads, which carry no information about the log
 itself.
 """
-OPERATIONS: Final[Mapping[str, str]] = {name: name for name in (*_CHECKED, *_REPAIRS, *_IGNORED)}
+OPERATIONS: Final[Mapping[str, str]] = {name: name for name in (*_CHECKED, *_TOPICS, *_REPAIRS, *_IGNORED)}
 FIELDS: Final = (
     *("offset", "offsets", "partition", "assigned", "isolation", "log_start", "high_watermark"),
     *("from", "next", "end", "reached", "corrupt", "plan", "txn", "rebalance-log", "seek-to-beginning?"),
@@ -41,6 +42,8 @@ _SHAPES: Final[Mapping[str, str]] = {
     ),
     "poll": "[[partition, offset, value], …], or Jepsen's [[poll, {partition: [[offset, value], …]}], …]",
     "txn": "[[send, partition, [offset, value]], [poll, {partition: [[offset, value], …]}], …]",
+    "create-topic": "the number of partitions, with the topic in 'key'",
+    "list-topics": "{topic: number of partitions, …}",
     "end-offset": "[[partition, end offset], …]",
     "final-read": "[[partition, offset, value], …], with the end offset in the field 'end'",
 }

@@ -31,8 +31,7 @@ class Standstill(NamedTuple):
     undelivered: int
 
     def outlasts(self, grace_ms: float) -> bool:
-        span_ns = self.reads[-1].start - self.reads[0].start
-        return len(self.reads) >= MIN_READS and span_ns >= grace_ms * NS_PER_MS
+        return spans(self.reads, grace_ms)
 
     def describe(self) -> str:
         return (
@@ -49,6 +48,10 @@ class Standstill(NamedTuple):
             operations=deduplicate_operations((self.reads[0], self.reads[-1])),
             value=self.position,
         )
+
+
+def spans(reads: list[Operation], grace_ms: float) -> bool:
+    return len(reads) >= MIN_READS and reads[-1].start - reads[0].start >= grace_ms * NS_PER_MS
 
 
 def find_standstills(seen: Observations) -> list[Standstill]:

@@ -228,6 +228,15 @@ class TransactionAdmin(Protocol):
         ...
 
 
+@runtime_checkable
+class TopicListing(Protocol):
+    """An optional method of a `Log`, with which a workload finds the topics that have vanished."""
+
+    async def list_topics(self) -> dict[str, int]:
+        """Return the number of partitions of each topic."""
+        ...
+
+
 class Groups(Log, Protocol):
     """The client interface for a Kafka-like log with consumer groups (capability `groups`)."""
 

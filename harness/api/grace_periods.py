@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from .log_settings import VISIBILITY_DELAY
+
 SLACK_MS = 5_000.0
 """The time that an election or a coordinator may take, in addition to the timeouts."""
 READER_SLACK_MS = 2 * SLACK_MS
@@ -43,7 +45,8 @@ class GracePeriods:
     def consumer_ms(self) -> float:
         """A consumer may have to wait for an open transaction, or for requests to a former leader."""
         requests_ms = 2 * self._get("request.timeout.ms", 3_000)
-        return max(self.abort_ms, self._delivery_ms, requests_ms) + READER_SLACK_MS
+        hidden_ms = self._get(VISIBILITY_DELAY.name, 0)
+        return max(self.abort_ms, self._delivery_ms, requests_ms) + hidden_ms + READER_SLACK_MS
 
     @property
     def rebalance_ms(self) -> float:
@@ -52,6 +55,11 @@ class GracePeriods:
         if self._config.get("group.protocol") == "consumer":
             session_ms = max(session_ms, self._get("group.consumer.session.timeout.ms", 0))
         return session_ms + self._get("max.poll.interval.ms", 30_000) + READER_SLACK_MS
+
+    @property
+    def metadata_ms(self) -> float:
+        """A broker may have to wait for requests to a former controller before it learns of a topic."""
+        return 2 * self._get("request.timeout.ms", 3_000) + READER_SLACK_MS
 
     @property
     def discovery_ms(self) -> float:

@@ -1,4 +1,4 @@
-"""The settings of log workloads that the runner or the checkers also read."""
+"""The settings of log workloads that the runner, the clients or the checkers also read."""
 
 from __future__ import annotations
 
@@ -17,4 +17,40 @@ TOPIC_RETENTION = Scope("workload")(
     "The retention.ms of the workload's topics, on a system without the setting log.retention.ms. "
     "0 leaves retention to the server, and makes every deletion legal",
     minimum=-1,
+)
+PADDING = Scope("workload")(
+    "record.padding.bytes",
+    0,
+    "The most bytes that are added to the value of a record. The history omits them",
+    minimum=0,
+    maximum=500_000,
+)
+VARIED_FETCHES = Scope("workload")(
+    "fetch.varied.limits",
+    False,
+    "Lower the size limits of most fetches at random, down to one byte. The final reads keep the full limits",
+)
+NEW_TOPIC_INTERVAL = Scope("workload")(
+    "new.topic.interval.ms",
+    0,
+    "The pause after which the workload creates another topic and writes to it. 0 creates none",
+    minimum=0,
+)
+FINAL_SENTINEL = Scope("workload")(
+    "final.sentinel",
+    False,
+    "If a final read stops before the end offset, append a record to learn whether the rest is empty",
+)
+VISIBILITY_DELAY = Scope("harness")(
+    "visibility.delay.ms",
+    0,
+    "How long after its acknowledgement the server may still hide a record from consumers",
+    minimum=0,
+    maximum=30_000,
+)
+EXACT_OFFSETS = Scope("harness")(
+    "exact.offsets",
+    "all",
+    "The sends whose acknowledgement has the record's final offset. The offsets of the others are ignored",
+    choices=("all", "non-transactional", "none"),
 )

@@ -73,6 +73,8 @@ class WireProtocol(Guarantees, ABC):
     """False if no request reveals a leader."""
     reads_at_each_node: bool = True
     """False if the client chooses the node for each read, so final reads cannot be repeated at others."""
+    workload_defaults: Mapping[str, Any] = {}
+    """Defaults for the settings of those workloads that have them."""
     request_matchers: Mapping[str, RequestMatcher] = {}
     error_injector: ErrorInjector | None = None
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
@@ -87,6 +87,17 @@ class Client(Protocol):
     async def open(self) -> None: ...
     async def invoke(self, op: Invocation) -> Completion: ...
     async def close(self) -> None: ...
+
+
+@runtime_checkable
+class Abandonable(Protocol):
+    """An optional method of a `Client` that knows how far an interrupted operation got."""
+
+    def abandon_operation(self, op: Invocation) -> Mapping[str, Any]:
+        """Return further fields for the `info` completion of `op`, which may still be running. They must
+        stay true until the client's host is killed.
+        """
+        ...
 
 
 class Test(msgspec.Struct, frozen=True):

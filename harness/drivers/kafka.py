@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import random
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -25,6 +26,8 @@ from ..api.capabilities import (
     Sent,
     TopicPartition,
 )
+from ..api.log_records import adapt_producer, draw_fetch_limit, strip_padding
+from ..api.log_settings import VARIED_FETCHES
 from ..api.settings import Scope, format_setting_value
 from . import protocol
 from .conversation import Unsupported, to_exception
@@ -82,7 +85,8 @@ class KafkaClient:
         self, driver: Session, reference: Groups, bootstrap: str, host: str, config: Mapping[str, Any]
     ) -> None:
         self.driver = driver
-        self.reference = reference
+        self.reference: Groups = getattr(reference, "reference", reference)
+        self._limits = random.Random(host)
         self._config = config
         self._identity = {"bootstrap.servers": bootstrap, "client.id": host}
         self.numbers = itertools.count(1)
@@ -116,7 +120,8 @@ class KafkaClient:
         resend_ms = self._config[RESEND.name] if transactional_id is None else 0
         number = next(self.numbers)
         self.transactional = self.transactional if transactional_id is None else number
-        return DriverProducer(self.driver, number, config, self._config[SEND_INTERVAL.name], resend_ms)
+        producer = DriverProducer(self.driver, number, config, self._config[SEND_INTERVAL.name], resend_ms)
+        return adapt_producer(producer, self._config, is_transactional=transactional_id is not None)
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:
         role = self._config[ROLE.name]
@@ -126,6 +131,9 @@ class KafkaClient:
         config = self._select(*CONSUMER, *(MEMBER if group else ()))
         if not self._config[DEFAULTS.name]:
             config["isolation.level"] = isolation
+        if self._config.get(VARIED_FETCHES.name):
+            limit = draw_fetch_limit(self._limits, self._config["max.partition.fetch.bytes"])
+            config["max.partition.fetch.bytes"] = str(limit)
         if group is not None:
             config["group.id"] = group
         return DriverConsumer(self, config, isolation)
@@ -315,7 +323,7 @@ class DriverConsumer:
         records = []
         for _ in range(min(max_records, len(self._buffer))):
             r = self._buffer.popleft()
-            key, value = None if r.key is None else r.key.encode(), (r.value or "").encode()
+            key, value = None if r.key is None else r.key.encode(), strip_padding((r.value or "").encode())
             records.append(Record(r.topic, r.partition, r.offset, key, value, r.timestamp_ms))
             if (partition := TopicPartition(r.topic, r.partition)) in self._positions:
                 self._positions[partition] = r.offset + 1

@@ -15,7 +15,7 @@ from ..api.settings import Setting
 from ..api.storage_checks import ReplicaDigest
 from ..api.system import System
 from ..api.topology import CLIENT_HOST_PREFIX
-from ..api.workload import Client, Test, Workload
+from ..api.workload import Abandonable, Client, Test, Workload
 from . import kafka, stores
 from .pool import START_TIMEOUT, Host, Pool, Session
 from .protocol import CheckIntegrity, Declaration, Digest, Node, Open, Request, Response, list_provided
@@ -136,6 +136,8 @@ class _StartingClient:
         self._sessions = tuple(sessions)
         self.invoke = client.invoke
         self.close = client.close
+        if isinstance(client, Abandonable):
+            self.abandon_operation = client.abandon_operation
 
     async def open(self) -> None:
         await asyncio.gather(*(session.start() for session in self._sessions))

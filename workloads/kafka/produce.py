@@ -14,7 +14,13 @@ from typing import Any
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Rate
-from ...harness.api.log_settings import FINAL_PROGRESS
+from ...harness.api.log_settings import (
+    FINAL_PROGRESS,
+    FINAL_SENTINEL,
+    NEW_TOPIC_INTERVAL,
+    PADDING,
+    VARIED_FETCHES,
+)
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Setting, Value
@@ -22,6 +28,7 @@ from ...harness.api.workload import Client, Test
 from .operations.catch_up import Tails, add_catch_up
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
+from .operations.new_topics import NewTopics, TopicClient
 from .operations.poll import Polls, TailingConsumer
 from .operations.rereading import ReadsLogBack
 from .operations.send import Sender, Sends, get_request_spacing_ms, get_requests_in_flight
@@ -60,7 +67,11 @@ class Produce(OneTopic, ReadsLogBack):
             varies=(1, 3, 10),
         ),
         CRASH_PROBABILITY,
+        PADDING,
+        VARIED_FETCHES,
+        NEW_TOPIC_INTERVAL,
         FINAL_PROGRESS,
+        FINAL_SENTINEL,
     )
     checkers = ("log", "availability")
     default_rate = 40.0
@@ -70,10 +81,12 @@ class Produce(OneTopic, ReadsLogBack):
     def __init__(self) -> None:
         self._reached: dict[int, dict[TopicPartition, int]] = {}
         self._tails: Tails = {}
+        self._topics = NewTopics(TOPIC, {})
 
     async def setup(self, test: Test) -> None:
         self._reached = {}
         self._tails = {}
+        self._topics = NewTopics(TOPIC, test.config)
         await super().setup(test)
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -94,12 +107,15 @@ class Produce(OneTopic, ReadsLogBack):
             log, self.get_partitions(test.config), self._reached.setdefault(slot, {}), isolation
         )
         self._tails[slot] = process, tail
-        reader = Reader(log, isolation, high_watermark=False)
+        reader = Reader(
+            log, isolation, high_watermark=False, sentinel=bool(test.config.get(FINAL_SENTINEL.name))
+        )
         handlers = {
             "send": sender.send,
             "poll": tail.poll,
             "end-offset": tail.read_end_offsets,
             "final-read": reader.final_read,
+            **TopicClient(test, log).handlers,
         }
         return LogClient(handlers, (sender, tail, reader))
 
@@ -111,14 +127,15 @@ class Produce(OneTopic, ReadsLogBack):
             crash_probability=float(test.config[CRASH_PROBABILITY.name]),
         )
         if test.concurrency == 1:
-            return Rate(sends, test.rate)
+            return self._topics.add_creations(Rate(sends, test.rate))
         sending = Rate(sends, test.rate * SEND_SHARE)
         polling = Rate(Polls(), test.rate * (1 - SEND_SHARE))
-        return BySlot({slot: polling if slot % 2 else sending for slot in range(test.concurrency)})
+        slots = BySlot({slot: polling if slot % 2 else sending for slot in range(test.concurrency)})
+        return self._topics.add_creations(slots)
 
     def final_generator(self, test: Test) -> Generator:
         limit_ms = float(test.config.get("final.timeout.ms", 120_000))
         everything = ReadBack(
             self.get_partition_names(test.config), limit_ms=limit_ms * 0.9, stable_limit_ms=0
         )
-        return add_catch_up(everything, self._tails, test.config)
+        return self._topics.add_listing(add_catch_up(everything, self._tails, test.config), everything)

@@ -31,7 +31,13 @@ from ...harness.api.capabilities import DefiniteFailure, Fenced, Log, Producer, 
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
-from ...harness.api.log_settings import FINAL_PROGRESS
+from ...harness.api.log_settings import (
+    FINAL_PROGRESS,
+    FINAL_SENTINEL,
+    NEW_TOPIC_INTERVAL,
+    PADDING,
+    VARIED_FETCHES,
+)
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
 from ...harness.api.variations import Variation
@@ -40,9 +46,11 @@ from ..witnesses import WITNESS_SHARE
 from .eos.ownership import IDLE_MS, Hazards, Ownership
 from .eos.transactional_ids import TransactionalIds, start_producer
 from .operations.catch_up import Tails, add_catch_up
+from .operations.commit_gate import CommitGate
 from .operations.final_read import ReadBack, Reader, get_stable_limit_ms
 from .operations.hung_transactions import HungTransactions
 from .operations.log_client import LogClient
+from .operations.new_topics import NewTopics, TopicClient
 from .operations.poll import TailingConsumer
 from .operations.records import (
     PROGRAMMING_ERRORS,
@@ -94,7 +102,11 @@ class Txn(ReadsLogBack):
         ),
         HOLD,
         WITNESS_SHARE,
+        PADDING,
+        VARIED_FETCHES,
+        NEW_TOPIC_INTERVAL,
         FINAL_PROGRESS,
+        FINAL_SENTINEL,
         workload(
             "elle.model", "kafka", "The data model that the history is checked against", choices=("kafka",)
         ),
@@ -107,6 +119,7 @@ class Txn(ReadsLogBack):
         self._ownership = Ownership(0)
         self._reached: dict[str, dict[TopicPartition, int]] = {}
         self._tails: Tails = {}
+        self._topics = NewTopics(TOPIC, {})
         self._last = 0
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
@@ -135,6 +148,7 @@ class Txn(ReadsLogBack):
         self._ownership = Ownership(test.concurrency - 1, TransactionalIds("txn", test, fences=not can_wait))
         self._reached = {}
         self._tails = {}
+        self._topics = NewTopics(TOPIC, test.config)
         self._last = 0
         await create_topics(test, {TOPIC: int(test.config["txn.partitions"])})
 
@@ -152,9 +166,12 @@ class Txn(ReadsLogBack):
             asks_for_beginnings=_retention_may_cut(test.config),
             on_new_consumer=lambda tail: self._tails.update({slot: (process, tail)}),
         )
-        reader = Reader(log, isolation, high_watermark=True)
+        reader = Reader(
+            log, isolation, high_watermark=True, sentinel=bool(test.config.get(FINAL_SENTINEL.name))
+        )
         handlers = {"txn": instances.run_transaction, "poll": instances.poll, "final-read": reader.final_read}
-        return LogClient({**handlers, **HungTransactions(log).handlers}, (instances, reader))
+        admin = HungTransactions(log).handlers | TopicClient(test, log).handlers
+        return LogClient({**handlers, **admin}, (instances, reader))
 
     def generator(self, test: Test) -> Generator:
         config = test.config
@@ -166,7 +183,7 @@ class Txn(ReadsLogBack):
             stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
             hold_ms=float(config.get(HOLD.name, 0)),
         )
-        return Rate(_Transactions(self, test.config, hazards), test.rate)
+        return self._topics.add_creations(Rate(_Transactions(self, test.config, hazards), test.rate))
 
     def final_generator(self, test: Test) -> Generator:
         config = test.config
@@ -179,7 +196,7 @@ class Txn(ReadsLogBack):
         )
         return Phases(
             _FinalCommits(self, config, limit_ms=limit_ms * 0.4),
-            add_catch_up(everything, self._tails, config),
+            self._topics.add_listing(add_catch_up(everything, self._tails, config), everything),
         )
 
     # ── generation ───────────────────────────────────────────────────────────────────────────────────────
@@ -333,6 +350,10 @@ class _TransactionalClient:
         self._transactional_id = ""
         self._producer: Producer | None = None
         self._tail: TailingConsumer | None = None
+        self._gate = CommitGate()
+
+    def abandon_operation(self, op: Invocation) -> Mapping[str, Any]:
+        return self._gate.close(op) if op.f == "txn" else {}
 
     async def run_transaction(self, op: Invocation) -> Completion:
         claim = (str(op.key), int(op.extra["claim"]))
@@ -359,7 +380,7 @@ class _TransactionalClient:
             op, self._producer, self._tail, asks_for_beginnings=self._asks_for_beginnings
         )
         try:
-            return await running.run()
+            return await running.run(self._gate)
         except PROGRAMMING_ERRORS:
             raise
         except _Crash as crash:
@@ -410,7 +431,7 @@ class _RunningTransaction:
         self.begun = self.commit_asked = self.abort_asked = self.committed = False
         self._polling = False
 
-    async def run(self) -> Completion:
+    async def run(self, gate: CommitGate) -> Completion:
         await self._producer.begin()
         self.begun = True
         await self._crash_or_stall_if_planned("begun")
@@ -426,6 +447,7 @@ class _RunningTransaction:
                 parse_topic_partition_name(key) for f, key, *_ in self.value if f == "send"
             )
             self._begins = await self._tail.fetch_log_start_offsets(list(sent_to))
+        gate.enter(self._op)
         self.commit_asked = True
         await self._producer.commit()
         self.committed = True

@@ -8,6 +8,7 @@ from typing import cast
 import msgspec
 
 from ...api.generators import BackOff, Draining, Generator
+from ...api.log_settings import VISIBILITY_DELAY
 from ...api.pinning import PinnedSystem
 from ...api.system import System
 from ...api.workload import Invocation, Test
@@ -15,6 +16,7 @@ from . import replica_catch_up, replica_reads
 from .context import RunContext
 from .read_routing import ReadRouter
 from .recovery import wait_for_recovery
+from .visibility import AfterVisibility
 from .worker_group import WorkerGroup
 
 
@@ -34,8 +36,10 @@ class FinalPhase:
             phases.read_back_ns = self._cluster.now_ns()
             return
         phases.final_ns = self._run.begin_phase("final")
-        reads = replica_reads.SuccessRecorder(generator)
         backlog = generator if isinstance(generator, Draining) else None
+        if delay_ms := self._test.config.get(VISIBILITY_DELAY.name):
+            generator = AfterVisibility(generator, delay_ms)
+        reads = replica_reads.SuccessRecorder(generator)
         finished = await self._read(self._avoid_followers(reads), "the final phase", backlog=backlog)
         if finished and not reads.unanswered:
             phases.read_back_ns = self._cluster.now_ns()

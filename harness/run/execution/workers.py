@@ -25,7 +25,7 @@ from ...api.generators import Context, Generator, Wait
 from ...api.history.history import HistoryWriter
 from ...api.history.ops import FINAL_AT, TIMEOUT
 from ...api.history.ops import PHASE_ENDED as PHASE_ENDED
-from ...api.workload import Client, Completion, Invocation, Test, Workload, fail, info
+from ...api.workload import Abandonable, Client, Completion, Invocation, Test, Workload, fail, info
 from ...faults.conditions import wait_until
 from ...faults.injector import ProblemCallback
 
@@ -119,6 +119,8 @@ class Worker:
         if not self.recording:
             return
         extra = {**op.extra, **done.extra}
+        if done.type == "info" and isinstance(client, Abandonable):
+            extra |= client.abandon_operation(op)
         if isinstance(node := getattr(client, "node", None), str):
             # The client of a read at one replica does not know that all its addresses lead there.
             extra["node"] = extra.get(FINAL_AT, node)

@@ -6,7 +6,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import itertools
+import random
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
@@ -18,11 +20,14 @@ from aiokafka.protocol.admin import CreatePartitionsRequest, CreateTopicsRequest
 
 from ....harness.api.capabilities import Consumer, GroupMember, OpenTransaction, Producer, TopicPartition
 from ....harness.api.errors import UserError
+from ....harness.api.log_records import adapt_producer
+from ....harness.api.log_settings import VARIED_FETCHES
 from ....harness.api.node import Address
 from . import kip890, open_transactions
 from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
+from .fetch_limits import vary_fetch_limits
 from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
@@ -63,6 +68,16 @@ class AiokafkaLog:
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
+        self._limits = random.Random(host) if self._config.get(VARIED_FETCHES.name) else None
+
+    @property
+    def reference(self) -> AiokafkaLog:
+        """This client with the full fetch limits, so that a skipped record is not mistaken for a lost one."""
+        if self._limits is None:
+            return self
+        reference = copy.copy(self)
+        reference._limits = None
+        return reference
 
     async def create_topic(
         self, topic: str, *, partitions: int, replication_factor: int, config: Mapping[str, str] | None = None
@@ -122,13 +137,14 @@ class AiokafkaLog:
                 adds_all_partitions=config["transaction.add.partitions"] == "all",
                 negotiates_init=self.negotiates_init,
             )
-        return AiokafkaProducer(
+        producer = AiokafkaProducer(
             library,
             options,
             delivery_timeout_ms=delivery_ms,
             clock_offset_ms=config["producer.clock.offset.ms"],
             names=self._names,
         )
+        return adapt_producer(producer, config, is_transactional=transactional_id is not None)
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:
         consumer = AiokafkaConsumer(
@@ -154,10 +170,13 @@ class AiokafkaLog:
 
     def _create_library_consumer(self, **options: Any) -> Any:
         if self._plain:
-            return AIOKafkaConsumer(**options)
-        consumer = kip890.Consumer(**options)
-        consumer.detects_truncation = self._config[DETECT_TRUNCATION]
-        consumer.verifies_out_of_range = self._config["verify.out.of.range"]
+            consumer = AIOKafkaConsumer(**options)
+        else:
+            consumer = kip890.Consumer(**options)
+            consumer.detects_truncation = self._config[DETECT_TRUNCATION]
+            consumer.verifies_out_of_range = self._config["verify.out.of.range"]
+        if self._limits is not None:
+            vary_fetch_limits(consumer._client, self._limits)
         return consumer
 
     def _build_consumer_options(self, group: str | None, isolation: str | None) -> dict[str, Any]:
@@ -193,6 +212,12 @@ class AiokafkaLog:
     async def partitions(self, topic: str) -> int:
         async with self._open_aiokafka_client() as client, translate_aiokafka_errors():
             return len(await client._wait_on_metadata(topic))
+
+    async def list_topics(self) -> dict[str, int]:
+        async with self._open_aiokafka_client() as client, translate_aiokafka_errors():
+            # A request that names a topic could create it.
+            metadata = await client.fetch_all_metadata()
+        return {topic: len(metadata.partitions_for_topic(topic)) for topic in sorted(metadata.topics())}
 
     async def list_open_transactions(self, partition: TopicPartition) -> list[OpenTransaction]:
         async with self._open_aiokafka_client() as client, translate_aiokafka_errors():

@@ -7,6 +7,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from ....harness.api import log_settings
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
 from ....harness.api.logs import ReplicatedLog
@@ -52,9 +53,17 @@ class KafkaProtocol(WireProtocol):
         REPLICAS,
         TOPIC_CONFIG,
         ABORT_DELAY,
+        log_settings.VISIBILITY_DELAY,
+        log_settings.EXACT_OFFSETS,
         request_faults.LATE_REQUEST,
         request_faults.LATE_SENDER,
     )
+    workload_defaults: Mapping[str, Any] = {
+        log_settings.PADDING.name: 32_768,
+        log_settings.VARIED_FETCHES.name: True,
+        log_settings.NEW_TOPIC_INTERVAL.name: 3_000,
+        log_settings.FINAL_SENTINEL.name: True,
+    }
     request_matchers = REQUEST_MATCHERS
     error_injector = KafkaErrorInjector()
 

@@ -13,6 +13,7 @@ from aiokafka.structs import OffsetAndMetadata
 from aiokafka.structs import TopicPartition as LibraryPartition
 
 from ....harness.api.capabilities import CorruptRecord, EndOffset, Record, TopicPartition
+from ....harness.api.log_records import strip_padding
 from .assignors import create_assignors
 from .consumer_membership import ConsumerMembership
 from .end_offsets import fetch_end_offsets_with_epochs
@@ -135,7 +136,7 @@ class AiokafkaConsumer:
                 partition=partition.partition,
                 offset=record.offset,
                 key=record.key,
-                value=record.value or b"",
+                value=strip_padding(record.value or b""),
                 timestamp_ms=record.timestamp,
                 headers=tuple(record.headers),
             )

@@ -36,6 +36,7 @@ from ....harness.api.capabilities import (
     TopicPartition,
 )
 from ....harness.api.workload import Completion, Invocation, fail, info, ok
+from ..operations.commit_gate import CommitGate
 from ..operations.records import (
     PROGRAMMING_ERRORS,
     describe_error,
@@ -83,6 +84,7 @@ class Pipeline:
         self._mode = mode
         self._transactional_id = transactional_id
         self._partitions = partitions
+        self.gate = CommitGate()
         self._producer: Producer | None = None
         self._consumer: Consumer | None = None
 
@@ -135,6 +137,7 @@ class Pipeline:
         await transaction.crash_or_stall_if_planned("offsets-added")
         if transaction.plan == "abort":
             return await self._abort_transaction(transaction, "aborted on purpose")
+        self.gate.enter(transaction.op)
         transaction.commit_asked = True
         await producer.commit()
         transaction.committed = True
@@ -149,6 +152,7 @@ class Pipeline:
         """Write the outputs and then commit the offsets. Without a transaction, the outputs cannot be
         aborted.
         """
+        self.gate.enter(transaction.op)
         transaction.begun = transaction.commit_asked = True
         await transaction.crash_or_stall_if_planned("begun")
         await self._send_outputs(transaction, producer)

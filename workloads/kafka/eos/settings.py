@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ....harness.api.log_settings import FINAL_SENTINEL, PADDING, VARIED_FETCHES
 from ....harness.api.settings import Scope, Setting
 from ...witnesses import WITNESS_SHARE
 from ..operations.variations import declare_hold
@@ -85,4 +86,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     HOLD,
     WITNESS_SHARE,
+    PADDING,
+    VARIED_FETCHES,
+    FINAL_SENTINEL,
 )

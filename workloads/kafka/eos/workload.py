@@ -29,6 +29,7 @@ from ....harness.api.capabilities import Log, TopicPartition
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Phases, Rate
+from ....harness.api.log_settings import FINAL_SENTINEL
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Value, format_setting_value
@@ -164,7 +165,7 @@ class Eos(ReadsLogBack):
             isolation,
             transactions=True,
         )
-        reader = Reader(log, isolation, high_watermark=True)
+        reader = Reader(log, isolation, high_watermark=True, sentinel=bool(config.get(FINAL_SENTINEL.name)))
         offsets = CommittedOffsets(log, GROUP, _get_input_partitions(config))
         handlers = {
             "send": sender.send,
@@ -231,6 +232,9 @@ class _PipelineRunner:
             await self.close()
             self._claim, self._current = claim, self._create_pipeline(int(op.key), claim[1])
         return await self._current.transfer(op)
+
+    def abandon_operation(self, op: Invocation) -> Mapping[str, Any]:
+        return {} if self._current is None else self._current.gate.close(op)
 
     def _create_pipeline(self, pipeline: int, claim: int) -> Pipeline:
         config = self._config

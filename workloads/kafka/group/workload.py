@@ -27,6 +27,7 @@ from ....harness.api.capabilities import Groups, TopicPartition
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
+from ....harness.api.log_settings import FINAL_SENTINEL, PADDING, VARIED_FETCHES
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame
 from ....harness.api.settings import Setting, Value
@@ -60,7 +61,7 @@ class Group(ReadsLogBack):
         "is any record lost or processed twice?"
     )
     requires = frozenset({"log", "groups"})
-    settings: tuple[Setting, ...] = SETTINGS
+    settings: tuple[Setting, ...] = (*SETTINGS, PADDING, VARIED_FETCHES, FINAL_SENTINEL)
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
     checkers = ("group", "log", "availability")
     default_rate = 60.0
@@ -139,7 +140,12 @@ class Group(ReadsLogBack):
             transactions=TransactionalEffects(log, EFFECTS, f"{GROUP}-{slot}") if exactly_once else None,
             now_ms=now_ms,
         )
-        reader = Reader(log, str(config.get("isolation.level", "read_committed")), high_watermark=False)
+        reader = Reader(
+            log,
+            str(config.get("isolation.level", "read_committed")),
+            high_watermark=False,
+            sentinel=bool(config.get(FINAL_SENTINEL.name)),
+        )
         store = (
             EffectsTopic(log, list_partitions(EFFECTS, len(_list_partitions_of_events_topic(config))))
             if exactly_once

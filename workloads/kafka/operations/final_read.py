@@ -9,6 +9,9 @@ chain that starts at the beginning of the log and has `reached` the `end` (the e
 isolation level, fetched before reading) is the authoritative log. A partition is done when a further read
 finds nothing new. With transactions, the last stable offset must also have reached the high watermark or
 have had time to do so.
+
+The last offsets may hold nothing that a fetch returns, and then no consumer gets to the end offset. To
+distinguish that from records that are not delivered, the reader appends a sentinel and tries to reach it.
 """
 
 from __future__ import annotations
@@ -17,11 +20,13 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ....harness.api.capabilities import Consumer, Log, Record, TopicPartition
+from ....harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
 from ....harness.api.generators import Context, Wait
 from ....harness.api.grace_periods import GracePeriods
 from ....harness.api.workload import Completion, Invocation, ok
 from .records import (
+    PROGRAMMING_ERRORS,
+    SENTINEL,
     await_read_or_return_failure_result,
     format_record_for_history,
     parse_topic_partition_name,
@@ -32,6 +37,7 @@ CHUNK_S = 5.0
 """A slow chunk ends after half of the default `op.timeout.ms`, because a timeout restarts the whole chain."""
 IDLE_POLLS = 4
 """The number of consecutive empty polls after which a chunk is returned unfinished."""
+SENTINEL_TIMEOUT_S = 2.0
 SETTLE_MS = 500.0
 RETRY_MS = 1_000.0
 
@@ -53,9 +59,10 @@ class Reader:
         high_watermark: bool,
         show: Callable[[Record], list[Any]] = format_record_for_history,
         times: bool = False,
+        sentinel: bool = False,
     ) -> None:
         """Create a reader. `show` is the function that formats a record for the history. If `times` is
-        true, each record's timestamp is also stored, in milliseconds.
+        true, each record's timestamp is also stored, in milliseconds. `sentinel` permits sentinels.
         """
         # The library of a driver is under test, so the authoritative log is read with the system's
         # own client.
@@ -67,6 +74,9 @@ class Reader:
         self._consumer: Consumer | None = None
         self._watermarks: Consumer | None = None
         self._at: tuple[TopicPartition, int] | None = None
+        self._may_append = sentinel
+        self._producer: Producer | None = None
+        self._appended_at: tuple[TopicPartition, int] | None = None
 
     async def final_read(self, op: Invocation) -> Completion:
         return await await_read_or_return_failure_result(self._read_partition_chunk(op))
@@ -92,11 +102,14 @@ class Reader:
         deadline_s = clock() + CHUNK_S
         while position < end and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s:
             polled = await consumer.poll(timeout_ms=500, max_records=CHUNK_RECORDS)
+            polled = [record for record in polled if record.value != SENTINEL]
             records += [self._show(record) for record in polled]
             times += [record.timestamp_ms for record in polled]
             before = position
             position = await consumer.position(partition)
             idle = 0 if polled or position > before else idle + 1
+            if idle == IDLE_POLLS and await self._append_sentinel(partition, position):
+                idle = 0
         self._at = (partition, position)
         # Fetch the log start last, so that it covers any records that retention removed during this read.
         if begins := await _fetch_start_offset(consumer, partition):
@@ -106,12 +119,35 @@ class Reader:
             extra["times"] = times
         return ok(records, next=position, reached=position >= end, **extra)
 
+    async def _append_sentinel(self, partition: TopicPartition, position: int) -> bool:
+        """Append one sentinel for each position at which the reader stops. Return True if this call did."""
+        if not self._may_append or self._appended_at == (partition, position):
+            return False
+        try:
+            async with asyncio.timeout(SENTINEL_TIMEOUT_S):
+                await self._close_producer()
+                self._producer = self._log.producer()
+                await self._producer.start()
+                await self._producer.send(partition.topic, SENTINEL, partition=partition.partition)
+        except PROGRAMMING_ERRORS:
+            raise
+        except Exception:
+            return False  # The read stays unfinished, which the checker reports.
+        self._appended_at = partition, position
+        return True
+
+    async def _close_producer(self) -> None:
+        producer, self._producer = self._producer, None
+        if producer is not None:
+            await producer.close()
+
     async def _fetch_high_watermark(self, partition: TopicPartition) -> int:
         if self._watermarks is None:
             self._watermarks = await self._log.consumer(isolation="read_uncommitted")
         return (await self._watermarks.end_offsets([partition]))[partition]
 
     async def close(self) -> None:
+        await self._close_producer()
         for consumer in (self._consumer, self._watermarks):
             if consumer is not None:
                 await consumer.close()
@@ -163,6 +199,10 @@ class ReadBack:
         self._limit_ms = limit_ms
         self._stable_limit_ms = stable_limit_ms
         self._started_ms: float | None = None
+
+    def add(self, partitions: Sequence[str]) -> None:
+        """Read these partitions too. Call this before the first operation."""
+        self._progress.update({partition: _Progress() for partition in partitions})
 
     @property
     def last_offsets(self) -> dict[str, int]:

@@ -5,9 +5,9 @@ component that implements it.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Protocol
+from typing import Any, Protocol
 
-from ....harness.api.workload import Completion, Invocation
+from ....harness.api.workload import Abandonable, Completion, Invocation
 
 Handler = Callable[[Invocation], Awaitable[Completion]]
 
@@ -34,11 +34,17 @@ class LogClient:
         return None
 
     async def invoke(self, op: Invocation) -> Completion:
-        handler = self._handlers[op.f]
         try:
-            return await handler(op)
+            return await self._handlers[op.f](op)
         finally:
-            self.node = getattr(getattr(handler, "__self__", None), "node", None)
+            self.node = getattr(self._get_part(op), "node", None)
+
+    def abandon_operation(self, op: Invocation) -> Mapping[str, Any]:
+        part = self._get_part(op)
+        return part.abandon_operation(op) if isinstance(part, Abandonable) else {}
+
+    def _get_part(self, op: Invocation) -> object:
+        return getattr(self._handlers.get(op.f), "__self__", None)
 
     async def close(self) -> None:
         for part in self._parts:

@@ -23,6 +23,7 @@ from ....harness.api.workload import Completion, Invocation, ok
 from .draining import count_remaining_offsets
 from .records import (
     PROGRAMMING_ERRORS,
+    SENTINEL,
     await_read_or_return_failure_result,
     format_offsets_for_history,
     format_record_for_history,
@@ -121,7 +122,7 @@ class TailingConsumer:
                 self._gaps[partition] = None
             self._reached[partition] = max(record.offset + 1, self._reached.get(partition, 0))
             self.positions[partition] = record.offset + 1
-        return records
+        return [record for record in records if record.value != SENTINEL]
 
     async def _check_log_starts(self) -> list[list[Any]]:
         """Return the log start offset of each partition in which the last poll skipped some offsets.

@@ -17,6 +17,8 @@ PROGRAMMING_ERRORS = (TypeError, AttributeError, NameError, AssertionError)
 """Exceptions that indicate a bug in the workload. They must propagate, so that the runner reports the run
 as `unknown`.
 """
+SENTINEL = b"chaos-sentinel"
+"""The value of a record that a final read appends. It is not part of the history."""
 
 
 def list_partitions(topic: str, count: int) -> list[TopicPartition]:

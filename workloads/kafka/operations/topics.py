@@ -1,4 +1,4 @@
-"""Creating a workload's topics before the run."""
+"""Creating a workload's topics."""
 
 from __future__ import annotations
 
@@ -14,20 +14,26 @@ async def create_topics(
 ) -> None:
     """Create `topics` (name -> number of partitions) with the topic-level settings in `config`.
 
-    The replication factor is `replication.factor`, or by default the number of brokers up to three. The
-    requests come from a client host, whose process is killed afterwards.
+    The requests come from a client host, whose process is killed afterwards.
     """
-    brokers = len(test.topology.with_role("broker")) or len(test.topology.nodes)
-    factor = int(test.config.get("replication.factor", min(3, brokers)))
-    if retention_ms := test.config.get(TOPIC_RETENTION.name):
-        config = {"retention.ms": str(retention_ms), **(config or {})}
     name = test.topology.clients[0] if test.topology.clients else "client-0"
     host = test.cluster.client_host(name)
 
     async def create_each_topic() -> None:
         log: Log = test.system.client("log", test.cluster, name, test.config)
         for topic, partitions in topics.items():
-            await log.create_topic(topic, partitions=partitions, replication_factor=factor, config=config)
+            await create_topic(test, log, topic, partitions, config)
 
     await host.spawn(create_each_topic())
     await host.kill()
+
+
+async def create_topic(
+    test: Test, log: Log, topic: str, partitions: int, config: Mapping[str, str] | None = None
+) -> None:
+    """Create a topic with `replication.factor` replicas, or by default one for each broker up to three."""
+    brokers = len(test.topology.with_role("broker")) or len(test.topology.nodes)
+    factor = int(test.config.get("replication.factor", min(3, brokers)))
+    if retention_ms := test.config.get(TOPIC_RETENTION.name):
+        config = {"retention.ms": str(retention_ms), **(config or {})}
+    await log.create_topic(topic, partitions=partitions, replication_factor=factor, config=config)

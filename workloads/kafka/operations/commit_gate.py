@@ -1,0 +1,27 @@
+"""Tracks whether a transaction has requested its commit, in case a timeout or a kill interrupts it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ....harness.api.workload import Invocation
+
+
+class CommitGate:
+    """The point that each transaction of a process passes before its writes can take effect."""
+
+    def __init__(self) -> None:
+        self._passed: Invocation | None = None
+        self._is_closed = False
+
+    def enter(self, op: Invocation) -> None:
+        # A client library can swallow the cancellation of an operation.
+        if self._is_closed:
+            raise ConnectionAbortedError("the transaction was abandoned")
+        self._passed = op
+
+    def close(self, op: Invocation) -> Mapping[str, Any]:
+        """Prevent any further commit, and return the fields for the completion of `op`."""
+        self._is_closed = True
+        return {} if op is self._passed else {"commit_asked": False}
