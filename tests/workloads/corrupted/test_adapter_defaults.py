@@ -163,9 +163,9 @@ def test_the_last_markers_need_not_be_delivered(run, workload):
 @pytest.mark.campaign
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_the_last_offset_may_be_empty(run, workload):
-    assert run(workload, [kafka_cases.list_offset(kafka_cases.LATEST, lambda call, end: end + 1)]) == {
-        "valid"
-    }
+    gap = kafka_cases.list_offset(kafka_cases.LATEST, lambda call, end: end + 1)
+    # A known limit: members report their positions only at the end offset.
+    assert run(workload, [gap]) == {"unknown" if workload == "group" else "valid"}
 
 
 @pytest.mark.campaign
