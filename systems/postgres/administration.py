@@ -11,6 +11,7 @@ from typing import Any
 import asyncpg
 
 from ...harness.api.cluster import Cluster, Evidence
+from ..clients.postgres import IS_STANDBY
 from . import PROMOTED
 from .connection import PROMOTE, connect
 
@@ -27,7 +28,7 @@ async def is_cluster_healthy(cluster: Cluster) -> bool:
             for node in cluster.topology.nodes:
                 connection = await _connect_to_node(cluster, node.name)
                 stack.callback(connection.terminate)
-                standby = await connection.fetchval("SELECT pg_is_in_recovery()")
+                standby = await connection.fetchval(IS_STANDBY)
                 (standbys if standby else primaries).append(connection)
             if len(primaries) != 1:
                 return False
@@ -56,7 +57,7 @@ async def promote_standby(cluster: Cluster, node: str) -> Evidence:
     try:
         connection = await _connect_to_node(cluster, node)
         try:
-            if not await connection.fetchval("SELECT pg_is_in_recovery()"):
+            if not await connection.fetchval(IS_STANDBY):
                 return Evidence(False, f"{node} is already the primary")
             for other in cluster.members:
                 if other != node and cluster.running(other):

@@ -22,6 +22,7 @@ import asyncpg
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import detect_version
 from ...harness.nodes.process_tree import read_process_state
+from ..clients.postgres import IS_STANDBY
 from . import PROMOTED, unprivileged
 from .connection import PROMOTE, USER, connect
 from .events import State
@@ -144,7 +145,7 @@ class PostgresServer:
             return False
         try:
             async with asyncio.timeout(PROMOTION_S):
-                is_standby = await connection.fetchval("SELECT pg_is_in_recovery()")
+                is_standby = await connection.fetchval(IS_STANDBY)
                 return not is_standby or bool(await connection.fetchval(PROMOTE))
         except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
             return False

@@ -10,7 +10,7 @@ import contextlib
 import itertools
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ....harness.api.events import WITHOUT_EPOCH, Event, Leads, Listening, get_event_kind
@@ -53,7 +53,7 @@ class BrokerMonitor:
         self._broker = BrokerProbe(address)
         self._names: dict[int, str] = {}
         """Remembered, because Metadata omits a broker that is down, but still lists its replicas."""
-        self._claims: dict[str, object] = {}
+        self._claims = Claims(file.name)
         subjects = file.topology.subjects
         self._keys = itertools.cycle(
             [(function, key) for function in COORDINATORS for key in subjects.get(function, ())]
@@ -67,33 +67,44 @@ class BrokerMonitor:
         if any(not topic.is_internal for topic in metadata.topics) and (due := next(self._keys, None)):
             with contextlib.suppress(OSError):
                 events += await self._find_coordinator(*due)
-        for topic in metadata.topics:
-            for partition in () if topic.is_internal else topic.partitions:
-                events += self._read_partition(f"{topic.name}/{partition.partition_index}", partition)
-        return events
+        topics = (topic for topic in metadata.topics if not topic.is_internal)
+        return [*events, *self._claims.read_partitions(topics, self._names)]
 
     async def _find_coordinator(self, function: str, key: str) -> list[Event]:
         found = await self._broker.call("FindCoordinator", key=key, key_type=COORDINATORS[function][0])
         subject = f"{function}/{key}"
         if found.error_code or (found.host, found.port) != tuple(self._file.peers[self._file.name]):
-            return self._give_up(subject)
-        return self._claim(subject, SERVES, Claim(subject, SERVES))
+            return self._claims.give_up(subject)
+        return self._claims.claim(subject, SERVES, Claim(subject, SERVES))
 
-    def _read_partition(self, subject: str, partition: Any) -> list[Event]:
-        if self._names.get(partition.leader_id) != self._file.name:
-            return self._give_up(subject)
-        epoch = getattr(partition, "leader_epoch", WITHOUT_EPOCH)
-        in_sync = sorted(self._names[each] for each in partition.isr_nodes if each in self._names)
-        replicas = [self._names[each] for each in partition.replica_nodes if each in self._names]
-        event = Leads(subject, epoch, in_sync, replicas, time.monotonic_ns() // 1_000_000)
-        return self._claim(subject, (epoch, in_sync, replicas), event)
 
-    def _claim(self, subject: str, state: object, event: Event) -> list[Event]:
+class Claims:
+    """Remembers what one node leads or serves, and returns an event for each change."""
+
+    def __init__(self, node: str) -> None:
+        self._node = node
+        self._claims: dict[str, object] = {}
+
+    def read_partitions(self, topics: Iterable[Any], names: Mapping[int, str]) -> Iterator[Event]:
+        """Read the topics of a Metadata response. `names` maps the brokers' ids to their nodes."""
+        for topic in topics:
+            for partition in topic.partitions:
+                subject = f"{topic.name}/{partition.partition_index}"
+                if names.get(partition.leader_id) != self._node:
+                    yield from self.give_up(subject)
+                    continue
+                epoch = getattr(partition, "leader_epoch", WITHOUT_EPOCH)
+                in_sync = [names[each] for each in partition.isr_nodes if each in names]
+                replicas = [names[each] for each in partition.replica_nodes if each in names]
+                event = Leads(subject, epoch, in_sync, replicas, time.monotonic_ns() // 1_000_000)
+                yield from self.claim(subject, (epoch, sorted(in_sync), replicas), event)
+
+    def claim(self, subject: str, state: object, event: Event) -> list[Event]:
         is_new = self._claims.get(subject) != state
         self._claims[subject] = state
         return [event] if is_new else []
 
-    def _give_up(self, subject: str) -> list[Event]:
+    def give_up(self, subject: str) -> list[Event]:
         return [] if self._claims.pop(subject, None) is None else [Claim(subject, GIVES_UP)]
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from ....harness.api.node import Address
 from ..sql.any_server import SqlProtocol, declare_settings, format_isolation
 from ..sql.database import Connection, Database
+from . import IS_STANDBY
 
 CONNECT_S = 2.0
 
@@ -17,7 +18,7 @@ class PostgresProtocol(SqlProtocol):
     settings = declare_settings(user="postgres", database="postgres")
     client_modules = ("asyncpg",)
     extra = "postgres"
-    read_only_query = "SELECT pg_is_in_recovery()"
+    read_only_query = IS_STANDBY
 
     def get_database(self) -> Database:
         from .database import POSTGRESQL
